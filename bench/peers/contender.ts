@@ -55,7 +55,7 @@ export const CONCURRENCY = 100;
 /** The input of every task. */
 export interface Job {
   readonly payload: string;
-  /** When it was enqueued, in ms by the machine's clock; its start is then timed. */
+  /** When it was enqueued or is due, in ms by the machine's clock; its start is then timed. */
   readonly at?: number;
   /** It runs for so long and reports its progress meanwhile. */
   readonly progress?: { readonly forMs: number; readonly everyMs: number };
@@ -80,8 +80,8 @@ export interface Limit {
 /** Where a job goes. */
 export interface Destination {
   readonly queue: string;
-  /** It must not start before so many ms from now. */
-  readonly delayMs?: number;
+  /** It must not start before this time, in ms by the machine's clock. */
+  readonly dueAt?: number;
   readonly limit?: Limit;
 }
 

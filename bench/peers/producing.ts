@@ -36,10 +36,10 @@ export function enqueueSingles(
 /** Enqueues a thousand tasks a call, several calls at once. */
 export function enqueueBulk(
   client: Client,
-  { count, bytes, forMs, progress, lastsMs, customers, ...given }: Commands["bulk"],
+  { count, bytes, forMs, progress, lastsMs, at, customers, ...given }: Commands["bulk"],
 ): Promise<Sent> {
-  const job = { ...jobOf(bytes), ...(progress && { progress }), ...(lastsMs && { lastsMs }) };
-  const next = byTurns(job, customers);
+  const more = { ...(progress && { progress }), ...(lastsMs && { lastsMs }), ...(at && { at }) };
+  const next = byTurns({ ...jobOf(bytes), ...more }, customers);
   const to = destinationOf(given);
   return sendAll({ count, forMs, callers: CHUNKS_IN_FLIGHT, most: CHUNK }, (size) =>
     client.enqueueMany(Array.from({ length: size }, next), to),
@@ -47,8 +47,8 @@ export function enqueueBulk(
 }
 
 /** Without what only the command says. */
-function destinationOf({ queue, delayMs, limit }: Destination): Destination {
-  return { queue, ...(delayMs !== undefined && { delayMs }), ...(limit && { limit }) };
+function destinationOf({ queue, dueAt, limit }: Destination): Destination {
+  return { queue, ...(dueAt !== undefined && { dueAt }), ...(limit && { limit }) };
 }
 
 /** Gives the job to one customer after the other, where there are some. */

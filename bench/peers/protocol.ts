@@ -16,7 +16,9 @@ export interface Commands {
   enqueue: Load & { readonly inFlight: number };
   bulk: Load &
     Limited & {
-      readonly delayMs?: number;
+      readonly dueAt?: number;
+      /** Their starts are timed from then on. */
+      readonly at?: number;
       readonly progress?: { readonly forMs: number; readonly everyMs: number };
       readonly lastsMs?: number;
     };

@@ -3,6 +3,7 @@ import { backlog } from "./scenarios/backlog.ts";
 import { bulk } from "./scenarios/bulk.ts";
 import { delayed } from "./scenarios/delayed.ts";
 import { drain } from "./scenarios/drain.ts";
+import { due } from "./scenarios/due.ts";
 import { light, steady } from "./scenarios/flow.ts";
 import { payload } from "./scenarios/payload.ts";
 import { progress } from "./scenarios/progress.ts";
@@ -17,6 +18,7 @@ export const SCENARIOS: readonly Scenario[] = [
   drain,
   light,
   steady,
+  due,
   payload,
   workers,
   progress,

@@ -24,6 +24,8 @@ export interface Sizes {
   readonly flow: { readonly forMs: number; readonly warmMs: number };
   /** How long a contender carries all it can before half of that is measured. */
   readonly capacityMs: number;
+  /** Tasks that are due at the same moment, and how many such moments there are. */
+  readonly due: { readonly count: number; readonly times: number };
   readonly payloads: readonly { readonly kib: number; readonly count: number }[];
   readonly workers: readonly number[];
   readonly backlogs: readonly number[];
@@ -55,6 +57,7 @@ export const FULL: Sizes = {
   concurrencies: [1, 10, 1_000],
   flow: { forMs: 3_000, warmMs: 500 },
   capacityMs: 1_500,
+  due: { count: 1_000, times: 5 },
   payloads: [
     { kib: 10, count: 10_000 },
     { kib: 100, count: 2_000 },
@@ -81,6 +84,7 @@ export const QUICK: Sizes = {
   concurrencies: [],
   flow: { forMs: 2_000, warmMs: 500 },
   capacityMs: 1_000,
+  due: { count: 1_000, times: 3 },
   payloads: [{ kib: 10, count: 1_000 }],
   workers: [2],
   backlogs: [10_000],

@@ -162,6 +162,9 @@ export async function open(connection: Connection): Promise<Client> {
   };
 }
 
-function optionsOf({ delayMs }: Destination): object {
-  return delayMs === undefined ? {} : { delay: delayMs };
+function optionsOf({ dueAt }: Destination): object {
+  if (dueAt === undefined) return {};
+  // A delay counts from the job's timestamp.
+  const timestamp = Date.now();
+  return { timestamp, delay: dueAt - timestamp };
 }

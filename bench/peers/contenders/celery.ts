@@ -12,6 +12,7 @@ const VERSIONS =
   "import celery, kombu, redis; " +
   "print(f'Celery {celery.__version__}, kombu {kombu.__version__}, redis-py {redis.__version__}')";
 
+const HELD = "its workers hold delayed tasks in memory";
 const A_PROCESS = "a slot of its default pool is a process; more slots than cores only cost memory";
 
 /** Celery with the pool that it comes with. */
@@ -30,7 +31,8 @@ export const celeryContenders: readonly Contender[] = [
       "drain-1000": A_PROCESS,
       progress: A_PROCESS,
       awaiting: "waiting for a result is for one thread at a time",
-      delayed: "its workers hold delayed tasks in memory",
+      due: HELD,
+      delayed: HELD,
     },
     missing: missingCelery,
     versions: async () => [await firstLine(PYTHON, "-c", VERSIONS), await redisVersion()],

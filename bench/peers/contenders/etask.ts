@@ -174,6 +174,6 @@ export async function open(connection: Connection): Promise<Client> {
   };
 }
 
-function optionsOf({ queue, delayMs }: Destination) {
-  return delayMs === undefined ? { queue } : { queue, in: delayMs };
+function optionsOf({ queue, dueAt }: Destination) {
+  return dueAt === undefined ? { queue } : { queue, at: new Date(dueAt) };
 }

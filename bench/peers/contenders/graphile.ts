@@ -109,6 +109,6 @@ function tunedFor() {
   };
 }
 
-function specOf({ delayMs }: Destination): object {
-  return delayMs === undefined ? {} : { runAt: new Date(Date.now() + delayMs) };
+function specOf({ dueAt }: Destination): object {
+  return dueAt === undefined ? {} : { runAt: new Date(dueAt) };
 }

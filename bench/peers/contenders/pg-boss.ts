@@ -92,6 +92,6 @@ export async function open({ url }: Connection): Promise<Client> {
   };
 }
 
-function startOf({ delayMs }: Destination): object {
-  return delayMs === undefined ? {} : { startAfter: new Date(Date.now() + delayMs) };
+function startOf({ dueAt }: Destination): object {
+  return dueAt === undefined ? {} : { startAfter: new Date(dueAt) };
 }

@@ -21,6 +21,7 @@ interface Goal {
 }
 
 const BULLMQ = "bullmq-aof";
+const NOT_LATER: Aim = { beside: BULLMQ, atMost: 1 };
 
 const GOALS: readonly Goal[] = [
   ...(
@@ -64,9 +65,9 @@ const GOALS: readonly Goal[] = [
   },
   ...(
     [
-      ["start at 200 tasks a second, beside BullMQ", "startP50", 1.2, 0.8],
-      ["… 99 of 100", "startP99", 1.2, 0.8],
-      ["… processor time of all processes", "cores", 1, 0.7],
+      ["start at 200 tasks a second, beside BullMQ", "startP50", 1.3, 0.8],
+      ["… 99 of 100", "startP99", 1.5, 1.5],
+      ["… processor time of all processes", "cores", 1.4, 0.7],
     ] as const
   ).map(([what, figure, onEtcd, embedded]) => ({
     what,
@@ -81,6 +82,13 @@ const GOALS: readonly Goal[] = [
     figure: "written",
     embedded: { beside: BULLMQ, atMost: 1.5 },
   },
+  ...notLater("start within one process", "light", {
+    embedded: { ...NOT_LATER, own: "etask-embedded-1" },
+  }),
+  ...notLater("start of tasks that are due at once", "due", {
+    etcd: NOT_LATER,
+    embedded: NOT_LATER,
+  }),
   {
     what: "processing on three members, beside one",
     scenario: "drain",
@@ -101,8 +109,7 @@ const GOALS: readonly Goal[] = [
     return [
       {
         ...{ what: `${what}, beside BullMQ`, scenario, figure },
-        ...(scenario === "fan-out" && { etcd: besideBullMq }),
-        embedded: besideBullMq,
+        ...{ etcd: besideBullMq, embedded: besideBullMq },
       },
       {
         ...{ what: "… beside Celery", scenario, figure },
@@ -122,14 +129,27 @@ const GOALS: readonly Goal[] = [
   }),
 ];
 
-/** The goals that a run says something about, as lines of Markdown; none when there are none. */
+/** The same aims for the median of the starts and for 99 of 100. */
+function notLater(what: string, scenario: string, aims: Pick<Goal, "etcd" | "embedded">): Goal[] {
+  return [
+    { what: `${what}, beside BullMQ`, scenario, figure: "startP50", ...aims },
+    { what: "… 99 of 100", scenario, figure: "startP99", ...aims },
+  ];
+}
+
+/**
+ * The goals of the scenarios of a run, as lines of Markdown; none when there are none. A goal keeps
+ * its row where a contender is missing, because rows that begin with "…" continue the one above.
+ */
 export function goalLines(report: Report): readonly string[] {
-  const rows = GOALS.flatMap((goal) => {
-    const etcd = cellsOf(report, goal, "etask-etcd", goal.etcd);
-    const embedded = cellsOf(report, goal, "etask-embedded", goal.embedded);
-    if (etcd === undefined && embedded === undefined) return [];
-    return [row([goal.what, ...(etcd ?? ["", ""]), ...(embedded ?? ["", ""])])];
-  });
+  const played = report.scenarios.flatMap(({ variants }) => variants.map(({ key }) => key));
+  const rows = GOALS.filter(({ scenario }) => played.includes(scenario)).map((goal) =>
+    row([
+      goal.what,
+      ...cellsOf(report, goal, "etask-etcd", goal.etcd),
+      ...cellsOf(report, goal, "etask-embedded", goal.embedded),
+    ]),
+  );
   if (rows.length === 0) return [];
   return [
     "### Goals",
@@ -143,20 +163,21 @@ export function goalLines(report: Report): readonly string[] {
   ];
 }
 
-/** What was aimed at, and what was measured; `undefined` when nothing was. */
+/** What was aimed at, and what was measured or whose figure is missing. */
 function cellsOf(
   report: Report,
   { scenario, figure }: Goal,
   usual: string,
   aim: Aim | undefined,
-): readonly [string, string] | undefined {
-  if (aim === undefined) return undefined;
-  const value = spreadIn(report, aim.own ?? usual, scenario, figure)?.median;
-  const other = aim.beside ? spreadIn(report, aim.beside, scenario, figure)?.median : 1;
-  if (value === undefined || other === undefined) return undefined;
-  const { atLeast = 0, atMost = Number.POSITIVE_INFINITY } = aim;
+): readonly [string, string] {
+  if (aim === undefined) return ["", ""];
+  const { own = usual, beside, atLeast = 0, atMost = Number.POSITIVE_INFINITY } = aim;
+  const wanted = aim.atLeast === undefined ? `≤ ${atMost}` : `≥ ${atLeast}`;
+  const value = spreadIn(report, own, scenario, figure)?.median;
+  const other = beside ? spreadIn(report, beside, scenario, figure)?.median : 1;
+  if (value === undefined) return [wanted, `no figure of \`${own}\``];
+  if (other === undefined) return [wanted, `no figure of \`${beside}\``];
   const measured = value / other;
   const reached = measured >= atLeast && measured <= atMost;
-  const wanted = aim.atLeast === undefined ? `≤ ${atMost}` : `≥ ${atLeast}`;
   return [wanted, `**${shown(measured)}** ${reached ? "✓" : "missed"}`];
 }

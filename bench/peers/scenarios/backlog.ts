@@ -15,7 +15,7 @@ export interface Filling {
   readonly count: number;
   readonly fillMs: number;
   /** They are not due before. */
-  readonly delayMs?: number;
+  readonly dueAt?: number;
   readonly lastsMs?: number;
   readonly limit?: Limit;
   /** For whom they are, by turns. */

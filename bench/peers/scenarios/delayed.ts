@@ -19,7 +19,7 @@ export const delayed: Scenario = {
         forMs: fillMs + drainMs(sizes),
         side: true,
         run: async (stage) => {
-          const filling = { count, fillMs, delayMs: DELAY_MS };
+          const filling = { count, fillMs, dueAt: Date.now() + DELAY_MS };
           const { queue, fill } = await makeWholeBacklog(stage, "delayed", filling);
           const ready = await makeBacklog(stage, "delayed", drain);
           const work = { queue, count: ready.count, forMs: drain.forMs };

@@ -7,6 +7,7 @@ export const NOT_A_QUEUE: Readonly<Record<string, string>> = {
   "workers-4": REASON,
   "workers-8": REASON,
   "backlog-1000000": REASON,
+  due: REASON,
   delayed: REASON,
   progress: REASON,
   awaiting: REASON,
