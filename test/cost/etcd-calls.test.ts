@@ -1,6 +1,9 @@
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app.ts";
 import { defineTask } from "../../src/task/task.ts";
+import { compiledProgram } from "../support/compiled-program.ts";
 import { callsOf } from "../support/etcd-messages.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { noteEvents } from "../support/events.ts";
@@ -28,4 +31,13 @@ test("costs: tasks share their calls of etcd, when they are made and when they a
   const per1000 = (count: number) => (1_000 * count) / TASKS;
   expect(per1000(enqueued - before)).toBeLessThanOrEqual(AT_MOST.enqueue);
   expect(per1000(worked - enqueued)).toBeLessThanOrEqual(AT_MOST.work);
+});
+
+test("costs: a call of etcd that has ended does not wait for a full garbage collection", async () => {
+  await using server = await startEtcd({ line: "3.5" });
+  const program = compiledProgram(new URL("./survivors-program.ts", import.meta.url));
+  // About 450 bytes stay: tables that maps have replaced. The call itself has 2,000.
+  const flags = ["--expose-gc", "--jitless", "--no-incremental-marking"];
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, program, server.url]);
+  expect(Number.parseFloat(stdout)).toBeLessThan(1_500);
 });

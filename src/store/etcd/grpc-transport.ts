@@ -62,10 +62,13 @@ export class GrpcTransport implements Transport {
           else reject(error ?? new RpcError(RPC_CODE.INTERNAL, "an answer without a message"));
         },
       );
-      reply.send = () => {
+      // Not assigned directly: V8 creates a function that is assigned to a property in the old
+      // generation, and it would keep all of this call alive until the next full collection.
+      const send = () => {
         reply.stream = this.#request(method, headers, framed(request), reply);
       };
-      reply.send();
+      reply.send = send;
+      send();
       const heardAt = () => reply.stream?.movedAt ?? 0;
       cancelTimer = limitSilence(systemClock, { ms: timeoutMs, heardAt, mostMs }, () => {
         const slow = systemClock.monotonic() < heardAt() + timeoutMs;

@@ -20,6 +20,7 @@ import type { Seat } from "../take/seat.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { LogWriter } from "./log-writer.ts";
 import { ProgressReporter } from "./progress-reporter.ts";
+import type { Suspicion } from "./strays.ts";
 
 /** Dependencies of an {@link AttemptRun}. */
 export interface AttemptRunWorld {
@@ -69,6 +70,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   recorded: Promise<boolean> | undefined;
   /** The slot in which the handler runs. */
   seat: Seat | undefined;
+  /** Set once its handler is called. */
+  suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
   ended: ((end: AttemptReport) => void) | undefined;
   readonly #with: AttemptRunWorld;

@@ -32,6 +32,7 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events.ts";
 import { createIdSource, type IdSource } from "../../base/ids.ts";
 import { copyJson } from "../../base/json.ts";
+import { LinkedList } from "../../base/linked-list.ts";
 import { within } from "../../base/within.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
@@ -68,7 +69,7 @@ import { resultOfLast } from "./last-step.ts";
 import { wakeLeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
 import { patienceOf } from "./patience.ts";
-import { asSuspect, forgetSuspect } from "./strays.ts";
+import { Suspicion } from "./strays.ts";
 import {
   judgedNow,
   retryAtVerdict,
@@ -104,7 +105,7 @@ export class Executor {
   readonly awake: AwakeHandlers;
   readonly #with: ExecutorWorld;
   readonly #outcomes: OutcomeRecorder;
-  readonly #running = new Set<AttemptRun>();
+  readonly #running = new LinkedList<AttemptRun>();
   /** Source of the sequences of tasks that are steps. */
   #nextSequence: IdSource | undefined;
   /** Once set, no attempt starts any more. */
@@ -123,8 +124,7 @@ export class Executor {
 
   /** Whether an attempt at the task runs here. */
   runs(id: string): boolean {
-    for (const { attempt } of this.#running) if (attempt.id === id) return true;
-    return false;
+    return this.#running.items.some(({ attempt }) => attempt.id === id);
   }
 
   /** Runs one attempt to its end; leaves its `seat` as soon as it is free. Never rejects. */
@@ -133,7 +133,7 @@ export class Executor {
     const { id, state, ready } = attempt;
     const run = this.#runOf(attempt);
     run.batch = batch;
-    this.#running.add(run);
+    const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
     run.seat = seat;
     try {
@@ -147,11 +147,11 @@ export class Executor {
       publish("etask:loop:failed", { loop: `task ${id}`, error });
     } finally {
       run.stopTimers();
-      this.#running.delete(run);
+      remove();
       run.ended?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
-    forgetSuspect(attempt);
+    run.suspicion?.end();
     seat.leave();
   }
 
@@ -159,31 +159,31 @@ export class Executor {
   async giveBack(attempt: Attempt): Promise<void> {
     const run = this.#runOf(attempt);
     run.abort("preempted");
-    this.#running.add(run);
+    const remove = this.#running.add(run);
     try {
       await this.#record(run, await this.#decide(run));
     } catch (error) {
       publish("etask:loop:failed", { loop: `task ${attempt.id}`, error });
     } finally {
-      this.#running.delete(run);
+      remove();
     }
   }
 
   /** Tells all handlers to stop, with this reason. From now on no attempt starts. */
   abortAll(reason: AbortReason): void {
     this.#ended ??= reason;
-    for (const run of this.#running) run.abort(reason);
+    for (const run of this.#running.items) run.abort(reason);
   }
 
   /** The attempts that {@link running} counts, in the order in which they were taken. */
   get attempts(): Iterable<AttemptRun> {
-    return this.#running;
+    return this.#running.items;
   }
 
   /** Tells the handler of a task that it is cancelled. Returns whether the task runs here. */
   cancel(id: string, { cancel, revision }: Wish): boolean {
     let found = false;
-    for (const run of this.#running) {
+    for (const run of this.#running.items) {
       if (run.attempt.id !== id || revision < run.attempt.fence) continue;
       found = true;
       if (!run.wish) this.#cancel(run, cancel);
@@ -196,7 +196,7 @@ export class Executor {
    * decided already. Returns how many were given back.
    */
   async releaseAll(): Promise<number> {
-    const released = [...this.#running].map(async (run) => {
+    const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
       if (!decided) await this.#endIsolated(run);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
@@ -252,7 +252,9 @@ export class Executor {
     if (!run.aborted) {
       const { batch } = run;
       const decide = () => (batch ? together(batch) : begin.call(this, run));
-      return run.decided(() => asSuspect(run.attempt, batch !== undefined, decide));
+      const suspicion = new Suspicion(run.attempt, batch !== undefined);
+      run.suspicion = suspicion;
+      return run.decided(() => suspicion.around(decide));
     }
     run.handlerEnded = true;
     return run.wish ? { kind: "cancelled", cancel: cancelFacts(run.wish) } : { kind: "released" };

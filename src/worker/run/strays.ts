@@ -24,6 +24,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { systemClock } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
+import { LinkedList } from "../../base/linked-list.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { givenTo } from "../steps/loose-failures.ts";
 
@@ -42,8 +43,7 @@ const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 const handlers = new AsyncLocalStorage<Attempt | undefined>();
 const ENDED_MAX = 10;
 
-/** Running attempts, and whether the storage identifies them. */
-const running = new Map<Attempt, boolean>();
+const running = new LinkedList<Attempt>();
 /** The last attempts that have ended. */
 const ended: Attempt[] = [];
 let known = 0;
@@ -54,25 +54,37 @@ let named: { readonly source: Attempt; readonly at: number } | undefined;
 let raising = false;
 
 /**
- * Calls a handler. Unhandled errors from anywhere in it are assigned to its attempt, or to none if
- * it works for several tasks.
+ * The time in which a handler may cause unhandled errors. They are assigned to its attempt, or to
+ * none if it works for several tasks.
  */
-export function asSuspect<Out>(attempt: Attempt, isShared: boolean, handler: () => Out): Out {
-  const isKnown = !isShared && (IS_CHEAP || (attempt.state.lost ?? 0) > 0 || known > 0);
-  running.set(attempt, isKnown);
-  if (isKnown) known += 1;
-  return known > 0 ? handlers.run(isKnown ? attempt : undefined, handler) : handler();
-}
+export class Suspicion {
+  readonly #attempt: Attempt;
+  /** Whether the storage identifies the attempt. */
+  readonly #isKnown: boolean;
+  readonly #remove: () => void;
 
-/** Takes note that a handler has ended or was not called. */
-export function forgetSuspect(attempt: Attempt): void {
-  if (running.get(attempt)) {
-    known -= 1;
-    if (known === 0 && !IS_CHEAP) handlers.disable();
+  constructor(attempt: Attempt, isShared: boolean) {
+    this.#attempt = attempt;
+    this.#isKnown = !isShared && (IS_CHEAP || (attempt.state.lost ?? 0) > 0 || known > 0);
+    this.#remove = running.add(attempt);
+    if (this.#isKnown) known += 1;
   }
-  if (!running.delete(attempt)) return;
-  ended.push(attempt);
-  if (ended.length > ENDED_MAX) ended.shift();
+
+  /** Calls the handler. */
+  around<Out>(handler: () => Out): Out {
+    return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
+  }
+
+  /** Called once, when the handler has ended. */
+  end(): void {
+    if (this.#isKnown) {
+      known -= 1;
+      if (known === 0 && !IS_CHEAP) handlers.disable();
+    }
+    this.#remove();
+    ended.push(this.#attempt);
+    if (ended.length > ENDED_MAX) ended.shift();
+  }
 }
 
 /** Calls `witness` when such an error ends the process, until the returned function is called. */
@@ -150,7 +162,7 @@ function name(error: unknown, source = handlers.getStore()): void {
 
 /** Publishes the error with its task or, if unknown, with all possible ones, newest first. */
 function tell(error: unknown, source: Attempt | undefined): void {
-  const attempts = source ? [source] : [...ended, ...running.keys()].reverse();
+  const attempts = source ? [source] : [...ended, ...running.items].reverse();
   const tasks = attempts.map(({ id, ready }) => ({ id, name: ready.name }));
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
 }

@@ -65,11 +65,12 @@ export class HandlerRest {
     };
     const leave = this.#with.awake.begin({ tire });
     const forget = onAbort(this.#host.signal, this.#ring);
-    this.#end = () => {
+    const end = () => {
       leave();
       forget();
       this.#end = undefined;
     };
+    this.#end = end;
     this.#host.rest();
   }
 
