@@ -10,7 +10,7 @@ export const START_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/shard-follower.ts",
-        find: "          if (events.length > 0) this.#with.changed();\n",
+        find: "          if (isNews) this.#with.changed();\n",
         replace: "",
       },
     ],

@@ -12,17 +12,21 @@ const POOL_BYTES = 4096;
 const pool = Buffer.alloc(POOL_BYTES);
 let used = POOL_BYTES;
 
-function take(length: number): Buffer {
+/** Where in the pool the next unused bytes are. */
+function take(length: number): number {
   if (used + length > POOL_BYTES) {
     randomFillSync(pool);
     used = 0;
   }
   used += length;
-  return pool.subarray(used - length, used);
+  return used - length;
 }
 
 /** The operating system's randomness, read in blocks because a system call per number is slow. */
 export const systemRandom: Random = {
-  next: () => take(6).readUIntBE(0, 6) / 2 ** 48,
-  hex: (length) => take(length).toString("hex"),
+  next: () => pool.readUIntBE(take(6), 6) / 2 ** 48,
+  hex: (length) => {
+    const start = take(length);
+    return pool.toString("hex", start, start + length);
+  },
 };

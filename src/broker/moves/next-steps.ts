@@ -37,8 +37,12 @@ export function stepsAfter({ state }: Sleeper, id: string): readonly NextStep[] 
 
 /** The other steps whose states must be read when `id` ends. */
 export function othersOf(sleeper: Sleeper, id: string): string[] {
-  const all = stepsAfter(sleeper, id).flatMap(({ after }) => after);
-  return [...new Set(all)].filter((other) => other !== id);
+  const others: string[] = [];
+  for (const { after } of sleeper.state?.asleep?.next ?? []) {
+    if (after.length === 1 || !after.includes(id)) continue;
+    for (const other of after) if (other !== id && !others.includes(other)) others.push(other);
+  }
+  return others;
 }
 
 /**

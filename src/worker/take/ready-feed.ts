@@ -74,10 +74,14 @@ export class ReadyFeed {
     return scanning;
   }
 
-  /** Applies an event of the watch. */
-  apply(event: WatchEvent): void {
-    if (event.type === "delete") this.window.remove(event.key, event.modRevision);
-    else this.insert(event.entry);
+  /**
+   * Applies an event of the watch. Returns whether it may matter for the next take: most deletions
+   * only confirm this worker's own takes.
+   */
+  apply(event: WatchEvent): boolean {
+    if (event.type === "delete") return !!this.window.remove(event.key, event.modRevision);
+    this.insert(event.entry);
+    return true;
   }
 
   /** Adds an entry if it belongs in the window; `read`: the same, if it was decoded already. */

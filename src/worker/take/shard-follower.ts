@@ -61,8 +61,9 @@ export class ShardFollower {
         await this.refill();
         const ends = AbortSignal.any([signal, round.signal]);
         for await (const { events } of store.watch(range, { after, signal: ends })) {
-          for (const event of events) this.#feed.apply(event);
-          if (events.length > 0) this.#with.changed();
+          let isNews = false;
+          for (const event of events) isNews = this.#feed.apply(event) || isNews;
+          if (isNews) this.#with.changed();
         }
       } catch (error) {
         if (!(error instanceof HistoryLostError)) throw error;
@@ -109,6 +110,7 @@ export class ShardFollower {
 
   /** Refills in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
+    if (!this.#feed.isLow) return;
     this.refill().catch(() => {
       if (this.#retryDue) return;
       this.#retryDue = true;

@@ -21,6 +21,7 @@
  * settings of its queue have changed, its tasks go back to their windows, and the settings are
  * noted. If it fails for another reason, they go back after a pause.
  */
+import { onAbort } from "../../base/aborted.ts";
 import { nextTurn } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { pause } from "../../base/loop.ts";
@@ -145,7 +146,8 @@ export class Taker {
     const stop = () => {
       this.#isTaking = false;
     };
-    signal.addEventListener("abort", stop, { once: true });
+    // Each wait below shares this listener, instead of adding and removing one.
+    const forget = onAbort(signal, stop);
     this.#isTaking = !signal.aborted;
     try {
       while (!signal.aborted) {
@@ -163,7 +165,7 @@ export class Taker {
         if (this.#takes.size > 0) await nextTurn(this.#with.world.clock);
       }
     } finally {
-      signal.removeEventListener("abort", stop);
+      forget();
       stop();
       this.#stealing.end();
       this.#with.probation.end();

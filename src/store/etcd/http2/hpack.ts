@@ -67,8 +67,19 @@ function encodeNumber(value: number, bits: number, flag: number): Buffer {
   return Buffer.from([...bytes, rest]);
 }
 
+/** The blocks that were decoded last: nearly every answer begins and ends with the same two. */
+const recent: { readonly bytes: Buffer; readonly fields: Fields }[] = [];
+const RECENT_MAX = 4;
+
 /** Decodes a block of fields. @throws RangeError when it is not valid. */
 export function decodeFields(block: Uint8Array): Fields {
+  for (const { bytes, fields } of recent) if (bytes.equals(block)) return fields;
+  const fields = readFields(block);
+  if (recent.unshift({ bytes: Buffer.from(block), fields }) > RECENT_MAX) recent.pop();
+  return fields;
+}
+
+function readFields(block: Uint8Array): Fields {
   const reader = new BlockReader(block);
   const fields = new Map<string, string>();
   while (!reader.ended) {

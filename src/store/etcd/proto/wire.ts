@@ -1,4 +1,5 @@
 import protobuf from "protobufjs/minimal.js";
+import { remember } from "../../../base/remember.ts";
 import { Writer } from "./writer.ts";
 
 export type { Writer } from "./writer.ts";
@@ -49,9 +50,23 @@ export function readInt64Text(reader: Reader): string {
   return String(BigInt.asIntN(64, readVarint(reader)));
 }
 
+/** Texts by their bytes: every answer repeats the ids of its cluster and its member. */
+const texts = new Map<string, string>();
+const TEXTS_MAX = 64;
+
 /** Reads a `uint64` as decimal text. */
 export function readUint64Text(reader: Reader): string {
-  return String(BigInt.asUintN(64, readVarint(reader)));
+  const { buf, pos, len } = reader;
+  let end = pos;
+  while (end < len && (buf[end++] as number) >= 128);
+  const bytes = (buf as Buffer).toString("latin1", pos, end);
+  let text = texts.get(bytes);
+  if (text === undefined) {
+    text = String(BigInt.asUintN(64, readVarint(reader)));
+    remember(texts, bytes, text, TEXTS_MAX);
+  }
+  reader.pos = end;
+  return text;
 }
 
 /** Built from plain numbers, because each step with a `bigint` would allocate an object. */
