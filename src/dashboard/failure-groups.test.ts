@@ -20,6 +20,12 @@ test.each([
     "Cannot write /var/lib/a.csv to disk",
     "Cannot write C:\\tmp\\b to disk",
   ],
+  [
+    "Unsupported format: …",
+    "Unsupported format: products/2026/shoes-17-final(2).jpg",
+    "Unsupported format: ./uploads/hat.heic",
+    "Unsupported format: /srv/a.d/b",
+  ],
   ["order.items is not iterable", "order.items is not iterable"],
   ["Yes and/or no in main.ts", "Yes and/or no in main.ts"],
 ])("errors are alike: %s", (common, ...messages) => {

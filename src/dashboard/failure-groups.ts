@@ -88,7 +88,8 @@ const PARTS_THAT_DIFFER: readonly RegExp[] = [
   /\b[a-z][\w-]*(?:\.[\w-]+)*:\d{2,5}\b/gi,
   /\b(?:[\w-]+\.){2,}[a-z]{2,}\b/gi,
   /\b(?:[\w-]+\.)+(?:com|org|net|io|dev|cloud|example|internal|local|lan)\b/gi,
-  // Paths of files.
+  // Paths of files: those that end like the name of a file, and those that begin at the root.
+  /(?<![\w./\\…@%+~-])[\w.@%+~-]*(?:\/[\w.@%+~()-]+)+\.[a-z][a-z\d]{0,4}\b(?!\/)/gi,
   /(?<![\w./…])(?:[a-z]:)?(?:[\\/][\w.@%+~-]+){2,}/gi,
   // Numbers and ids.
   /\b(?=\w*\d)[\w-]{6,}\b|\d+(?:\.\d+)*/g,
