@@ -33,8 +33,7 @@ export async function readSomeTasks({ tasks }: App): Promise<number> {
 
 /** The finding about the reported records, among those of this many tasks. */
 export function recordFindings({ met }: RecordListener, tasks: number): Finding {
-  if (met.size === 0)
-    return ok("records", `nothing damaged among those of ${counted(tasks, "task")}`);
+  if (met.size === 0) return ok("records", `no damaged record in ${counted(tasks, "task")}`);
   const [first = ""] = met.values();
   const least = met.size < KEYS_MAX ? "" : ", at least";
   return warning(

@@ -12,7 +12,7 @@ export async function checkSchedules({ schedules }: App): Promise<Finding> {
   const { items } = await schedules.list({ limit: SCHEDULES_MAX });
   const dropped = items.filter(({ nextRun, declared }) => nextRun && declared?.droppedAt);
   const names = dropped.map(({ name }) => name);
-  if (names.length === 0) return ok("schedules", "none runs that the code of its app has no more");
+  if (names.length === 0) return ok("schedules", "none is left over from older code");
   return warning(
     "schedules",
     `the code of their app has these no more, and they go on: ${firstFew(names, 5)}`,

@@ -1,13 +1,14 @@
 /** What people do all day with a list of tasks, in a real browser. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { aborted } from "../../src/base/aborted.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { createClient } from "../../src/client/index.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { extent } from "../support/extent.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
-import { failAll, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const mail = defineTask({
   name: "mail",
@@ -17,6 +18,36 @@ const mail = defineTask({
 });
 
 const stories = {
+  "at 1,024 pixels no table loses a column, however long the names": async (browser: Browser) => {
+    const name = "report.monthly-revenue-by-country-and-product-category-for-accounting";
+    const report = defineTask({
+      name,
+      limit: { running: 1 },
+      run: async (_: null, { progress, signal }) => {
+        progress(40);
+        await aborted(signal);
+      },
+    });
+    await using served = await serveDashboard([report]);
+    const { app } = served;
+    const cron = { cron: "0 6 1 * *", timeZone: "America/Argentina/Buenos_Aires" };
+    await app.schedules.create(`${name}.monthly`, { task: report, input: null, ...cron });
+    const first = await report.delay(null, { id: `${name}-1` });
+    await report.delay(null, { id: `${name}-2` });
+    await app.createWorker({ drain: 0 }).start();
+    await expect.poll(async () => (await first.state()).progress?.percent).toBe(40);
+    const look = { width: 1_024, colorScheme: "light" } as const;
+    await using watched = await openPage(browser, served.url, look);
+    const { page } = watched;
+    const hidden = `[...document.querySelectorAll(".scroll")].map((t) => t.scrollWidth - t.clientWidth)`;
+    for (const hash of ["tasks", "schedules", "workers", "kinds", "limits", `limit/${name}`]) {
+      await goTo(page, hash);
+      await page.getByRole("row").filter({ hasText: name }).first().waitFor();
+      expect([hash, await page.evaluate(hidden)]).toEqual([hash, [0]]);
+    }
+    await goTo(page, "limits");
+    await page.getByRole("cell", { name: "full" }).waitFor();
+  },
   "a task opens beside the list, which stays as it is": async (browser: Browser) => {
     await using served = await serveDashboard([mail]);
     const ids = ["a", "b", "c"].map((id) => ({ id: `mail-${id}` }));
@@ -123,5 +154,5 @@ describe("every day", () => {
   afterAll(() => browser.close());
 
   const all = Object.entries(stories);
-  test.each(extent(all.slice(0, 1), all))("%s", (_name, story) => story(browser));
+  test.each(extent(all.slice(0, 2), all))("%s", (_name, story) => story(browser));
 });

@@ -111,7 +111,7 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
       {({ [kind]: number, per }) => {
         const next = { kind, count: Number(number), perMs: Number(per), waiting, runMs };
         const takes = timeText(next);
-        if (!takes) return "What has started goes on.";
+        if (!takes) return "Running tasks are not affected.";
         const whose = of.keyed && !row ? " of the key with most" : "";
         const now = timeText({ kind, count, perMs, waiting, runMs });
         const before =

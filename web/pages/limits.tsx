@@ -1,5 +1,6 @@
 import type { LimitAnswer, LimitList } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
+import { shortId } from "../ids.ts";
 import { Answer, Heading, Table } from "../parts/basics.tsx";
 import { Numbers } from "../parts/numbers.tsx";
 import { useStill } from "../parts/still.tsx";
@@ -44,7 +45,7 @@ export function LimitsPage() {
                   <td class="number">{usedText(each)}</td>
                   <td class="number">{each.waiting.toLocaleString("en")}</td>
                   <td>
-                    <Pauses of={each.paused} />
+                    <LimitState of={each} />
                   </td>
                 </tr>
               ))}
@@ -61,13 +62,16 @@ function usedText({ kind, used, usedExact }: Limit): string {
   return kind === "ready" ? "–" : `${used.toLocaleString("en")}${usedExact ? "" : "+"}`;
 }
 
-function Pauses({ of }: { readonly of: readonly Pause[] }) {
-  const all = of.find(({ key }) => key === undefined);
+function LimitState({ of: limit }: { readonly of: Limit }) {
+  const { paused, keyed, kind, used, count, waiting } = limit;
+  const all = paused.find(({ key }) => key === undefined);
   if (all) return <PauseState of={all} />;
-  if (of.length === 0) return <span class="faint">open</span>;
-  return (
-    <span class="state scheduled">{of.length === 1 ? "1 key" : `${of.length} keys`} paused</span>
-  );
+  if (paused.length > 0) {
+    const keys = paused.length === 1 ? "1 key" : `${paused.length} keys`;
+    return <span class="state scheduled">{keys} paused</span>;
+  }
+  const isFull = !keyed && kind !== "ready" && waiting > 0 && used >= count;
+  return isFull ? <span class="state scheduled">full</span> : <span class="faint">open</span>;
 }
 
 function PauseState({ of: { until } }: { readonly of: Pause }) {
@@ -120,7 +124,7 @@ function LimitFacts({
         of={[
           ["In use", usedText(of), !of.keyed && of.kind !== "ready" && `of ${of.count}`],
           ["Waiting", waiting, oldest && <>the first for {<Since at={oldest.since} />}</>],
-          ...(takes ? ([["All have started in", takes, "at the earliest"]] as const) : []),
+          ...(takes ? ([["Time to clear", takes, "at the earliest"]] as const) : []),
         ]}
       />
       {paused && (
@@ -184,7 +188,7 @@ function Waiters({
       <h2>{total > of.length ? `The first ${of.length} that wait` : "Who waits"}</h2>
       <Table
         label="Who waits"
-        head={["Task", "Waits for", ...(isKeyed ? ["Key"] : []), "Queue", "Id"]}
+        head={["Task", "Waiting for", ...(isKeyed ? ["Key"] : []), "Queue", "Id"]}
       >
         {of.map(({ id, name, queue, key, since }) => (
           <tr key={id}>
@@ -199,7 +203,7 @@ function Waiters({
               <a href={linkTo("queue", queue)}>{queue}</a>
             </td>
             <td class="cut">
-              <code>{id}</code>
+              <code title={id}>{shortId(id)}</code>
             </td>
           </tr>
         ))}
@@ -260,8 +264,8 @@ function Holders({ of: { tasks, used } }: { readonly of: Key }) {
       {shown.map((id, index) => (
         <span key={id}>
           {index > 0 && ", "}
-          <a class="id" href={linkTo("task", id)}>
-            {id}
+          <a class="id" href={linkTo("task", id)} title={id}>
+            {shortId(id)}
           </a>
         </span>
       ))}

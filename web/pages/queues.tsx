@@ -38,7 +38,7 @@ export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
   return (
     <Table
       label="Queues"
-      head={["Queue", "Waiting", "Waits since", "Running", "Slots", "Workers", "State"]}
+      head={["Queue", "Waiting", "Longest wait", "Running", "Slots", "Workers", "State"]}
     >
       {standing.map(({ item: queue, isGone }) => (
         <tr key={queue.queue} class={isGone ? "gone" : ""}>
@@ -47,8 +47,7 @@ export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
           </th>
           <td class="number">{queue.waiting.toLocaleString("en")}</td>
           <td>
-            {queue.waitingSince && !queue.oldestExact && "at least "}
-            <Ago at={waitsSince(queue)} />
+            <LongestWait of={queue} />
           </td>
           <td class="number">{queue.running.toLocaleString("en")}</td>
           <td class="number">{queue.slots.toLocaleString("en")}</td>
@@ -68,6 +67,17 @@ function waitsSince({ waitingSince, held = [] }: Queue): string | undefined {
   return times.toSorted()[0];
 }
 
+function LongestWait({ of: queue }: { readonly of: Queue }) {
+  const since = waitsSince(queue);
+  if (since === undefined) return <span class="faint">–</span>;
+  return (
+    <>
+      {queue.waitingSince && !queue.oldestExact && "at least "}
+      <Since at={since} />
+    </>
+  );
+}
+
 function QueueState({ of: { paused, workers, waiting, held = [] } }: { readonly of: Queue }) {
   const [worst] = held;
   if (paused) return <span class="state scheduled">paused</span>;
@@ -77,7 +87,7 @@ function QueueState({ of: { paused, workers, waiting, held = [] } }: { readonly 
     const look = reason.code === "unknown-kind" ? "failed" : idle ? "pending" : "scheduled";
     return <span class={`state ${look}`}>waits for {waitFor}</span>;
   }
-  return <span class="faint">works</span>;
+  return <span class="faint">active</span>;
 }
 
 /** One queue: its workers, its settings, its waiting tasks. */
@@ -135,7 +145,7 @@ function QueueFacts({
           ["Done per minute", rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate)],
           ...(waiting > 0 && rate > 0
             ? ([
-                ["All have started in", durationText((waiting / rate) * MINUTE_MS), "at this pace"],
+                ["Time to clear", durationText((waiting / rate) * MINUTE_MS), "at this pace"],
               ] as const)
             : []),
         ]}

@@ -33,8 +33,8 @@ export function SchedulesPage() {
                   <th scope="row">
                     <a href={linkTo("schedule", schedule.name)}>{schedule.name}</a>
                   </th>
-                  <td>{schedule.task}</td>
-                  <td>{rhythmText(schedule)}</td>
+                  <td class="words">{schedule.task}</td>
+                  <td class="words">{rhythmText(schedule)}</td>
                   <td>
                     {schedule.declared?.droppedAt && (
                       <span class="state failed" title="The app no longer declares it.">

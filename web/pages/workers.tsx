@@ -1,5 +1,6 @@
 import type { LostWorkerRow, WorkerList, WorkerRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
+import { shortId } from "../ids.ts";
 import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { linkTo } from "../state.ts";
@@ -28,7 +29,7 @@ export function WorkersPage() {
               </>
             )}
             {rows.map((row) => (
-              <Obstacle key={row.id} of={row} />
+              <Obstacle key={row.id} of={{ ...row, name: nameAmong(rows, row) }} />
             ))}
             {versions.size > 1 && (
               <p class="note warn">
@@ -44,29 +45,28 @@ export function WorkersPage() {
   );
 }
 
+/** Without names of their own, the workers of a host are told apart by their processes. */
+function nameAmong(rows: readonly WorkerRow[], { id, name, pid }: Omit<WorkerRow, "pace">): string {
+  return rows.some((other) => other.name === name && other.id !== id) ? `${name} ${pid}` : name;
+}
+
 function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
   const byName = rows.toSorted((a, b) => (`${a.name} ${a.id}` < `${b.name} ${b.id}` ? -1 : 1));
-  // Without names of their own, the workers of a host are told apart by their processes.
-  const isTwin = ({ id, name }: Pick<WorkerRow, "id" | "name">) =>
-    rows.some((other) => other.name === name && other.id !== id);
   return (
     <Table
       label="Workers"
       name="workers"
-      head={["Worker", "Slots", "Runs now", "Per minute", "Run time", "Failed", "Since"]}
+      head={["Worker", "Slots", "Runs now", "Per minute", "Run time", "Failed", "Started"]}
     >
       {byName.map(({ pace, ...worker }) => (
         <tr key={worker.id}>
           <th scope="row">
-            <a href={linkTo("worker", worker.id)}>
-              {worker.name}
-              {isTwin(worker) && ` ${worker.pid}`}
-            </a>
+            <a href={linkTo("worker", worker.id)}>{nameAmong(rows, worker)}</a>
           </th>
           <td class="number">
             {worker.running} / {worker.concurrency}
           </td>
-          <td class="cut">
+          <td class="words">
             <RunsNow of={worker} />
           </td>
           <td class="number">{rateText(pace?.perMinute)}</td>
@@ -118,7 +118,7 @@ function Obstacle({ of: { name, obstacle } }: { readonly of: WorkerRow }) {
     <p class="note warn">
       Worker {name} has a free slot and {obstacle.text}.{" "}
       <span class="faint">
-        That began <Ago at={obstacle.at} />.
+        For <Since at={obstacle.at} /> now.
       </span>
     </p>
   );
@@ -171,7 +171,7 @@ function Agents({ of }: { readonly of: WorkerList["agents"] }) {
   return (
     <>
       <h2>Agents</h2>
-      <Table label="Agents" head={["Agent", "Address", "Methods", "Labels", "Since"]}>
+      <Table label="Agents" head={["Agent", "Address", "Methods", "Labels", "Started"]}>
         {of.map((agent) => (
           <tr key={agent.name}>
             <th scope="row">{agent.name}</th>
@@ -270,7 +270,7 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
                 </th>
                 <td>{since && <Since at={since} />}</td>
                 <td class="cut">
-                  <code>{id}</code>
+                  <code title={id}>{shortId(id)}</code>
                 </td>
               </tr>
             ))}

@@ -46,7 +46,7 @@ export function Counts({
         ))}
       </ul>
       <details>
-        <summary>Some of them</summary>
+        <summary>Show tasks</summary>
         <ul class="plain">
           {examples.map(({ name, id = "", state, word }) => (
             <li key={id}>

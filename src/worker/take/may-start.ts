@@ -76,7 +76,7 @@ const TAKING = obstacle("taking", (queue) => `takes what is first in queue ${que
 /** Tasks that wait for a permit are never the head of a window, so no rule below sees them. */
 export const NO_PERMIT: StartObstacle = obstacle(
   "limit",
-  (queue) => `starts no more tasks of queue ${queue} than their limits let`,
+  (queue) => `starts no more tasks of queue ${queue} than their limits allow`,
 );
 
 /** Tasks that this worker never runs. */
