@@ -1,6 +1,6 @@
 /**
  * Prints how many bytes of a call of the store at the given URL outlive minor garbage collections,
- * whose pauses grow with them. Needs `--expose-gc`, and an old space that is not collected meanwhile.
+ * whose pauses grow with them. Needs `--expose-gc`, and no full collection meanwhile.
  */
 import { openStore } from "../../src/store/open-store.ts";
 
