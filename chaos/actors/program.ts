@@ -135,7 +135,9 @@ function noteEvents(): void {
   });
   subscribe("etask:loop:failed", (event) => {
     const { loop, error } = event as Events["etask:loop:failed"];
-    if (!isEtaskError(error)) broken(loop, error);
+    // Older versions are known to build commits that are invalid.
+    const isInvalid = isEtaskError(error) && error.code === "INVALID_COMMIT" && !setup.mixed;
+    if (!isEtaskError(error) || isInvalid) broken(loop, error);
   });
   process.on("unhandledRejection", (error) => broken("nobody handled", error));
   process.on("uncaughtException", (error) => {

@@ -333,7 +333,7 @@ function calmFrom({ rates, incidents }: Plan): number {
 function noteErrors(world: World): Disposable {
   const failed = (event: unknown) => {
     const { loop, error } = event as Events["etask:loop:failed"];
-    const passes = isEtaskError(error) && error.code !== "STORE_DENIED";
+    const passes = isEtaskError(error) && !["STORE_DENIED", "INVALID_COMMIT"].includes(error.code);
     if (!passes) world.fail("I15", loop, `it threw ${stackOf(error)}`);
   };
   const unhandled = (error: unknown) => {

@@ -185,3 +185,14 @@ test("beat: stopping it ends its loops and leaves no timer; it is safe before th
   await running.stop();
   expect(clock.untilNextTimer()).toBeUndefined();
 });
+
+test("promoter: an outdated entry beside the right one of the same task holds up nobody", async () => {
+  const { clock, schedule, stateOf, keys, beat } = setup();
+  schedule("twice", clock.now() - 2);
+  for (const id of ["twice", "other"]) schedule(id, clock.now() - 1);
+  await using running = beat();
+  running.start();
+  await clock.advance(2_000);
+  expect([stateOf("twice"), stateOf("other")]).toEqual(["pending", "pending"]);
+  expect(keys("due/")).toEqual([]);
+});

@@ -15,7 +15,7 @@
  */
 import { Wakeup } from "../base/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
-import { commitBulk } from "../coordination/commit-bulk.ts";
+import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
@@ -156,7 +156,7 @@ class Callers implements ActingSink {
         parts.filter((part) => part !== undefined),
       );
       if (error !== undefined) throw error;
-      changed ||= !outcomes.every((each) => each?.kind === "done" && each.result.applied);
+      changed ||= !outcomes.every(isApplied);
     }
     return changed ? most : entries.length;
   }

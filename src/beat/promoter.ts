@@ -15,7 +15,7 @@
 import { sleepOnPart } from "../broker/moves/forgotten.ts";
 import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
-import { type BulkOutcome, commitBulk } from "../coordination/commit-bulk.ts";
+import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { currentState } from "../task/current.ts";
@@ -61,10 +61,6 @@ async function promote(store: Store, entries: readonly Entry[], now: number): Pr
   );
   const left = ours.filter((due) => !promoted.has(due));
   return promoteRead(store, left, now);
-}
-
-function isApplied(outcome: BulkOutcome | undefined): boolean {
-  return outcome?.kind === "done" && outcome.result.applied;
 }
 
 /** The copy of the spec in the entry, if it suffices for a promotion. */

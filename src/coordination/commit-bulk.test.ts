@@ -79,3 +79,11 @@ test("bulk: an error that is not the store's leaves everything open", async () =
   const { outcomes } = await commitBulk(store, partsOf(2));
   expect(outcomes).toEqual(new Array(2).fill({ kind: "missing", applied: "unknown" }));
 });
+
+test("bulk: parts that name the same key are judged one after the other", async () => {
+  const { store } = setup();
+  const { outcomes, error } = await commitBulk(store, [...partsOf(2), ...partsOf(3)]);
+  expect(error).toBeUndefined();
+  const applied = outcomes.map((outcome) => outcome.kind === "done" && outcome.result.applied);
+  expect(applied).toEqual([true, true, false, false, true]);
+});

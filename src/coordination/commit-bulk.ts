@@ -11,7 +11,7 @@
 import { COMMIT_PARTS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../store/limits.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
-import { StoreError } from "../store/store-errors.ts";
+import { InvalidCommitError, StoreError } from "../store/store-errors.ts";
 
 const CHUNKS_IN_FLIGHT = 4;
 
@@ -20,30 +20,48 @@ export type BulkOutcome =
   | { readonly kind: "done"; readonly result: PartResult }
   | { readonly kind: "missing"; readonly applied: "no" | "unknown" };
 
+/** Whether a part is known to have been applied. */
+export function isApplied(outcome: BulkOutcome | undefined): boolean {
+  return outcome?.kind === "done" && outcome.result.applied;
+}
+
 /** The outcomes in the order of the parts, and the first error, if any. */
 export interface BulkReport {
   readonly outcomes: readonly BulkOutcome[];
   readonly error: unknown;
 }
 
-/** Commits any number of independent parts. Never rejects because of the store. */
+/**
+ * Commits any number of parts, in no particular order. Never rejects because of the store.
+ *
+ * Parts may name the same keys, as those for two index entries of one task do, or the ends of two
+ * steps of one parent. Their guards then decide between them.
+ */
 export async function commitBulk(store: Store, parts: readonly Part[]): Promise<BulkReport> {
   const outcomes: BulkOutcome[] = parts.map(() => ({ kind: "missing", applied: "no" }));
   const chunks = chunksOf(parts);
   let failure: { error: unknown } | undefined;
+  const send = async (from: number, to: number): Promise<void> => {
+    try {
+      const results = await store.commit(parts.slice(from, to));
+      for (const [index, result] of results.entries()) {
+        outcomes[from + index] = { kind: "done", result };
+      }
+    } catch (error) {
+      // Parts seldom share a key, so that is left to the store to notice, before it sends anything.
+      if (error instanceof InvalidCommitError && !error.cause && to - from > 1) {
+        const each = Array.from({ length: to - from }, (_, at) => send(from + at, from + at + 1));
+        await Promise.all(each);
+        return;
+      }
+      failure ??= { error };
+      const applied = error instanceof StoreError ? error.applied : "unknown";
+      outcomes.fill({ kind: "missing", applied }, from, to);
+    }
+  };
   const lane = async () => {
     for (let chunk = chunks.next(); !failure && !chunk.done; chunk = chunks.next()) {
-      const { from, to } = chunk.value;
-      try {
-        const results = await store.commit(parts.slice(from, to));
-        for (const [index, result] of results.entries()) {
-          outcomes[from + index] = { kind: "done", result };
-        }
-      } catch (error) {
-        failure ??= { error };
-        const applied = error instanceof StoreError ? error.applied : "unknown";
-        outcomes.fill({ kind: "missing", applied }, from, to);
-      }
+      await send(chunk.value.from, chunk.value.to);
     }
   };
   await Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, lane));

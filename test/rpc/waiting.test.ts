@@ -3,6 +3,7 @@ import { aborted } from "../../src/base/aborted.ts";
 import { nextTurn, systemClock } from "../../src/base/clock.ts";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { defineTask } from "../../src/index.ts";
+import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { TaskHandle } from "../../src/task/handle.ts";
@@ -68,6 +69,19 @@ test("waiting: an agent that takes one call at a time is given one after the oth
   expect(most).toBe(1);
   // Later ones may be called while the one before has not ended, and then come back after others.
   expect(order[0]).toBe(2);
+});
+
+test("waiting: an entry that an older version has left of a task holds up nobody", async () => {
+  const touch = defineTouch("node-1");
+  await using fleet = await openFleet([touch]);
+  const handles = await touch.delayMany([{ n: 0 }, { n: 1 }]);
+  await Promise.all(handles.map(untilPutOff));
+  // Such a version promotes a task without deleting its entry, and it waits again in another place.
+  const left = `call/node-1/4${"0".repeat(26)}/${handles[0]?.id}`;
+  await fleet.store.commit([{ guards: [], writes: [put(left, Buffer.from('{"v":1}'))] }]);
+  await fleet.agent({ methods: { touch: ({ n }: { n: number }) => n } });
+  expect(await Promise.all(handles.map((handle) => handle.result(WAIT)))).toEqual([0, 1]);
+  await expect.poll(() => callsIn(fleet.store)).toBe(0);
 });
 
 test("waiting: a task goes on when another agent has the labels", async () => {

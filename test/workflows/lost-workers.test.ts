@@ -116,3 +116,30 @@ test("lost workers: inputs of a chunk are steps, too", async () => {
   expect(view).toMatchObject({ state: "succeeded", result: 10 });
   expect(killed).toBe(4);
 });
+
+test("lost workers: steps that end with their rescue tell their parent one after the other", async () => {
+  await using world = createWorld();
+  let begun = 0;
+  const deaf = defineTask({
+    name: "deaf",
+    run: (_: number) => {
+      begun += 1;
+      return new Promise<never>(() => {});
+    },
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: unknown, ctx) =>
+      ctx.all([ctx.run(deaf, 1, { as: "a" }), ctx.run(deaf, 2, { as: "b" })]),
+  });
+  const app = await world.app([flow, deaf]);
+  const handle = await flow.delay(undefined, { id: "flow" });
+  const { kill } = await startMortalWorker(world, [flow, deaf]);
+  await world.until(async () => begun === 2 && (await handle.state()).state === "scheduled");
+  await kill();
+  for (const id of ["flow/a", "flow/b"]) await world.drive(app.tasks.cancel(id, { grace: "1h" }));
+  await app.createWorker().start();
+  await world.clock.advance(30_000);
+  const states = ["flow/a", "flow/b", "flow"].map(async (id) => (await app.tasks.get(id))?.state);
+  expect(await Promise.all(states)).toEqual(["cancelled", "cancelled", "failed"]);
+});

@@ -18,6 +18,7 @@
 import { publish } from "../../base/events.ts";
 import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
+import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, keyAbsent, type Part } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
@@ -263,9 +264,11 @@ async function commit(
   { worker: from, by }: RescueOf,
   rescues: readonly Rescue[],
 ): Promise<string[]> {
-  const results = await store.commit(rescues.map(({ part }) => part));
+  const parts = rescues.map(({ part }) => part);
+  const { outcomes, error } = await commitBulk(store, parts);
+  if (error !== undefined) throw error;
   return rescues.flatMap(({ id, state }, index) => {
-    if (!results[index]?.applied) return [id];
+    if (!isApplied(outcomes[index])) return [id];
     publish("etask:task:rescued", { id, from, by, state });
     return [];
   });

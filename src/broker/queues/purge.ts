@@ -12,7 +12,7 @@
 import { CLOCKS_APART_MS, type Clock } from "../../base/clock.ts";
 import { INSTANT_MS_MAX } from "../../base/date.ts";
 import { inLanes } from "../../base/lanes.ts";
-import { commitBulk } from "../../coordination/commit-bulk.ts";
+import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { afterKey, type KeyRange } from "../../store/range.ts";
@@ -149,12 +149,7 @@ async function removeFresh(store: Store, waiting: readonly WaitingTask[]): Promi
     fresh.flatMap(({ part }) => part ?? []),
   );
   if (error !== undefined) throw error;
-  const gone = new Set(
-    fresh.filter((_, index) => {
-      const outcome = outcomes[index];
-      return outcome?.kind === "done" && outcome.result.applied;
-    }),
-  );
+  const gone = new Set(fresh.filter((_, index) => isApplied(outcomes[index])));
   return waiting.filter((task) => !gone.has(task));
 }
 
