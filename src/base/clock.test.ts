@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { systemClock } from "./clock.ts";
 import { createDeferred } from "./deferred.ts";
 
@@ -51,4 +51,11 @@ test("clock: the next turn comes after everything that is ready now", async () =
   order.push("now");
   await turned.promise;
   expect(order).toEqual(["now", "microtask", "turn"]);
+});
+
+test("clock: a time that has passed is due at once, without a warning of Node", async () => {
+  using warn = vi.spyOn(process, "emitWarning");
+  await new Promise<void>((resolve) => systemClock.after(-0.05, resolve));
+  await systemClock.sleep(-1);
+  expect(warn).not.toHaveBeenCalled();
 });

@@ -45,13 +45,14 @@ export const systemClock: Clock = {
   monotonic: openBunClock() ?? (() => Number(process.hrtime.bigint()) / 1e6),
   sleep: async (ms, signal) => {
     try {
-      await wait(ms, undefined, signal ? { signal } : undefined);
+      await wait(Math.max(0, ms), undefined, signal ? { signal } : undefined);
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
     }
   },
   after: (ms, action) => {
-    const timer = setTimeout(action, ms);
+    // Newer versions of Node warn of a negative time.
+    const timer = setTimeout(action, Math.max(0, ms));
     timer.unref();
     return () => clearTimeout(timer);
   },
