@@ -1,4 +1,5 @@
 import { type Channel, channel } from "node:diagnostics_channel";
+import { outside } from "./outside.ts";
 
 /**
  * Every event that etask publishes, by the name of its `node:diagnostics_channel`.
@@ -351,8 +352,8 @@ export function isHeard(name: keyof Events): boolean {
   return CHANNELS.get(name)?.hasSubscribers === true;
 }
 
-/** Publishes one event; costs nothing without subscribers. */
+/** Publishes one event, outside of any async context; costs nothing without subscribers. */
 export function publish<Name extends keyof Events>(name: Name, event: Events[Name]): void {
   const target = CHANNELS.get(name);
-  if (target?.hasSubscribers) target.publish(event);
+  if (target?.hasSubscribers) outside(() => target.publish(event));
 }

@@ -2,6 +2,7 @@ import { setMaxListeners } from "node:events";
 import { backoffMs } from "./backoff.ts";
 import type { Clock } from "./clock.ts";
 import { publish } from "./events.ts";
+import { outside } from "./outside.ts";
 import type { Random } from "./random.ts";
 
 const PAUSE_FIRST_MS = 50;
@@ -18,6 +19,8 @@ export interface LoopWorld {
  * When it throws, the error is published as `etask:loop:failed` and it starts again after a pause
  * that grows from 50 ms to 2 s and is reset by a run of more than 10 s.
  *
+ * It runs outside of the async context of whoever happens to start it.
+ *
  * The promise never rejects; it resolves when the loop has ended.
  */
 export async function runLoop(
@@ -32,7 +35,7 @@ export async function runLoop(
   while (!signal.aborted) {
     const startedAt = world.clock.monotonic();
     try {
-      await body(signal);
+      await outside(() => body(signal));
       return;
     } catch (error) {
       if (signal.aborted) return;

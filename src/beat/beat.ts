@@ -6,7 +6,6 @@
  * and continues for a moment, do no harm. All loops use the leader's clock, so a Beat whose clock
  * may be ahead does not lead (`clock-doubt.ts`).
  */
-import { AsyncResource } from "node:async_hooks";
 import { hostname } from "node:os";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events.ts";
@@ -61,12 +60,6 @@ const LOOPS = {
   heartbeat: runHeartbeat,
 };
 
-/**
- * The loops run outside of any async context, so that they do not belong to the trace or request in
- * which the Beat was started.
- */
-const OUTSIDE = new AsyncResource("etask");
-
 /** A candidate that runs the loops while it leads. */
 export class Beat implements AsyncDisposable {
   readonly #store: Store;
@@ -107,8 +100,8 @@ export class Beat implements AsyncDisposable {
     if (this.#ending.signal.aborted) {
       throw new InvalidOptionsError("A stopped Beat cannot be started again; create a new one.");
     }
-    this.#running ??= OUTSIDE.runInAsyncScope(() =>
-      runLoop("beat", this.#world, this.#ending.signal, (ends) => this.#stand(ends)),
+    this.#running ??= runLoop("beat", this.#world, this.#ending.signal, (ends) =>
+      this.#stand(ends),
     );
   }
 

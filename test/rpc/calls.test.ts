@@ -1,4 +1,5 @@
-import { describe, expect, test } from "vitest";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { aborted } from "../../src/base/aborted.ts";
 import { createDeferred } from "../../src/base/deferred.ts";
@@ -64,6 +65,16 @@ describe.each(stores)("calls on %s:", (_name, open) => {
     expect(progress).toMatchObject({ percent: 100, detail: { step: "verify" } });
     const { lines } = await handle.log();
     expect(lines.map(({ text }) => text)).toEqual(["formats sdb", "slowly"]);
+  });
+
+  test("a method does not see the async context in which its agent was started", async () => {
+    await using fleet = await openFleet([format], open);
+    const seconds = new AsyncLocalStorage<number>();
+    onTestFinished(() => seconds.disable());
+    const methods = { "disk.format": () => ({ seconds: seconds.getStore() ?? 0 }) };
+    await seconds.run(7, () => fleet.agent({ methods }));
+    const handle = await format.delay({ node: "node-1", device: "sdb" });
+    expect(await handle.result(WAIT)).toEqual({ seconds: 0 });
   });
 
   test("a cancel reaches the method, and its end is the task's", async () => {

@@ -1,7 +1,8 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { Metadata, status } from "@grpc/grpc-js";
 import protobuf from "protobufjs";
 import "protobufjs/ext/descriptor/index.js";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
@@ -78,6 +79,22 @@ test("grpc: a stream's messages are collected, or taken one by one", async () =>
   });
   expect(await run(task, { device: "sdb" }, attempt)).toBe(100);
   expect(attempt.reports.map(([percent]) => percent)).toEqual([10, 60, 100]);
+});
+
+test("grpc: onMessage has the async context of its own task on a shared connection", async () => {
+  await using server = await startDisks({
+    wipe: (stream) => {
+      stream.write({ percent: 1 });
+      stream.end();
+    },
+  });
+  const user = new AsyncLocalStorage<string>();
+  onTestFinished(() => user.disable());
+  const seen: unknown[] = [];
+  const task = wipe(server.address, { onMessage: () => seen.push(user.getStore()) });
+  const call = (name: string) => user.run(name, () => run(task, { device: "sdb" }));
+  await Promise.all([call("anna"), call("bob")]);
+  expect(seen.toSorted()).toEqual(["anna", "bob"]);
 });
 
 test("grpc: a stream that goes on and on is cut off, for good", async () => {

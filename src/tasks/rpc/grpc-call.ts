@@ -1,3 +1,4 @@
+import { AsyncResource } from "node:async_hooks";
 import type {
   CallOptions,
   Client,
@@ -138,7 +139,7 @@ async function callStream(
     metadata,
     options,
   );
-  stream.on("data", (message: GrpcMessage) => {
+  const receive = (message: GrpcMessage) => {
     try {
       onMessage?.(message);
       if (onMessage) messages.length = 0;
@@ -150,7 +151,9 @@ async function callStream(
       ended.reject(error);
       stream.cancel();
     }
-  });
+  };
+  // The connection is shared, so its events have the context of the task that opened it.
+  stream.on("data", AsyncResource.bind(receive));
   stream.on("error", (error) => ended.reject(error));
   stream.on("end", () => ended.resolve());
   await cancelledBy(signal, stream, ended.promise);

@@ -9,6 +9,7 @@
  */
 import { createDeferred } from "../../base/deferred.ts";
 import { requireKnownKeys } from "../../base/options.ts";
+import { outside } from "../../base/outside.ts";
 import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/payload.ts";
 import { untilOver } from "../../base/within.ts";
 import { requireLogText } from "../../task/log.ts";
@@ -123,7 +124,8 @@ export class ServedCall {
     this.#waits = false;
     try {
       this.signal.throwIfAborted();
-      const returned = await method(decodeValue(this.request.input), this.#context());
+      const input = decodeValue(this.request.input);
+      const returned = await outside(() => method(input, this.#context()));
       const result = payloadOf(returned, RESULT_RULES);
       await this.#end?.follow(result, this.signal);
       if (this.#end) this.refuse(GONE);

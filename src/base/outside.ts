@@ -1,0 +1,27 @@
+import { AsyncResource } from "node:async_hooks";
+
+/** A scope in which every `AsyncLocalStorage` is empty. */
+const EMPTY = emptied(new AsyncResource("etask"));
+
+/**
+ * Calls `action` outside of the caller's async context: every `AsyncLocalStorage` is empty in it,
+ * and in everything that it starts. Work that etask starts by itself begins here, so that it never
+ * sees the user or the transaction of the request or task that happened to trigger it.
+ */
+export function outside<Out>(action: () => Out): Out {
+  // Each call has its own scope, because before Node 24 `enterWith` changes the current one.
+  return EMPTY.runInAsyncScope(() => new AsyncResource("etask").runInAsyncScope(action));
+}
+
+/**
+ * A resource captures the context in which it is created, and a server may load this module during
+ * a request. Node has no API to leave all contexts, so this deletes the properties in which it
+ * keeps them. On a runtime that keeps them elsewhere, the scope is that of the first import.
+ */
+function emptied(resource: AsyncResource): AsyncResource {
+  for (const key of Object.getOwnPropertySymbols(resource)) {
+    const { description = "" } = key;
+    if (/^(kResourceStore|context_frame)$/.test(description)) Reflect.deleteProperty(resource, key);
+  }
+  return resource;
+}
