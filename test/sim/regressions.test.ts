@@ -4,7 +4,8 @@ import { runDeadlines } from "../../src/beat/deadlines.ts";
 import { runPromoter } from "../../src/beat/promoter.ts";
 import { runRescueAudit } from "../../src/beat/rescue-audit.ts";
 import { rescueWorker } from "../../src/broker/moves/rescue-worker.ts";
-import { put } from "../../src/store/part.ts";
+import { type Part, put } from "../../src/store/part.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { claimKey } from "../../src/task/claim-keys.ts";
 import { currentRevision } from "../../src/task/current-revision.ts";
@@ -197,4 +198,86 @@ test("regressions: a large task that is cancelled before it starts gives its uni
   reads.fresh();
   await world.until(async () => (await app.backend.get("t"))?.state === "cancelled");
   expect(await world.store.get(claimKey("unique", "echo", "k"))).toBeUndefined();
+});
+
+test("regressions: an old read of a shard hides no task from its worker", async () => {
+  await using world = createWorld();
+  const producer = await world.app([], { beat: false });
+  const before = await currentRevision(world.store);
+  const handle = await producer.enqueue("echo", "hello");
+  const reads = createStaleStore(world.storage.open());
+  const app = await world.app([echo], { decorate: () => reads.store });
+  reads.stale("ready/", before);
+  await app.createWorker().start();
+  await world.clock.advance(100);
+  expect(reads.staleReads).toBeGreaterThan(0);
+  reads.fresh();
+  await world.clock.advance(2_000);
+  expect((await handle.state()).state).toBe("succeeded");
+});
+
+test("regressions: a task that starts while its workflow ends is not tried again", async () => {
+  await using world = createWorld();
+  let calls = 0;
+  const flaky = defineTask({
+    name: "flaky",
+    retry: { attempts: 5, delay: "1s" },
+    run: (_: number) => {
+      calls += 1;
+      throw new Error("not yet");
+    },
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      const fails = world.clock.sleep(500).then(() => Promise.reject(new Error("enough")));
+      const beside = ctx.step("beside", () => world.clock.sleep(200));
+      await Promise.all([ctx.map(flaky, [1]), beside, fails]);
+    },
+  });
+  class SlowStart extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      if (keys.some((key) => /^task\/t\/.*#spec$/.test(key))) await world.clock.sleep(1_000);
+      return this.below.commit(parts);
+    }
+  }
+  const app = await world.app([flaky, flow], { decorate: (store) => new SlowStart(store) });
+  await app.createWorker().start();
+  await world.clock.advance(1_000);
+  const handle = await flow.delay(undefined, { id: "t" });
+  await expect(world.drive(handle.result())).rejects.toThrow("enough");
+  await world.clock.advance(60_000);
+  expect(calls).toBe(1);
+  expect((await app.tasks.get("t/flaky.00000"))?.state).toBe("cancelled");
+});
+
+test("regressions: a workflow of a lost lease does not spin after its worker has stopped", async () => {
+  await using world = createWorld();
+  let turns = 0;
+  const nextTurn = (action: () => void) => {
+    turns += 1;
+    // Ends a loop that would keep the clock from moving.
+    if (turns < 5_000) world.clock.nextTurn(action);
+  };
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.step("deaf", () => new Promise<void>(() => {})),
+  });
+  const clock = new Proxy(world.clock, {
+    get: (target, name) =>
+      name === "nextTurn" ? nextTurn : Reflect.get(target, name)?.bind(target),
+  });
+  const app = await world.app([flow], { clock, beat: false });
+  const worker = app.createWorker({ concurrency: 1 });
+  await worker.start();
+  await flow.delay(undefined);
+  await world.clock.advance(1_000);
+  const before = worker.id;
+  await dropSessions(world);
+  await world.until(() => worker.id !== before);
+  await world.drive(worker.stop());
+  turns = 0;
+  await world.clock.advance(1_000);
+  expect(turns).toBeLessThan(10);
 });

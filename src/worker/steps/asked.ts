@@ -122,9 +122,12 @@ export class Asked {
     return this.#known?.revision;
   }
 
-  /** Whether it and all of its tasks have ended. */
+  /**
+   * Whether it and all of its tasks have ended. A result without a revision is not recorded, and
+   * says nothing about tasks that were started before.
+   */
   get isOver(): boolean {
-    return this.#known !== undefined && !this.#work.leavesTasks;
+    return (this.revision ?? 0) > 0 && !this.#work.leavesTasks;
   }
 
   /** Its progress; for many tasks, as of the last look. */

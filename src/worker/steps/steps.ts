@@ -309,6 +309,8 @@ export class Steps implements StepDesk {
     if (!this.#stands) await nextTurn(this.with.world.clock);
     this.#stands = false;
     if (this.#closed) return false;
+    // The worker has stopped, so every wait below would return at once.
+    if (this.with.giveUp.aborted) return this.#leave({ kind: "released" });
     if (this.misuse) return this.#leave(this.judge(this.misuse, 1, undefined));
     const open = [...this.#asked.values()].filter(({ settled }) => !settled);
     this.#driving = open.length > 0;

@@ -7,12 +7,13 @@
  * Reads and the watch overtake each other. A task that is put beyond the horizon during a read may
  * be missing from its pages, so the horizon moves no further than that task. If the watch reports a
  * deletion before the page with that entry arrives, the window gets a stale entry, which is
- * harmless.
+ * harmless. A read that is older than the start of the watch, or than an event beyond the horizon,
+ * would hide a task, so it fails and is repeated.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import type { KeyRange } from "../../store/range.ts";
-import type { Entry, Store, WatchEvent } from "../../store/store.ts";
+import type { Entry, Revision, Store, WatchEvent } from "../../store/store.ts";
 import { readReady } from "./read-ready.ts";
 import { ReadyScan } from "./ready-scan.ts";
 import { ReadyWindow } from "./ready-window.ts";
@@ -39,6 +40,8 @@ export class ReadyFeed {
   #round = 0;
   /** The smallest key put beyond the horizon since the current scan started. */
   #putBeyond: string | undefined;
+  /** Reads must show the store at this revision or later. */
+  #since: Revision = 0;
 
   constructor(world: FeedWorld, range: KeyRange, capacity: number) {
     this.#with = world;
@@ -55,8 +58,9 @@ export class ReadyFeed {
     return !this.window.complete && this.window.size * 2 < this.window.capacity;
   }
 
-  /** Starts afresh, together with a new watch. */
-  restart(): void {
+  /** Starts afresh, together with a watch of the changes after revision `after`. */
+  restart(after: Revision = 0): void {
+    this.#since = Math.max(this.#since, after);
     this.#round += 1;
     this.#scanning = undefined;
     this.window.restart();
@@ -87,7 +91,7 @@ export class ReadyFeed {
   /** Adds an entry if it belongs in the window; `read`: the same, if it was decoded already. */
   insert(entry: Entry, read?: ReadyEntry): void {
     if (!this.window.wants(entry)) {
-      if (entry.key >= this.window.horizon) this.#noteBeyond(entry.key);
+      if (entry.key >= this.window.horizon) this.#noteBeyond(entry);
       return;
     }
     const ready = read ?? readReady(entry);
@@ -99,7 +103,7 @@ export class ReadyFeed {
     this.#putBeyond = undefined;
     const wanted = Math.max(capacity - size, this.#reach);
     this.#scan ??= new ReadyScan(this.#with.store, this.window.range);
-    const page = await this.#scan.next(horizon, wanted);
+    const page = await this.#scan.next(horizon, wanted, this.#since);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
     if (this.#round === round && this.window.horizon === horizon) {
       this.window.extend(firstOf(page.horizon, this.#putBeyond));
@@ -110,7 +114,8 @@ export class ReadyFeed {
     this.#with.changed();
   }
 
-  #noteBeyond(key: string): void {
+  #noteBeyond({ key, modRevision }: Entry): void {
+    this.#since = Math.max(this.#since, modRevision);
     if (this.#putBeyond === undefined || key < this.#putBeyond) this.#putBeyond = key;
   }
 }

@@ -1,5 +1,6 @@
 import { afterKey, type KeyRange } from "../../store/range.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { idlePrefix, SEQUENCE_LENGTH, sequenceFloor, sequenceTime } from "../../task/ready-keys.ts";
 
 const TIME_LENGTH = 10;
@@ -37,13 +38,16 @@ export class ReadyScan {
   /**
    * Reads from `cursor` on, but not before the shard's start, until it has `limit` entries or has
    * reached the shard's end.
+   *
+   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
    */
-  async next(cursor: string, limit: number): Promise<ScanPage> {
+  async next(cursor: string, limit: number, since: Revision = 0): Promise<ScanPage> {
     const entries: Entry[] = [];
     let start = cursor < this.#shard.start ? this.#shard.start : cursor;
     while (entries.length < limit && start < this.#shard.end) {
       const end = this.#stepEnd(start);
       const page = await this.#store.range({ start, end }, { limit: limit - entries.length });
+      requireSince(since, page.revision);
       entries.push(...page.entries);
       const last = page.entries.at(-1);
       this.#adapt(page.entries.length, page.more, limit);
