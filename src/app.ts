@@ -153,10 +153,10 @@ export class App implements AsyncDisposable {
     this.#middleware = middleware;
     this.queues = new Queues(store, this.#world);
     this.limits = new Limits(store, this.#world);
-    const workforce = new Workforce(clock);
+    const workforce = new Workforce(store, clock);
     this.#workforce = workforce;
-    const { enqueue } = workforce;
-    this.broker = new Broker(store, this.#world, payloadBytesMax, registry, middleware, enqueue);
+    const { enqueue, store: noted } = workforce;
+    this.broker = new Broker(noted, this.#world, payloadBytesMax, registry, middleware, enqueue);
     this.backend = new Backend(store, this.#world, this.broker, () => workforce.workers);
     this.tasks = new Tasks({
       store,
@@ -230,6 +230,7 @@ export class App implements AsyncDisposable {
       registry: this.registry,
       middleware: this.#middleware,
       resultBytesMax: this.#payloadBytesMax,
+      enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.backend.attend(id),
       stopped: () => this.#workforce.remove(worker),
       ran: () => this.#workforce.dismissCompanion(),

@@ -10,10 +10,14 @@ import { leaveAtSignals } from "./base/leave-at-signals.ts";
 import type { StopSignalName } from "./base/stop-signals.ts";
 import type { Beat } from "./beat/beat.ts";
 import type { BeginNew } from "./broker/enqueue/enqueue.ts";
+import { ReadyWrites } from "./broker/ready-writes.ts";
+import type { Store } from "./store/store.ts";
 import type { Worker } from "./worker/worker.ts";
 
 /** The workers and Beats of one app in this process. */
 export class Workforce {
+  /** The store for the app's broker. It tells these workers when a task was put into a queue. */
+  readonly store: ReadyWrites;
   readonly #clock: Clock;
   readonly #workers = new Set<Worker>();
   readonly #beats = new Set<Beat>();
@@ -21,7 +25,8 @@ export class Workforce {
   #companion: Beat | undefined;
   #forgetSignals: (() => void) | undefined;
 
-  constructor(clock: Clock) {
+  constructor(store: Store, clock: Clock) {
+    this.store = new ReadyWrites(store, () => this.#workers.size > 0);
     this.#clock = clock;
   }
 

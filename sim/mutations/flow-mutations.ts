@@ -257,7 +257,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/take-next.ts",
-        find: "    guards: [...new Set([...end.guards, ...guards])],",
+        find: "    guards: [...new Set([...end.guards, ...guards, notVoid])],",
         replace: "    guards: guards.length === 0 ? guards : end.guards,",
       },
     ],
@@ -278,8 +278,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/next-taker.ts",
-        find: "    return landed ? undefined : this.#lookFor(refused);",
-        replace: "    return undefined;",
+        find: "    if (result.resent) this.#track",
+        replace: "    if (result.resent && result.applied) this.#track",
       },
     ],
     caughtBy: ["I15", "W4"],

@@ -120,14 +120,16 @@ test.each<Fate>([
   const { resolving, memory } = setup([fate]);
   const results = await resolving.commit([claim("k", "mine")]);
   const entry = await memory.get("k");
-  expect(results).toEqual([{ applied: true, revision: entry?.modRevision, reads: [] }]);
+  expect(results).toEqual([
+    { applied: true, revision: entry?.modRevision, reads: [], resent: true },
+  ]);
   expect(entry?.version).toBe(1);
 });
 
 test("resolving: after a lost answer the revision is the one of the first copy", async () => {
   const { resolving, memory } = setup(["answer lost", "request lost", "answer lost"]);
   const [result] = await resolving.commit([claim("k", "mine")]);
-  expect(result).toEqual({ applied: true, revision: FIRST, reads: [] });
+  expect(result).toEqual({ applied: true, revision: FIRST, reads: [], resent: true });
   expect((await memory.range({ start: "", end: "~" })).revision).toBe(FIRST);
 });
 
@@ -136,7 +138,7 @@ test("resolving: a caller who lost to another learns it, with the requested read
   await memory.commit([claim("k", "theirs")]);
   const part = { ...claim("k", "mine"), otherwise: ["other"] };
   const [result] = await resolving.commit([part]);
-  expect(result).toEqual({ applied: false, revision: FIRST, reads: [undefined] });
+  expect(result).toEqual({ applied: false, revision: FIRST, reads: [undefined], resent: true });
   expect(sent[1]?.[0]?.otherwise).toEqual(["other", "k"]);
 });
 
@@ -203,7 +205,7 @@ test("resolving: committing a part again continues to resolve it", async () => {
   const part = claim("k", "mine");
   await expect(resolving.commit([part])).rejects.toMatchObject({ applied: "unknown" });
   const [result] = await resolving.commit([part]);
-  expect(result).toEqual({ applied: true, revision: FIRST, reads: [] });
+  expect(result).toEqual({ applied: true, revision: FIRST, reads: [], resent: true });
   expect(sent[1]?.[0]?.otherwise).toEqual(["k"]);
 });
 
@@ -228,7 +230,9 @@ test.each([
   const { resolving } = setup(["answer lost", refusal]);
   const part = claim("k", "mine");
   await expect(resolving.commit([part])).rejects.toMatchObject(seen);
-  expect(await resolving.commit([part])).toEqual([{ applied: true, revision: FIRST, reads: [] }]);
+  expect(await resolving.commit([part])).toEqual([
+    { applied: true, revision: FIRST, reads: [], resent: true },
+  ]);
 });
 
 test("resolving: each re-send of an unknown outcome is published", async () => {

@@ -40,7 +40,8 @@ import {
  * than a copy can be in flight). Also, a guard that failed must not hold again within that time, or
  * a late copy is applied after all. A part without guards is applied once by each copy, and a late
  * copy may overwrite later changes. A part without a witness, such as one that only deletes, is
- * reported as not applied in case 2: its effect is there, only the report is wrong.
+ * reported as not applied in case 2: its effect is there, only the report is wrong. Results of
+ * repeated commits are marked `resent`, for callers that have to make late copies void.
  *
  * **If the store is away** for longer than the budget, the last error is thrown, with `applied`
  * "unknown" if any copy may have been applied. Such parts are remembered by identity: if a caller
@@ -112,7 +113,10 @@ class ResolvingStore extends PassingStore {
   async #try(parts: readonly Part[], unknown: boolean): Promise<PartResult[]> {
     if (!unknown) return this.below.commit(parts);
     const results = await this.below.commit(parts.map(withWitnessRead));
-    return results.map((result, index) => resolvedResult(parts[index], result));
+    return results.map((result, index) => ({
+      ...resolvedResult(parts[index], result),
+      resent: true,
+    }));
   }
 
   /** The caller's error after the last try failed with `error`. */

@@ -161,6 +161,11 @@ export interface PartResult {
   readonly revision: Revision;
   /** If not applied: the entries of the part's `otherwise`, in order. Else empty. */
   readonly reads: readonly (Entry | undefined)[];
+  /**
+   * Set by `resolving-store.ts`, never by a driver: the part was sent again after a lost answer, so
+   * an earlier copy may still be on its way.
+   */
+  readonly resent?: true;
 }
 
 /** The start and end of a watch. */

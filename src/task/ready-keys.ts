@@ -108,9 +108,14 @@ export function readyOrder(key: string): string {
   return key.slice(key.lastIndexOf("/") + 1);
 }
 
+/** Whether a {@link readyOrder} lies among the idle tasks, which come after all others. */
+export function isIdleOrder(order: string): boolean {
+  return order.startsWith(IDLE_MARK);
+}
+
 /** The urgency in a {@link readyOrder}: idle or not, priority. */
 export function readyLevel(order: string): string {
-  return order.slice(0, order.startsWith(IDLE_MARK) ? 2 : 1);
+  return order.slice(0, isIdleOrder(order) ? 2 : 1);
 }
 
 /** Parses a ready key; `undefined` for other keys. */

@@ -26,7 +26,7 @@ import { openSession, type Session } from "../coordination/session.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import type { RoomWatch } from "../host/room/room-watch.ts";
 import { del } from "../store/part.ts";
-import type { Store } from "../store/store.ts";
+import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
 import { workerKey } from "../task/keyspace.ts";
@@ -76,6 +76,8 @@ export interface WorkerWorld {
   readonly isolation: Isolation;
   readonly room: RoomWatch;
   readonly idleWork: IdleWork;
+  /** The revision at which the app last put a task into a queue. */
+  readonly enqueuedAt?: (() => Revision) | undefined;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: ((id: string) => void) | undefined;
   /** Aborts when the worker has stopped for good and outcomes need no more retries. */
@@ -115,7 +117,7 @@ export class Incarnation {
     this.#with = world;
     this.#session = session;
     this.#presence = new Presence(world.world, session, record);
-    this.#said = this.#toSay();
+    this.#said = { ...this.#toSay(), hanging: 0 };
     this.#tasks = withCanvas(registry);
     const hands = new Hands(worker);
     this.#book = options.statistics ? new MinuteBook(store, world.world, worker) : undefined;
@@ -170,6 +172,8 @@ export class Incarnation {
       followers: () => this.#following.followers,
       others: () => this.#following.others,
       knows: (entry) => this.#knows(entry),
+      isAlone: () => this.#roster.isAlone(options.queues),
+      enqueuedAt: world.enqueuedAt ?? (() => 0),
       hasRoom: () => world.room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
       canPreempt: () => this.#preemptible.running > 0,
@@ -281,6 +285,7 @@ export class Incarnation {
       runLoop("ended trees", world, takingEnds, (signal) => this.#endedTrees.run(signal)),
     ];
     const forgetStrays = witnessStrays((source, ms) => this.#blame(source, ms));
+    this.ring();
     const following = this.#following.run();
     const taking = runLoop("taker", world, takingEnds, (signal) => this.#taker.run(signal));
     publish("etask:worker:started", {

@@ -3,12 +3,13 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events.ts";
 import { type LoopWorld, runLoop } from "../base/loop.ts";
 import { requireKnownKeys } from "../base/options.ts";
+import { outside } from "../base/outside.ts";
 import { stoppedBySignals } from "../base/stop-signals.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import { RoomWatch } from "../host/room/room-watch.ts";
 import type { Part } from "../store/part.ts";
-import type { PartResult, Store } from "../store/store.ts";
+import type { PartResult, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import type { Middleware } from "../task/middleware.ts";
 import type { Registry } from "../task/registry.ts";
@@ -28,6 +29,8 @@ export interface WorkerParts {
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
   readonly resultBytesMax: number;
+  /** The revision at which the app last put a task into a queue. */
+  readonly enqueuedAt?: () => Revision;
   /** Called when the worker has stopped and can be forgotten. */
   readonly stopped?: () => void;
   /** Called at the end of `run()`, which waits for it: the program may have nothing else to do. */
@@ -149,7 +152,7 @@ export class Worker implements AsyncDisposable {
         new InvalidOptionsError("A stopped worker cannot be started; make one."),
       );
     }
-    this.#started ??= this.#begin().catch((error: unknown) => {
+    this.#started ??= outside(() => this.#begin()).catch((error: unknown) => {
       this.#started = undefined;
       throw error;
     });

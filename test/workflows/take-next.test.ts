@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { chain } from "../../src/canvas/index.ts";
 import type { Part } from "../../src/store/part.ts";
+import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { defineSignal } from "../../src/task/steps.ts";
@@ -93,11 +94,29 @@ test("take next: what was taken is run, also when the answer says it was not", a
     await other.backend.handle({ id: "t", revision: 0, created: false }).signal(go, 7);
     throw new StoreUnavailableError("No answer.", "unknown");
   });
-  const app = await world.app([task, step], { decorate });
+  const app = await world.app([task, step], {
+    decorate: (store) => createResolvingStore(decorate(store), world),
+  });
   await app.createWorker({ concurrency: 4, awake: 0 }).start();
   await world.clock.advance(1_000);
   const handle = await task.delay(undefined, { id: "t" });
   expect(await world.drive(handle.result())).toBe(7);
   expect(lost).toHaveLength(1);
   expect(ran).toHaveLength(1);
+});
+
+test("take next: beside another worker every step goes through its queue", async () => {
+  await using world = createWorld();
+  const step = defineTask({ name: "step", run: (n: number) => n + 1 });
+  const whole = chain(step, step, step);
+  const taken: Part[] = [];
+  const decorate = committedBy((store, parts) => {
+    taken.push(...parts.filter((part) => puts(part, "hand/")[0] && puts(part, "task/t/")[0]));
+    return store.commit(parts);
+  });
+  const app = await world.app([step, whole], { decorate });
+  await Promise.all([app.createWorker().start(), app.createWorker().start()]);
+  await world.clock.advance(1_000);
+  expect(await world.drive((await whole.delay(0, { id: "t" })).result())).toBe(3);
+  expect(taken).toEqual([]);
 });

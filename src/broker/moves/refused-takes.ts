@@ -10,9 +10,9 @@ import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { type Part, put } from "../../store/part.ts";
+import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { taskKey } from "../../task/keyspace.ts";
 import { encodeRecord } from "../../task/records.ts";
@@ -25,10 +25,42 @@ export interface RefusedTakes {
   readonly refusedAt: Revision;
   /** Attempts of takes that were applied after all. */
   readonly attempts: readonly Attempt[];
-  /** Limits and permits that may have caused the refusal, by key, as of `refusedAt`. */
+  /** Limits and permits that may have caused the refusal, by key, as of `foundAt`. */
   readonly found: ReadonlyMap<string, Entry | undefined>;
+  readonly foundAt: Revision;
   /** The worker's session has ended, so it can take no more tasks. */
   readonly isGone: boolean;
+}
+
+/** Takes that no late copy can apply any more. */
+export interface VoidTakes {
+  /** The revision that guards takes from now on. */
+  readonly refusedAt: Revision;
+  /** A read of this revision or later shows every copy that was applied. */
+  readonly revision: Revision;
+}
+
+/**
+ * Makes all takes void that were sent with `taker`'s guards. `undefined` if the worker's session
+ * has ended, which has the same effect.
+ */
+export async function voidTakes(
+  store: Store,
+  world: LoopWorld,
+  { worker, alive, refusedAt = 0 }: TakerFacts,
+  lost: AbortSignal,
+): Promise<VoidTakes | undefined> {
+  const key = refusedKey(worker);
+  const part: Part = {
+    // The second guard keeps a late copy of this part from voiding later takes.
+    guards: [alive, keyUnchanged(key, refusedAt)],
+    writes: [put(key, encodeRecord(NO_TASKS))],
+    otherwise: [key],
+  };
+  const [result] = await commitUntilKnown(store, [part], world, lost);
+  const { applied, revision, reads } = result as PartResult;
+  const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
+  return writtenAt > refusedAt ? { refusedAt: writtenAt, revision } : undefined;
 }
 
 /**
@@ -38,20 +70,14 @@ export interface RefusedTakes {
 export async function settleRefused(
   store: Store,
   world: LoopWorld,
-  { worker, alive, refusedAt = 0 }: TakerFacts,
+  taker: TakerFacts,
   { take, held, lost }: { take: TakeBatch; held: readonly HeldBack[]; lost: AbortSignal },
 ): Promise<RefusedTakes> {
-  const nothing = { refusedAt, attempts: [], found: new Map() };
+  const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
   if (held.length === 0) return { ...nothing, isGone: false };
-  const key = refusedKey(worker);
-  const part: Part = {
-    guards: [alive],
-    writes: [put(key, encodeRecord(NO_TASKS))],
-    witness: key,
-  };
-  const [result] = await commitUntilKnown(store, [part], world, lost);
-  if (!result?.applied) return { ...nothing, isGone: true };
-  const { revision } = result;
+  const voided = await voidTakes(store, world, taker, lost);
+  if (!voided) return { ...nothing, isGone: true };
+  const { refusedAt, revision } = voided;
   const read = (key: string) => untilAnswered(() => getSince(store, key, revision), world, lost);
   const attempts = await inLanes(held, async ({ entry }) => {
     return take.attemptIn(entry, await read(taskKey(entry.record.id, "state"))) ?? [];
@@ -61,5 +87,5 @@ export async function settleRefused(
   );
   const keys = [...new Set(asked.map(({ key }) => key))];
   const found = new Map(await inLanes(keys, async (key) => [key, await read(key)] as const));
-  return { refusedAt: revision, attempts: attempts.flat(), found, isGone: false };
+  return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: false };
 }

@@ -3,14 +3,15 @@
  * or wakes the parent, the worker that ended it runs that task at once. Otherwise each step of a
  * chain would cost two successive commits.
  *
- * If the take would be refused, so is the end, and the worker then commits the end alone. If an
- * answer was lost, the take may have been applied all the same. But both commits need the attempt
- * to hold its task: if the later end was applied, the take was not. Otherwise the state of the next
- * task shows it.
+ * If the take would be refused, so is the end, and the worker then commits the end alone. Such a
+ * take has no ready entry to guard it, so after a lost answer a late copy could apply it at any
+ * time, for example once a task with the same id has been removed. It is therefore always guarded
+ * by the key with which a worker makes its takes void (`refused-takes.ts`).
  */
-import type { Part } from "../../store/part.ts";
+import { keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
+import { refusedKey } from "../../task/stopping-key.ts";
 import { type ReadyEntry, type TakerFacts, takeBatch } from "./take.ts";
 
 /** The end of a task, with the take of the next one. */
@@ -42,11 +43,14 @@ export function endWithNext(
 ): EndWithNext {
   const take = takeBatch(taker, hand, [next], at);
   const taken = take.parts.flatMap(({ writes }) => writes).filter(({ key }) => key !== next.key);
-  const guards = take.parts.flatMap((part) => part.guards).filter(({ key }) => key !== next.key);
+  const notVoid = keyUnchanged(refusedKey(taker.worker), taker.refusedAt ?? 0);
+  const guards = take.parts
+    .flatMap((part) => part.guards)
+    .filter(({ key }) => key !== next.key && key !== notVoid.key);
   const replaced = new Set([next.key, ...taken.map(({ key }) => key)]);
   const part: Part = {
     ...end,
-    guards: [...new Set([...end.guards, ...guards])],
+    guards: [...new Set([...end.guards, ...guards, notVoid])],
     writes: [...end.writes.filter(({ key }) => !replaced.has(key)), ...taken],
   };
   return {

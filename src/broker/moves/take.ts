@@ -88,6 +88,8 @@ export interface HeldBack {
   readonly revision: Revision;
   /** The key saying that a task above it has ended; see `over.ts`. */
   readonly over: Entry | undefined;
+  /** The present revision of the worker's `refused` key; 0 if it was not read. */
+  readonly refusedAt: Revision;
 }
 
 /** Whether a refused take could still be applied later, by a late copy. */
@@ -173,7 +175,8 @@ export function takeBatch(
           entry.permits !== undefined ||
           over !== undefined ||
           (voided?.modRevision ?? refusedAt) !== refusedAt;
-        return waits && held ? [{ entry, settings: found, revision, over }] : [];
+        const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
+        return waits && held ? [{ entry, ...now }] : [];
       }),
   };
 }

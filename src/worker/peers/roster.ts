@@ -60,6 +60,15 @@ export class Roster implements FollowerSink {
     return [...this.#workers.values()].some(({ record }) => record.queues.includes(queue));
   }
 
+  /** Whether no other live worker takes from any of these queues. */
+  isAlone(queues: readonly string[]): boolean {
+    for (const [worker, { record }] of this.#workers) {
+      const isRival = record.queues.some((queue) => queues.includes(queue));
+      if (isRival && worker !== this.#self) return false;
+    }
+    return this.#known;
+  }
+
   /** The share of a shard that this worker takes first; `undefined`: none. */
   shareOf(queue: string, shard: number): Share | undefined {
     // Shards that only some workers may take from are divided in the same way, among those workers.

@@ -172,7 +172,11 @@ export class Executor {
   /** Tells all handlers to stop, with this reason. From now on no attempt starts. */
   abortAll(reason: AbortReason): void {
     this.#ended ??= reason;
-    for (const run of this.#running.items) run.abort(reason);
+    for (const run of this.#running.items) {
+      run.abort(reason);
+      // The worker's next life shares the slots, and has to tell why it lacks these.
+      if (reason === "lease-lost") run.seat?.hang();
+    }
   }
 
   /** The attempts that {@link running} counts, in the order in which they were taken. */
@@ -370,9 +374,8 @@ export class Executor {
       why: run.aborted ?? "timeout",
       origin: run.task?.origin ?? "",
     });
-    const { slots } = this.#with;
-    const leaves = slots.admitZombie();
-    run.handlerDone.then(() => slots.zombieEnded(leaves));
+    const leaves = this.#with.slots.admitZombie(run.handlerDone);
+    if (!leaves) run.seat?.hang();
     return leaves;
   }
 

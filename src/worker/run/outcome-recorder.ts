@@ -50,7 +50,7 @@ export interface OutcomeRecorderWorld extends AttemptRunWorld {
   readonly book: MinuteBook | undefined;
   readonly news: StepNews;
   /** Commits the ends of tasks, and takes tasks that become ready by them. */
-  next(): Pick<NextTaker, "start" | "end" | "ended">;
+  next(): Pick<NextTaker, "commit">;
 }
 
 /** Records the outcomes of one worker's attempts. */
@@ -97,8 +97,6 @@ export class OutcomeRecorder {
       outcome = { kind: "failed", error: failure, reason: "invalid" };
       ended = await end(outcome);
     }
-    const missed = this.#with.next().ended(attempt.id, ended !== undefined);
-    if (missed) await missed;
     if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
     if (ended?.parent) this.#heard(attempt.id, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
@@ -143,7 +141,7 @@ export class OutcomeRecorder {
     if (counted) return this.#writer.commit({ part: withOwnExpiry(ending) });
     // An ordinary task has succeeded, which makes no other task ready.
     if (ending.expiry) return this.#writer.commit(ending);
-    return this.#with.next().end(ending.part, (part) => this.#writer.commit({ part }));
+    return this.#with.next().commit(ending.part, (part) => this.#writer.commit({ part }));
   };
 
   #tidyAfter(run: AttemptRun, { sweep }: Ended, { acknowledge }: FinishFacts): void {

@@ -142,7 +142,7 @@ test("outcomes: when no answer came, what had landed counts, and nothing is left
   const results = await Promise.all(ids.map((id) => writer.commit(kept(id, 1))));
   expect(calls).toEqual([4, 2, 2, 2]);
   const [{ revision } = { revision: 0 }] = results;
-  expect(results).toEqual(ids.map(() => ({ applied: true, revision, reads: [] })));
+  expect(results).toEqual(ids.map(() => ({ applied: true, revision, reads: [], resent: true })));
   expect((await entries()).filter(({ modRevision }) => modRevision === revision)).toMatchObject([
     { ids },
   ]);

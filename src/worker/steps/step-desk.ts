@@ -62,7 +62,7 @@ export interface StepsWorld {
   /** Aborts when nothing should be retried any longer. */
   readonly giveUp: AbortSignal;
   /** Takes tasks that start here. */
-  next(): Pick<NextTaker, "start">;
+  next(): Pick<NextTaker, "commit">;
   readonly awake: AwakeHandlers;
   readonly news: StepNews;
   /** How long this handler stays awake while it waits for steps and nothing moves. */

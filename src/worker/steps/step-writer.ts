@@ -169,7 +169,7 @@ export class StepWriter {
       const [result] = await commitUntilKnown(store, [own], world, giveUp);
       return result as PartResult;
     };
-    const { applied, revision } = await (starts ? next().start(part, commit) : commit(part));
+    const { applied, revision } = await (starts ? next().commit(part, commit) : commit(part));
     if (applied) return revision;
     if (starts) return undefined;
     this.#lost = true;

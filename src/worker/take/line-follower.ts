@@ -15,7 +15,7 @@ import type { LoopWorld } from "../../base/loop.ts";
 import type { RangeSource } from "../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../store/range.ts";
 import { readingSince } from "../../store/read-since.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { currentRevision } from "../../task/current-revision.ts";
 import {
@@ -49,6 +49,7 @@ export interface LineFollowerWorld extends Omit<LinesWorld, "clock"> {
 export class LineFollower implements TakingSource {
   readonly queue: string;
   readonly window: Lines;
+  revision: Revision = 0;
   readonly #with: LineFollowerWorld;
   #round: AbortController | undefined;
   #retryDue = false;
@@ -86,7 +87,8 @@ export class LineFollower implements TakingSource {
           // Events that arrive meanwhile do not wait for the end of this.
           reading.catch(() => round.abort());
           try {
-            for await (const { events } of store.watch(range, { after, signal: ends })) {
+            for await (const { events, revision } of store.watch(range, { after, signal: ends })) {
+              this.revision = revision;
               for (const event of events) this.window.apply(event);
               if (events.length > 0) changed();
             }

@@ -12,8 +12,9 @@
  */
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
+import type { Revision } from "../../store/store.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import { readyLevel } from "../../task/ready-keys.ts";
+import { isIdleOrder, readyLevel } from "../../task/ready-keys.ts";
 import { type Here, obstacleTo, roomIn } from "./may-start.ts";
 import type { TaskBatches } from "./task-batches.ts";
 
@@ -58,6 +59,8 @@ export interface TakingWindow {
 export interface TakingSource {
   readonly queue: string;
   readonly window: TakingWindow;
+  /** The revision up to which it knows of changes. */
+  readonly revision: Revision;
   /** Whether more is being read; the worker is notified when that is done. */
   readonly refilling: boolean;
   /** Reads on in the background if few tasks are left. */
@@ -90,11 +93,16 @@ export class Picker {
     this.#with = world;
   }
 
-  /** Whether no known task goes before one that becomes ready now. */
-  get nothingWaits(): boolean {
-    return this.#with.followers().every(({ queue, window }) => {
-      if (window.size === 0 && window.knownBefore === undefined) return true;
-      return window.ordinary === 0 || roomIn(queue, this.#with) <= 0;
+  /**
+   * Whether the windows have reached revision `since`, and show that no task goes before one that
+   * becomes ready now. An unread part of a shard may contain such a task.
+   */
+  nothingWaits(since: Revision): boolean {
+    const followers = this.#with.followers();
+    if (!followers.some(({ revision }) => revision >= since)) return false;
+    return followers.every(({ queue, window: { ordinary, knownBefore } }) => {
+      const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
+      return (isRead && ordinary === 0) || roomIn(queue, this.#with) <= 0;
     });
   }
 

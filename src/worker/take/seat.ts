@@ -9,6 +9,8 @@ export interface Seat {
    * became free in time.
    */
   regain(): Promise<boolean>;
+  /** The attempt is over, but its handler keeps the slot until it ends. */
+  hang(): void;
 }
 
 /** The slots, as far as a {@link Seat} needs them. */
@@ -17,33 +19,49 @@ interface SeatSlots {
   lend(queue: string): void;
   regain(queue: string): Promise<boolean>;
   release(queues: readonly string[]): void;
+  hang(): () => void;
+}
+
+/** A batch, as far as a {@link Seat} needs it. */
+interface SeatBatch {
+  left(id: string): void;
+  hang(): void;
 }
 
 /** The slot of a batch, which its handlers share and do not lend. `left` is called once. */
-export function sharedSeat(left: () => void): Seat {
+export function sharedSeat(batch: SeatBatch, id: string, left: () => void): Seat {
   let isOver = false;
   const leave = () => {
-    if (!isOver) left();
+    if (isOver) return;
     isOver = true;
+    left();
+    batch.left(id);
   };
-  return { leave, lend: () => {}, regain: async () => true };
+  return { leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
 }
 
 /** A slot that the handler has alone. */
 export function ownSeat(slots: SeatSlots, queue: string, left: () => void): Seat {
   let isLent = false;
   let isOver = false;
+  let unhang: (() => void) | undefined;
   return {
     leave: () => {
       if (isOver) return;
       isOver = true;
+      unhang?.();
       left();
       slots.handlerEnded(queue, !isLent);
     },
     lend: () => {
       if (isLent || isOver) return;
       isLent = true;
+      unhang?.();
+      unhang = undefined;
       slots.lend(queue);
+    },
+    hang: () => {
+      if (!isLent && !isOver) unhang ??= slots.hang();
     },
     regain: async () => {
       if (!isLent || isOver) return !isOver;

@@ -11,6 +11,7 @@
 import type { CancelTimer } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import type { LoopWorld } from "../../base/loop.ts";
+import type { Revision } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { currentRevision } from "../../task/current-revision.ts";
 import { shardRange } from "../../task/ready-keys.ts";
@@ -31,6 +32,8 @@ export interface ShardWorld extends FeedWorld {
 /** Follows one shard. */
 export class ShardFollower {
   readonly queue: string;
+  /** The revision up to which it knows of changes. */
+  revision: Revision = 0;
   readonly #with: ShardWorld;
   readonly #feed: ReadyFeed;
   #round: AbortController | undefined;
@@ -57,10 +60,12 @@ export class ShardFollower {
       const cancel = this.#endWhenDue(round);
       try {
         const after = await currentRevision(store);
-        this.#feed.restart();
+        this.#feed.restart(after);
         await this.refill();
+        this.revision = after;
         const ends = AbortSignal.any([signal, round.signal]);
-        for await (const { events } of store.watch(range, { after, signal: ends })) {
+        for await (const { events, revision } of store.watch(range, { after, signal: ends })) {
+          this.revision = revision;
           let isNews = false;
           for (const event of events) isNews = this.#feed.apply(event) || isNews;
           if (isNews) this.#with.changed();

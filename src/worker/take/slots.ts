@@ -10,7 +10,8 @@
  * them.
  *
  * A handler that continues after its attempt was ended is a zombie. It leaves its slot as well,
- * unless `capacity` zombies have done so already.
+ * unless `capacity` zombies have done so already. Then its slot hangs, like that of a handler which
+ * goes on after the worker's lease was lost. The worker's record reports such slots.
  *
  * A handler that waits for steps lends its slot to other tasks, and gets the next free one when it
  * goes on.
@@ -191,27 +192,28 @@ export class Slots {
     this.#onFree();
   }
 
-  /** Slots that zombies keep, and that other tasks could use. */
+  /** Slots that handlers keep although their attempts are over. */
   get hanging(): number {
     return this.#hanging;
   }
 
-  /**
-   * Returns whether another zombie may leave its slot; call {@link zombieEnded} when it has ended.
-   */
-  admitZombie(): boolean {
-    const leaves = this.#zombies < this.#capacity;
-    if (leaves) this.#zombies += 1;
-    else this.#hanging += 1;
+  /** Counts a slot as {@link hanging} until the returned function is called. */
+  hang(): () => void {
+    this.#hanging += 1;
     this.#onFree();
-    return leaves;
+    return () => {
+      this.#hanging -= 1;
+    };
   }
 
-  /** Notes the end of a zombie; `left` says whether it had left its slot. */
-  zombieEnded(left: boolean): void {
-    if (left) this.#zombies -= 1;
-    else this.#hanging -= 1;
-    this.#onFree();
+  /** Returns whether another zombie may leave its slot. It counts until `ended` resolves. */
+  admitZombie(ended: Promise<void>): boolean {
+    if (this.#zombies >= this.#capacity) return false;
+    this.#zombies += 1;
+    ended.then(() => {
+      this.#zombies -= 1;
+    });
+    return true;
   }
 
   /** Most slots in use at the same time since the last call. */

@@ -25,12 +25,14 @@ import { onAbort } from "../../base/aborted.ts";
 import { nextTurn } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { pause } from "../../base/loop.ts";
+import { outside } from "../../base/outside.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import {
   type HeldBack,
   mayPass,
   type ReadyEntry,
+  type TakerFacts,
   takeBatch,
   takenTogether,
 } from "../../broker/moves/take.ts";
@@ -64,6 +66,10 @@ export interface TakerWorld
   readonly hands: Hands;
   readonly permits: PermitView;
   readonly endedTrees: EndedTrees;
+  /** Whether no other live worker serves any queue of this one. */
+  isAlone(): boolean;
+  /** The revision at which this worker's app last put a task into a queue. */
+  enqueuedAt(): Revision;
   /** Whether idle tasks run that can be given back. */
   canPreempt(): boolean;
   /** Runs a taken task in its slot and records the outcome. Never rejects. */
@@ -97,7 +103,7 @@ export class Taker {
   readonly #stealing: Stealing;
   readonly #asks: PermitAsks;
   readonly #freePlaces: FreePlaces;
-  /** Revision of the last take that was refused for a reason that may be gone a moment later. */
+  /** The revision at which this worker last made its takes void; see `refused-takes.ts`. */
   #refusedAt: Revision = 0;
   #isTaking = false;
 
@@ -122,6 +128,8 @@ export class Taker {
       picker: this.#picker,
       seating: this.#seating,
       isOpen: () => this.#isTaking && world.settings.known,
+      taker: () => this.#facts(),
+      voided: (refusedAt) => this.#voided(refusedAt),
     });
   }
 
@@ -279,12 +287,10 @@ export class Taker {
    * out which, while those taken for certain start.
    */
   async #commit(picked: readonly Picked[]): Promise<Answered> {
-    const { store, world, worker, session, hands, settings } = this.#with;
+    const { store, world, session, hands } = this.#with;
     const beganAt = world.clock.monotonic();
     const batch = hands.begin();
-    const settingsRevision = (queue: string) => settings.of(queue).revision;
-    const refusedAt = this.#refusedAt;
-    const taker = { worker, alive: session.alive(), settingsRevision, refusedAt };
+    const taker = this.#facts();
     const entries = picked.map(({ entry }) => entry);
     const take = takeBatch(taker, batch, entries, world.clock.now());
     const results = await commitUntilKnown(store, take.parts, world, session.lost);
@@ -304,8 +310,8 @@ export class Taker {
     );
     const settle = async () => {
       const late = await settleRefused(store, world, taker, { take, held, lost: session.lost });
-      this.#refusedAt = Math.max(this.#refusedAt, late.refusedAt);
-      this.#with.permits.note(late.found, late.refusedAt);
+      this.#voided(late.refusedAt);
+      this.#with.permits.note(late.found, late.foundAt);
       const isTaken = (id: string) => late.attempts.some((attempt) => attempt.id === id);
       const waiting = held.filter(({ entry }) => !late.isGone && !isTaken(entry.record.id));
       this.#with.endedTrees.refused(waiting);
@@ -318,6 +324,16 @@ export class Taker {
       return late.attempts;
     };
     return { attempts, held, settle };
+  }
+
+  #facts(): TakerFacts {
+    const { worker, session, settings } = this.#with;
+    const settingsRevision = (queue: string) => settings.of(queue).revision;
+    return { worker, alive: session.alive(), settingsRevision, refusedAt: this.#refusedAt };
+  }
+
+  #voided(refusedAt: Revision): void {
+    this.#refusedAt = Math.max(this.#refusedAt, refusedAt);
   }
 
   /**
@@ -341,7 +357,8 @@ export class Taker {
   }
 
   #putBack(picked: readonly Picked[], heldBack: readonly HeldBack[]): void {
-    for (const { entry, settings, revision } of heldBack) {
+    for (const { entry, settings, revision, refusedAt } of heldBack) {
+      this.#voided(refusedAt);
       this.#with.settings.note(entry.position.queue, settings, revision);
       picked.find((each) => each.entry === entry)?.putBack();
     }
@@ -351,13 +368,10 @@ export class Taker {
     begin: (attempt, batch) => {
       const { slots, run, probation } = this.#with;
       const left = () => probation.ended(attempt.id);
-      const seat = batch
-        ? sharedSeat(() => {
-            left();
-            batch.left(attempt.id);
-          })
-        : ownSeat(slots, attempt.position.queue, left);
-      run(attempt, seat, batch).finally(() => (batch ?? slots).recorded());
+      const { id, position } = attempt;
+      const seat = batch ? sharedSeat(batch, id, left) : ownSeat(slots, position.queue, left);
+      // A slot is freed or filled in the context of another task, or of a caller.
+      outside(() => run(attempt, seat, batch)).finally(() => (batch ?? slots).recorded());
     },
     giveBack: (attempt) => {
       const { slots, giveBack, probation } = this.#with;

@@ -30,6 +30,7 @@
  * A handler that continues after all of its tasks have ended is a zombie, one for all of them.
  */
 import type { CancelTimer, Clock } from "../../base/clock.ts";
+import { outside } from "../../base/outside.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/batch.ts";
 import type { BatchLimits } from "../../task/batch-limits.ts";
@@ -42,6 +43,8 @@ const MEET_MS_MAX = 1_000;
 export interface BatchEvents {
   /** It accepts no more tasks. */
   closed(): void;
+  /** Its attempts are over, but its handler keeps the slot. */
+  hangs(): void;
   /** The handlers of all its tasks have ended. */
   handlersEnded(): void;
   /** All its outcomes are recorded as well. */
@@ -196,6 +199,11 @@ export class TaskBatch implements BatchMeeting {
     this.#look();
   }
 
+  /** Notes that its handler goes on although the attempts are over. */
+  hang(): void {
+    if (this.#stage !== "over") this.#events.hangs();
+  }
+
   /** Notes that the outcome of a task was recorded, or given up. */
   recorded(): void {
     this.#open -= 1;
@@ -242,7 +250,8 @@ export class TaskBatch implements BatchMeeting {
     const going = new Set(calls.map(({ context }) => context.id));
     const work: Work = { going, stopping: new Set(), abort: new AttemptAbort() };
     this.#work = work;
-    this.#callTogether?.(calls, work.abort).then(() => {
+    // The call belongs to none of its tasks, so it sees the context of none.
+    outside(() => this.#callTogether?.(calls, work.abort))?.then(() => {
       this.#work = undefined;
       this.#look();
     });

@@ -141,12 +141,19 @@ export class TaskBatches {
   #create(name: string, limits: BatchLimits, queue: string): TaskBatch {
     const { slots, world } = this.#with;
     slots.reserve(queue);
+    let unhang: (() => void) | undefined;
     const batch: TaskBatch = new TaskBatch(limits, world.clock, {
       closed: () => {
         this.#gathering.delete(batch);
         if (this.#open.get(name)?.batch === batch) this.#open.delete(name);
       },
-      handlersEnded: () => slots.handlerEnded(queue),
+      hangs: () => {
+        unhang ??= slots.hang();
+      },
+      handlersEnded: () => {
+        unhang?.();
+        slots.handlerEnded(queue);
+      },
       recorded: () => slots.recorded(),
     });
     this.#gathering.set(batch, new Set());

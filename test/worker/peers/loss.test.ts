@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/deferred.ts";
 import { del, put } from "../../../src/store/part.ts";
+import { batched } from "../../../src/task/batch.ts";
 import { handRange, taskKey } from "../../../src/task/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
@@ -274,4 +276,32 @@ test("row 30: no two workers have one id, whatever their host, process and chanc
   await expect(other.start()).rejects.toMatchObject({ code: "STORE_REFUSED" });
   held.calls[0]?.end.resolve("done");
   expect(await world.drive(handle.result())).toBe("done");
+});
+
+test("lease lost: the worker's next life reports the slots that old handlers keep", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held");
+  const written = createDeferred<void>();
+  const rows = batched<number, number[]>({ name: "rows" }, { size: 2 }, async (inputs) => {
+    await written.promise;
+    return [...inputs];
+  });
+  const app = await world.app([task, rows]);
+  const worker = app.createWorker({ concurrency: 2 });
+  const handles = [await task.delay(1), ...(await rows.delayMany([1, 2]))];
+  await worker.start();
+  await world.clock.advance(5_000);
+  const before = worker.id;
+  await dropSessions(world);
+  await world.until(() => worker.id !== before);
+  await world.clock.advance(5_000);
+  expect((await app.workers.list()).items).toMatchObject([{ hanging: 2 }]);
+  const { reasons } = await app.tasks.why(handles[0]?.id ?? "");
+  expect(reasons[0]?.text).toContain("All slots are taken");
+  written.resolve();
+  calls[0]?.end.resolve("late");
+  await world.until(() => calls.length === 2);
+  calls[1]?.end.resolve("again");
+  await world.clock.advance(5_000);
+  expect((await app.workers.list()).items.map(({ hanging }) => hanging)).toEqual([undefined]);
 });

@@ -1,9 +1,15 @@
 /** Tasks that a worker of the enqueuing process takes in the commit that creates them. */
 import { expect, test } from "vitest";
 import type { Part } from "../../../src/store/part.ts";
-import type { Store } from "../../../src/store/store.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { KeyRange } from "../../../src/store/range.ts";
+import { createResolvingStore } from "../../../src/store/resolving-store.ts";
+import type { RangeOptions, Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import { shardOf, shardPrefix } from "../../../src/task/ready-keys.ts";
 import { defineTask } from "../../../src/task/task.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { TroubledStore, troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 async function start(world: World, decorate?: (store: Store) => Store) {
@@ -99,4 +105,87 @@ test("new tasks: a worker that stops meanwhile still runs the one that it takes"
   await world.drive(stopped ?? Promise.resolve());
   expect(ran).toEqual(["t"]);
   expect((await app.handle(handle.id).state()).state).toBe("succeeded");
+});
+
+test("new tasks: the caller has its handle before the handler starts", async () => {
+  await using world = createWorld();
+  const { work, ran } = await start(world);
+  await work.delay(0, { id: "t" });
+  expect(ran).toEqual([]);
+  await world.until(() => ran.length === 1);
+});
+
+test("new tasks: none passes those that its process has just put into the queue", async () => {
+  await using world = createWorld();
+  const held = holdStore(TroubledStore);
+  const { work, ran } = await start(world, held.decorate);
+  // Both are in one shard, whose watch lags.
+  const id = [..."abcdefghijklmnop"].find((each) => shardOf(each) === shardOf("urgent")) as string;
+  held.store.late = shardPrefix("default", shardOf(id));
+  await work.delayMany([0], () => ({ id: "urgent", priority: 9 }));
+  await work.delay(0, { id });
+  held.store.late = undefined;
+  await world.until(() => ran.length === 2);
+  expect(ran).toEqual(["urgent", id]);
+});
+
+test("new tasks: none passes those in a shard that has not been read yet", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const work = defineTask({ name: "work", run: (_: undefined, { id }) => void ran.push(id) });
+  const producer = await world.app([], { beat: false });
+  await producer.enqueue("work", undefined, { id: "urgent", priority: 9 });
+  const slow = shardPrefix("default", shardOf("urgent"));
+  class SlowShard extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (range.start === slow) await world.clock.sleep(2_000);
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([work], { decorate: (store) => new SlowShard(store) });
+  await app.createWorker({ concurrency: 1 }).start();
+  await world.clock.advance(500);
+  await work.delay(undefined, { id: "t" });
+  await world.until(() => ran.length === 2);
+  expect(ran).toEqual(["urgent", "t"]);
+});
+
+test.each([
+  ["the same queue", ["default"], "default"],
+  ["another of its queues", ["default", "mail"], "mail"],
+])("new tasks: they go through the queue while another worker serves %s", async (_, own, other) => {
+  await using world = createWorld();
+  const work = defineTask({ name: "work", run: () => {} });
+  const rival = (await world.app([work])).createWorker({ queues: [other] });
+  const { app, store } = await troubledApp(world, [work]);
+  await Promise.all([app.createWorker({ queues: own }).start(), rival.start()]);
+  const isQueued = async (id: string) => {
+    await world.clock.advance(1_000);
+    await world.drive((await app.enqueue("work", undefined, { id })).result());
+    const keys = store.commits.map(writtenKeys).find((each) => each.includes(`task/${id}#spec`));
+    return keys?.some((key) => key.startsWith("ready/"));
+  };
+  expect(await isQueued("beside")).toBe(true);
+  await world.drive(rival.stop());
+  expect(await isQueued("alone")).toBe(false);
+});
+
+test.each([
+  ["was refused for its id", true],
+  ["has run", false],
+])("new tasks: a late copy of the commit takes nothing after the task %s", async (_, isTaken) => {
+  await using world = createWorld();
+  let lateCopy = async (): Promise<unknown> => undefined;
+  const delayed = answering(async (commit) => {
+    lateCopy = commit;
+    throw new StoreUnavailableError("No answer.", "unknown");
+  });
+  const { work, app } = await start(world, (store) => createResolvingStore(delayed(store), world));
+  if (isTaken) await work.delay(0, { id: "t", in: "1h" });
+  await world.drive(work.delay(0, { id: "t" }));
+  await world.clock.advance(1_000);
+  expect(await app.tasks.remove("t")).toBe(true);
+  expect(await lateCopy()).toMatchObject([{ applied: false }]);
+  expect(await app.tasks.get("t")).toBeUndefined();
+  await world.drive((await work.delay(0)).result());
 });
