@@ -24,14 +24,9 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
     source: "found by setting a clock; Celery #4920 has the same for schedules",
     edits: [
       {
-        file: "src/broker/limits/permit-pool.ts",
-        find: "    if (isFromAhead(at, now)) this.#held",
-        replace: "    if (isFromAhead(at, now) && perMs === 0) this.#held",
-      },
-      {
         file: "src/beat/permit-sweeper.ts",
-        find: "    if (!isFromAhead(at, clock.now())) return at;",
-        replace: "    if (!isFromAhead(at, clock.now()) || at > 0) return at;",
+        find: "    if (!isFromAhead(at, clock.now())) return clock.now() - at;",
+        replace: "    if (!isFromAhead(at, clock.now()) || at > 0) return clock.now() - at;",
       },
     ],
     caughtBy: ["I15", "W9"],
@@ -42,27 +37,6 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
         { at: 9_000, act: order(2, { limit: RATE }) },
       ],
       incidents: leap("worker", 100),
-    }),
-  },
-  {
-    name: "put off until the future",
-    bug: "A task that a clock ahead has put off, by a delay or before a retry, is late by as much.",
-    source: "found by setting a clock",
-    edits: [
-      {
-        file: "src/broker/moves/realign.ts",
-        find: "  if (!isFromAhead(at, now) ||",
-        replace: "  if (now > 0 ||",
-      },
-    ],
-    caughtBy: ["I15"],
-    when: "The clocks of all processes are days ahead for the same 8 s, in which a task fails and another is delayed.",
-    plan: definePlan({
-      steps: [
-        { at: 500, act: order(1, { name: "patient", moves: ["retry later"] }) },
-        { at: 1_000, act: order(2, { in: 3_000 }) },
-      ],
-      incidents: [...leap("beat", 100), ...leap("worker", 100), ...leap("user", 100)],
     }),
   },
   {

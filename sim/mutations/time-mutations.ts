@@ -1,4 +1,4 @@
-import { beat, definePlan, order, worker } from "../world/define-plan.ts";
+import { definePlan, order } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
 /** Bugs in delays, schedules, and what may exist only once. */
@@ -117,28 +117,6 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     when: "No fault: a schedule runs.",
     plan: definePlan({
       steps: [{ at: 500, act: { kind: "schedule", name: "s", everyMs: 1_000, n: 1 } }],
-    }),
-  },
-  {
-    name: "silent after a clock that was ahead",
-    bug: "A schedule that was advanced by a wrong clock is silent until that time comes.",
-    source: "Celery #4920, #3685 (periodic tasks stop when the clock is set back)",
-    edits: [
-      {
-        file: "src/schedule/reckoning.ts",
-        find: "  if (!isAhead(record, now)) return undefined;",
-        replace: "  if (now > 0) return undefined;",
-      },
-    ],
-    caughtBy: ["I10"],
-    when: "The clock of the only Beat is an hour ahead when it starts, and for 4 s.",
-    plan: definePlan({
-      cast: [beat("beat", { from: 100 }), worker("worker")],
-      steps: [{ at: 500, act: { kind: "schedule", name: "s", everyMs: 10_000, n: 1 } }],
-      incidents: [
-        { at: 0, kind: "skew", actor: "beat", ms: 3_600_000 },
-        { at: 4_000, kind: "skew", actor: "beat", ms: 0 },
-      ],
     }),
   },
   {

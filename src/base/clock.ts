@@ -33,7 +33,8 @@ export const CLOCKS_APART_MS = 10_000;
 
 /**
  * Whether `at`, the stored time of something that has already happened, lies so far in the future
- * that it was read from a wrong clock. The start of a task may be reported up to 10 s early.
+ * that a clock must be wrong. That may be the writer's or this one, so it is never a reason to move
+ * a stored time. The start of a task may be reported up to 10 s early.
  */
 export function isFromAhead(at: number, now: number): boolean {
   return at > now + 2 * CLOCKS_APART_MS;

@@ -137,8 +137,6 @@ const SAID: {
   "etask:runner:ended": ["debug", "a runner of isolated tasks ended"],
   "etask:schedule:ticked": ["debug", "a schedule made a task"],
   "etask:schedule:skipped": ["info", "a schedule's tick made no task"],
-  "etask:task:realigned": ["warn", "a clock was ahead, so a task's times are set again"],
-  "etask:schedule:realigned": ["warn", "a clock was ahead, so a schedule's next run is set again"],
   "etask:limit:superseded": ({ limit, kind, declared, kindInForce }) => [
     "warn",
     `a limit's number in code was replaced before and stays so; to go back: ${
@@ -162,8 +160,6 @@ const SAID: {
     "a declared schedule was ignored, because a later one replaced it; to go back, raise its version",
   ],
   "etask:schedule:zone-unclear": ["warn", "a schedule's time zone is unclear: write its full name"],
-  "etask:limit:realigned": ["warn", "a clock was ahead, so the pause of a limit begins again"],
-  "etask:throttle:realigned": ["warn", "a clock was ahead, so a throttle's period begins again"],
   "etask:agent:registered": ["info", "agent registered"],
   "etask:agent:lease-lost": ["warn", "the agent lost its lease, registering again"],
   "etask:agent:replaced": ["error", "another agent has this one's name, and its tasks"],

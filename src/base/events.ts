@@ -188,28 +188,10 @@ export interface Events {
     why: "recycled" | "idle" | "stopped" | "over" | "crashed" | "late" | "memory" | "died";
     runs: number;
   };
-  /**
-   * A clock that was `aheadMs` ahead had put a task off for too long; its times count from now on.
-   */
-  "etask:task:realigned": { id: string; aheadMs: number };
   /** A schedule came due and its task was enqueued, `lateMs` late. */
   "etask:schedule:ticked": { schedule: string; tick: number; id: string; lateMs: number };
   /** A schedule came due, but no task was made. */
   "etask:schedule:skipped": { schedule: string; tick: number; why: string };
-  /**
-   * A clock that was ahead had moved a schedule's next run to `from` (`undefined`: never); it is
-   * set to `to` again.
-   */
-  "etask:schedule:realigned": {
-    schedule: string;
-    from: number | undefined;
-    to: number | undefined;
-  };
-  /**
-   * A clock that was ahead had paused a limit for far too long; the pause now starts again with its
-   * intended length.
-   */
-  "etask:limit:realigned": { limit: string };
   /** Code declares a number that was replaced later by hand, so the later one stays in force. */
   "etask:limit:superseded": {
     limit: string;
@@ -231,8 +213,6 @@ export interface Events {
     taken: string;
     meant: readonly string[];
   };
-  /** A throttle's period began on a clock that was ahead: it ends at `to` instead of `from`. */
-  "etask:throttle:realigned": { claim: string; from: number; to: number };
   /** An agent registered under its name and accepts calls. */
   "etask:agent:registered": { agent: string; incarnation: string; address: string };
   /** An agent's lease is gone; it keeps running and registers again. */
@@ -312,17 +292,13 @@ const CHANNELS: ReadonlyMap<string, Channel> = new Map(
     "etask:task:overdue": true,
     "etask:runner:started": true,
     "etask:runner:ended": true,
-    "etask:task:realigned": true,
     "etask:schedule:ticked": true,
     "etask:schedule:skipped": true,
-    "etask:schedule:realigned": true,
-    "etask:limit:realigned": true,
     "etask:limit:superseded": true,
     "etask:limit:kind-changed": true,
     "etask:schedule:dropped": true,
     "etask:schedule:superseded": true,
     "etask:schedule:zone-unclear": true,
-    "etask:throttle:realigned": true,
     "etask:agent:registered": true,
     "etask:agent:lease-lost": true,
     "etask:agent:replaced": true,

@@ -31,7 +31,6 @@ import { runLeftovers } from "./leftovers.ts";
 import { runLostWorkers } from "./lost-workers.ts";
 import { runPermitSweeper } from "./permit-sweeper.ts";
 import { runPromoter } from "./promoter.ts";
-import { runRealigner } from "./realigner.ts";
 import { runRescueAudit } from "./rescue-audit.ts";
 import { runSpaceWatch } from "./space.ts";
 import { runStatistician } from "./statistician.ts";
@@ -43,7 +42,6 @@ import { runTicker } from "./ticker.ts";
 const LOOPS = {
   promoter: runPromoter,
   deadlines: runDeadlines,
-  realigner: runRealigner,
   leftovers: runLeftovers,
   callers: runCallers,
   "away agents": runAwayAgents,

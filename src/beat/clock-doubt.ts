@@ -11,7 +11,7 @@
  * of them say that the clock is ahead, or none answers, the Beat does not lead; after its rest it
  * takes more than half. Without any workers it trusts its own clock.
  *
- * A clock that is behind only makes things late.
+ * A clock that is behind needs no check: the Beat never moves a stored time, so it is only late.
  */
 import { hostname } from "node:os";
 import { CLOCKS_APART_MS, type Clock, isSystemClock, uptimeMs } from "../base/clock.ts";
@@ -51,7 +51,7 @@ export async function aheadOfOthers(
   world: LoopWorld,
   rested: boolean,
 ): Promise<number> {
-  const { clock } = world;
+  const { clock, random } = world;
   const last = await store.get(heartbeatKey("task/"));
   const { at, boot, upMs = 0 } = last ? membersOf(last.value) : {};
   const gapMs = at === undefined ? 0 : clock.now() - at;
@@ -62,34 +62,18 @@ export async function aheadOfOthers(
     if (leaptMs <= LEAP_MS) return 0;
     if (!rested) return leaptMs;
   }
-  const { asked, told } = await askSome(store, world);
-  // They are cut off or frozen: is it the clock, or was everybody away?
-  if (told.length === 0 && asked > 0 && !rested) return gapMs;
-  const possible = told.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
-  const middle = possible[Math.floor((possible.length - (rested ? 1 : 0)) / 2)] ?? 0;
-  return middle > LEAP_MS ? middle : 0;
-}
-
-/** How far this clock is ahead of those of some workers; below 0 it is behind. */
-async function askSome(
-  store: Store,
-  world: LoopWorld,
-): Promise<{ readonly asked: number; readonly told: readonly number[] }> {
-  const workers = await readWorkers(store);
-  const ranked = workers.map((worker) => ({ worker, rank: world.random.next() }));
-  const some = ranked.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
+  const workers = (await readWorkers(store)).map((worker) => ({ worker, rank: random.next() }));
+  const some = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
   const told = await askAhead(
     store,
     world,
     some.map(({ worker }) => worker),
   );
-  return { asked: some.length, told };
-}
-
-/** Whether most of the workers that answer say that this clock is behind theirs. */
-export async function seemsBehind(store: Store, world: LoopWorld): Promise<boolean> {
-  const { told } = await askSome(store, world);
-  return told.filter((ms) => ms < -CLOCKS_APART_MS).length * 2 > told.length;
+  // They are cut off or frozen: is it the clock, or was everybody away?
+  if (told.length === 0 && some.length > 0 && !rested) return gapMs;
+  const possible = told.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
+  const middle = possible[Math.floor((possible.length - (rested ? 1 : 0)) / 2)] ?? 0;
+  return middle > LEAP_MS ? middle : 0;
 }
 
 /**

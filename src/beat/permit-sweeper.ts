@@ -2,24 +2,20 @@
  * Removes permits of starts that no longer count. They are harmless, because whoever needs a permit
  * reuses them. But if each customer has a limit of its own, nobody may ever need them again.
  *
- * A clock that was ahead leaves starts and pauses in the future. Whoever finds one counts it from
- * that moment on (`broker/limits/`), so nobody waits until that time. Here they end for everybody,
- * including those who come later: a start is removed when its period has passed since it was first
- * seen, and a pause is rewritten as if it had begun now.
+ * A clock that was ahead leaves starts in the future, which would block their limit until then.
+ * This clock could also be the wrong one, so wall clocks cannot judge them. But a start happened
+ * before it was first seen here, so it is removed when its period has passed since then, by the
+ * monotonic clock.
  */
 import { isFromAhead } from "../base/clock.ts";
-import { publish } from "../base/events.ts";
 import { pause } from "../base/loop.ts";
-import { changeLimit, readLimit } from "../broker/limits/limit-settings.ts";
-import { withPausesBegun } from "../broker/limits/pauses.ts";
+import { readLimit } from "../broker/limits/limit-settings.ts";
 import { commitBulk } from "../coordination/commit-bulk.ts";
-import { listAll } from "../coordination/follower.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
-import { decodeLimit, decodePermit } from "../task/decode-limit.ts";
-import { LIMITS_RANGE, limitOfKey, PERMITS_RANGE, parsePermitKey } from "../task/limit-keys.ts";
-import type { LimitSettings } from "../task/limit-record.ts";
+import { decodePermit } from "../task/decode-limit.ts";
+import { PERMITS_RANGE, parsePermitKey } from "../task/limit-keys.ts";
 import { readOr } from "../task/task-reader.ts";
 import type { Household } from "./leadership.ts";
 
@@ -27,26 +23,14 @@ const SWEEP_MS = 60_000;
 /** They are removed this long after their time, because clocks differ. */
 const LATE_MS = 60_000;
 
-/** When starts from the future were first seen, by key and revision. */
+/** The monotonic time at which starts from the future were first seen, by key and revision. */
 type FirstSeen = ReadonlyMap<string, number>;
 
 /** Sweeps until `signal` aborts; throws what the store throws. */
 export async function runPermitSweeper(beat: Household, signal: AbortSignal): Promise<void> {
   for (let seen: FirstSeen = new Map(); !signal.aborted; ) {
-    await beginPauses(beat);
     seen = await sweepPermits(beat, seen, signal);
     await pause(beat, SWEEP_MS * (1 + beat.random.next()), signal);
-  }
-}
-
-async function beginPauses({ store, clock }: Household): Promise<void> {
-  const begun = (settings: LimitSettings) => withPausesBegun(settings, clock.now());
-  for (const entry of (await listAll(store, LIMITS_RANGE)).entries) {
-    const settings = readOr(entry, decodeLimit);
-    if (!settings || begun(settings) === settings) continue;
-    const limit = limitOfKey(entry.key);
-    const { changed } = await changeLimit(store, limit, (before) => before && begun(before));
-    if (changed) publish("etask:limit:realigned", { limit });
   }
 }
 
@@ -58,12 +42,12 @@ async function sweepPermits(
   /** The current period of each limit, which may have been changed. */
   const times = new Map<string, number>();
   const ahead = new Map<string, number>();
-  const since = ({ key, modRevision }: Entry, at: number) => {
-    if (!isFromAhead(at, clock.now())) return at;
+  const ageMs = ({ key, modRevision }: Entry, at: number) => {
+    if (!isFromAhead(at, clock.now())) return clock.now() - at;
     const start = `${key}@${modRevision}`;
-    const first = seen.get(start) ?? clock.now();
+    const first = seen.get(start) ?? clock.monotonic();
     ahead.set(start, first);
-    return first;
+    return clock.monotonic() - first;
   };
   for (let { start, end } = PERMITS_RANGE, more = true; more && !signal.aborted; ) {
     const page = await store.range({ start, end });
@@ -74,7 +58,7 @@ async function sweepPermits(
       if (name === undefined || at === undefined) continue;
       if (!times.has(name)) times.set(name, (await readLimit(store, name)).settings?.perMs ?? 0);
       const countsMs = Math.max(perMs, times.get(name) ?? 0);
-      if (since(entry, at) + countsMs + LATE_MS > clock.now()) continue;
+      if (ageMs(entry, at) < countsMs + LATE_MS) continue;
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       parts.push({ guards, writes: [del(entry.key)] });
     }

@@ -17,8 +17,7 @@
  *    skipped.
  * 6. The clock goes back: the record shows what was handled, and no instant before that is
  *    repeated. The clock jumps ahead, or no Beat ran for a while: instants that are more than 10 s
- *    late were missed, and the schedule's policy says which of them to make up for. If a clock that
- *    was ahead has postponed the next instant, it is computed again (`schedule/reckoning.ts`).
+ *    late were missed, and the schedule's policy says which of them to make up for.
  *
  * While a run waits for earlier ones, their states are read every {@link LOOK_MS}. This includes
  * `cancelOther`: the newest instant waits while earlier runs are cancelled. If this leader dies in
@@ -45,12 +44,11 @@ import {
   runsInTheWay,
   type Step,
 } from "../schedule/next-step.ts";
-import { isAhead, realigned } from "../schedule/reckoning.ts";
 import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { advancePart, callOf, joinPart, runPart } from "../schedule/run-part.ts";
 import { type RunNow, readRuns } from "../schedule/runs.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
-import { decodeSchedule, type ScheduleRecord } from "../schedule/schedule-record.ts";
+import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
@@ -73,8 +71,6 @@ const SCHEDULES_AT_ONCE = 64;
 
 interface Followed {
   readonly stored: StoredSchedule;
-  /** Monotonic time since which this state is known. */
-  readonly since: number;
   /** Monotonic time of the next check of runs that others wait for. */
   readonly lookAt: number;
   /** Nothing is done before this monotonic time. */
@@ -134,8 +130,7 @@ class Ticker implements ActingSink {
     // The watch also delivers this ticker's own writes, later.
     if (!isScheduleName(name) || (known && known.stored.revision >= entry.modRevision)) return;
     if (readOr(entry, decodeSchedule)) {
-      const since = this.#world.clock.monotonic();
-      this.#schedules.set(name, { stored: storedOf(name, entry), since, lookAt: 0, notBefore: 0 });
+      this.#schedules.set(name, { stored: storedOf(name, entry), lookAt: 0, notBefore: 0 });
     } else this.#schedules.delete(name);
   }
 
@@ -148,19 +143,15 @@ class Ticker implements ActingSink {
   #remember(stored: StoredSchedule, when: Partial<Followed> = {}): Followed | undefined {
     const known = this.#schedules.get(stored.name);
     if (!known || known.stored.revision > stored.revision) return known;
-    const since = this.#world.clock.monotonic();
-    const followed = { since, lookAt: 0, notBefore: 0, ...when, stored };
+    const followed = { lookAt: 0, notBefore: 0, ...when, stored };
     this.#schedules.set(stored.name, followed);
     return followed;
   }
 
-  #mayStep({ stored: { record }, since, lookAt, notBefore }: Followed): boolean {
+  #mayStep({ stored: { record }, lookAt, notBefore }: Followed): boolean {
     const [now, wall] = [this.#world.clock.monotonic(), this.#world.clock.now()];
     if (now < notBefore || record.paused) return false;
-    if (isDue(record, wall) || (hasBuffered(record) && now >= lookAt)) return true;
-    // After a delay: if two Beats lead with very different clocks, each would undo the other's
-    // steps.
-    return now >= since + LOOK_MS && isAhead(record, wall);
+    return isDue(record, wall) || (hasBuffered(record) && now >= lookAt);
   }
 
   /**
@@ -201,14 +192,12 @@ class Ticker implements ActingSink {
   async #step({ stored }: Followed, signal: AbortSignal): Promise<Followed | undefined> {
     const { clock } = this.#world;
     const { name, record } = stored;
-    const right = realigned(record, clock.now());
-    if (right) return this.#realign(stored, right);
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
     const runs = await readRuns(this.#store, record.runs);
     const step = nextStep(name, record, runs, clock.now());
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);
-      const gone = cancels && (await this.#cancel(name, runsInTheWay(record, runs, clock.now())));
+      const gone = cancels && (await this.#cancel(name, runsInTheWay(record, runs)));
       return this.#remember(stored, { lookAt: clock.monotonic() + (gone ? 0 : LOOK_MS) });
     }
     const result =
@@ -256,16 +245,6 @@ class Ticker implements ActingSink {
 
   #putOff(stored: StoredSchedule): Followed | undefined {
     return this.#remember(stored, { notBefore: this.#world.clock.monotonic() + REFUSED_MS });
-  }
-
-  /** Recomputes the next instant from now, after a clock that was ahead had postponed it. */
-  async #realign(stored: StoredSchedule, record: ScheduleRecord): Promise<Followed | undefined> {
-    const { name } = stored;
-    const { applied, revision } = await this.#commit(advancePart(stored, record));
-    if (!applied) return this.#remember(stored);
-    const [from, to] = [stored.record.nextTick, record.nextTick];
-    publish("etask:schedule:realigned", { schedule: name, from, to });
-    return this.#remember({ name, record, revision });
   }
 
   /**

@@ -23,7 +23,6 @@ import {
   requireKind,
 } from "./limits/limit-settings.ts";
 import { type LimitDetail, type LimitView, viewLimit, viewLimits } from "./limits/limit-view.ts";
-import { withPausesBegun } from "./limits/pauses.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 
 /** Most keys of a limit that may have a number or a pause of their own. */
@@ -141,7 +140,7 @@ export class Limits {
       if (!before) throw notFound(name);
       if (of !== "") requireKeyed(name, of, before);
       const at = this.#world.clock.now();
-      const paused = Object.entries(withPausesBegun(before, at).paused ?? {}).filter(
+      const paused = Object.entries(before.paused ?? {}).filter(
         ([, { until = Number.POSITIVE_INFINITY }]) => until > at,
       );
       const others = Object.fromEntries(paused);

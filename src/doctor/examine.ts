@@ -15,6 +15,7 @@ import { listenForRecords, readSomeTasks, recordFindings } from "./records.ts";
 import { checkSchedules } from "./schedules.ts";
 import { checkSpace } from "./space.ts";
 import { checkKinds, checkRunning, queueFindings } from "./work.ts";
+import { checkWrittenAhead } from "./written-ahead.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 
@@ -55,8 +56,12 @@ export async function* examineWork(
   yield* await checkBeat(store, () => clock.now());
   yield await checkSchedules(app);
   const { driver } = parseStoreUrl(url);
+  const ahead = await checkWrittenAhead(app, clock.now());
+  yield* ahead;
   if (driver === "etcd") yield* clockFindings(workers, running.tasks, clock.now());
-  else yield ok("clocks", "an embedded store serves one machine, which has one clock");
+  else if (ahead.length === 0) {
+    yield ok("clocks", "an embedded store serves one machine, which has one clock");
+  }
   yield recordFindings(records, tasks);
 }
 

@@ -2,7 +2,6 @@
  * Decides the next step of a schedule: a pure function of its record, the states of its last runs
  * and the time. The ticker takes steps until there is none left.
  */
-import { CLOCKS_APART_MS } from "../base/clock.ts";
 import type { ClaimKind } from "../task/claim-keys.ts";
 import { nextInstant, reckonedAtOf } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
@@ -46,17 +45,13 @@ export function hasBuffered(record: ScheduleRecord): boolean {
 }
 
 /**
- * The runs that must end before a new one starts. A run of a later instant, created by a clock that
- * was ahead, does not count while it is scheduled.
+ * The runs that must end before a new one starts. If the schedule was set back after a clock that
+ * was ahead, the runs of that clock's instants do not count while they are scheduled.
  */
-export function runsInTheWay(
-  record: ScheduleRecord,
-  runs: readonly RunNow[],
-  now: number,
-): readonly RunNow[] {
+export function runsInTheWay(record: ScheduleRecord, runs: readonly RunNow[]): readonly RunNow[] {
   if (record.definition.overlap === "allow") return [];
-  const isLater = ({ state, tick }: RunNow) =>
-    state === "scheduled" && tick > now + CLOCKS_APART_MS;
+  const isLater = ({ state, tick, triggered }: RunNow) =>
+    state === "scheduled" && !triggered && tick > (record.lastTick ?? tick);
   return runs.filter((run) => run.end === undefined && !isLater(run));
 }
 
@@ -70,7 +65,7 @@ export function nextStep(
   if (record.paused) return undefined;
   const known = { ...record, runs: runs.map(runRecord) };
   const [first, ...others] = record.buffered;
-  const free = runsInTheWay(record, runs, now).length === 0;
+  const free = runsInTheWay(record, runs).length === 0;
   if (first !== undefined && free) {
     return runOf(name, { ...known, buffered: others }, first);
   }

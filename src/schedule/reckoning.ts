@@ -5,7 +5,8 @@
  * But a clock that was an hour ahead for a moment skips the instants of that hour, and its record
  * would keep the schedule silent until then. So a record also tells when the next instant was last
  * computed from the time, and not from the instant before it (`reckonedAt`). If that time is in the
- * future, the instants up to it were not handled, and the next one is computed again.
+ * future, the instants up to it were not handled, and resuming or changing the schedule sets it
+ * back. The Beat never does: to a Beat whose own clock is behind, correct records look the same.
  *
  * Instants that the clock handled early while it was ahead are remembered, and skipped when their
  * time comes. So none of them creates a second task.
@@ -37,7 +38,7 @@ export function nextInstant(
 
 /** Computes the next instant again, from `now` or from the last handled one, if that is later. */
 export function withNextTick<Some extends Change>(record: Some, now: number): Some {
-  const { nextTick: _old, early = [], ...rest } = realigned(record, now) ?? record;
+  const { nextTick: _old, early = [], ...rest } = setBack(record, now) ?? record;
   const { lastTick = 0 } = rest;
   const from = reckonedAtOf(record);
   // If the clock goes back behind `now`, only this tells that these instants were handled.
@@ -51,8 +52,8 @@ export function withNextTick<Some extends Change>(record: Some, now: number): So
   return { ...next, ...(tick === undefined ? {} : { nextTick: tick }) } as unknown as Some;
 }
 
-/** Whether the record has a time in the future, so that {@link realigned} must check it. */
-export function isAhead(record: Change, now: number): boolean {
+/** Whether the record has a time in the future, so that {@link setBack} must check it. */
+function isAhead(record: Change, now: number): boolean {
   const { lastTick = 0, updatedAt } = record;
   return Math.max(lastTick, updatedAt, reckonedAtOf(record)) > now + CLOCKS_APART_MS;
 }
@@ -61,7 +62,7 @@ export function isAhead(record: Change, now: number): boolean {
  * Corrects a record whose next instant was put off by a clock that was ahead; `undefined` if the
  * next instant is right.
  */
-export function realigned<Some extends Change>(record: Some, now: number): Some | undefined {
+export function setBack<Some extends Change>(record: Some, now: number): Some | undefined {
   if (!isAhead(record, now)) return undefined;
   const { nextTick: old, ...rest } = record;
   const { lastTick = 0, updatedAt, early = [] } = rest;

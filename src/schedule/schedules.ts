@@ -28,7 +28,7 @@ import {
   storedOf,
 } from "./change-schedule.ts";
 import { withDefinition } from "./declare-schedules.ts";
-import { realigned, withNextTick } from "./reckoning.ts";
+import { withNextTick } from "./reckoning.ts";
 import {
   isScheduleName,
   requireScheduleName,
@@ -245,7 +245,7 @@ export class Schedules {
     }
     const stored = await readSchedule(this.#store, requireScheduleName(schedule));
     if (!stored) throw new ScheduleNotFoundError(schedule);
-    const { definition, lastTick = 0 } = realigned(stored.record, now) ?? stored.record;
+    const { definition, lastTick = 0 } = stored.record;
     return datesOf(definition.rhythm, Math.max(now, lastTick), count);
   }
 

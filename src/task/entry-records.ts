@@ -167,8 +167,6 @@ const CLAIM = {
    * Throttle: the end of the period. Debounce: when the Beat checks whether the task still waits.
    */
   until: "number?",
-  /** Throttle: the beginning of the period; absent in records of older versions. */
-  from: "number?",
 } as const;
 
 /** `unique/…`, `throttle/…`, `debounce/…`: the task that holds the key. */

@@ -84,7 +84,7 @@ const whole: readonly (readonly [what: string, Decoder<object>, object])[] = [
     task.decodeExpire,
     { queue: "q", bytes: 1, attempts: 1, failedAt: 1, ids: ["a", "b"] },
   ],
-  ["claim", task.decodeClaim, { id: "a", until: 1, from: 1 }],
+  ["claim", task.decodeClaim, { id: "a", until: 1 }],
   ["dead letter", task.decodeFailed, { name: "t", reason: "error", attempt: 1, error }],
   ["hand", task.decodeHand, { queues: { q: ["a"] } }],
   ["meta record", task.decodeMeta, { schema: 1 }],

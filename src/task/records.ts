@@ -86,7 +86,10 @@ export const SPEC = {
   expiresAt: "number?",
   /** The task fails if it has not ended by then: `totalMs` after it was created or due. */
   deadlineAt: "number?",
-  /** 1: `dueAt` or `expiresAt` was given as a date, and so does not count from `createdAt`. */
+  /**
+   * 1: `dueAt` or `expiresAt` was given as a date, and so does not count from `createdAt`. The
+   * doctor reads it, and it keeps Beats of older versions from moving these times.
+   */
   dated: "number?",
   /** The schedule that created it, and for which instant. */
   schedule: "schedule?",

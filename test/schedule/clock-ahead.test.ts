@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { App } from "../../src/app.ts";
 import type { ScheduleOptions } from "../../src/schedule/schedule-options.ts";
 import { put } from "../../src/store/part.ts";
 import { claimKey } from "../../src/task/claim-keys.ts";
@@ -19,38 +20,35 @@ async function setup(options: Partial<ScheduleOptions>, aheadMs = HOUR) {
   const made = { task: "t", overlap: "allow", ...options } as ScheduleOptions;
   await app.schedules.create("s", made);
   const clock = createWrongClock(world.clock);
-  const realigned = noteEvents("etask:schedule:realigned");
   bundle.tick({ clock });
   await world.clock.advance(60_000);
   clock.skewMs = aheadMs;
   await world.clock.advance(20_000);
   clock.skewMs = 0;
-  return {
-    ...bundle,
-    clock,
-    realigned: realigned.seen,
-    [Symbol.asyncDispose]: async () => {
-      realigned[Symbol.dispose]();
-      await bundle[Symbol.asyncDispose]();
-    },
-  };
+  return { ...bundle, clock };
+}
+
+/** What `etask doctor` advises for a schedule that a clock postponed. */
+async function pauseAndResume({ schedules }: App): Promise<void> {
+  await schedules.pause("s");
+  await schedules.resume("s");
 }
 
 test.each([
   ["an hour", HOUR],
   ["five years", 5 * YEAR],
 ])(
-  "clock: a schedule goes on at once after a clock that was %s ahead for a moment",
+  "clock: resuming sets a schedule back after a clock that was %s ahead for a moment",
   async (_, ahead) => {
     await using s = await setup({ every: "10s" }, ahead);
+    await pauseAndResume(s.app);
     await s.world.clock.advance(60_000);
     const early = [60, 70, 80].map((second) => ahead / 1_000 + second);
     expect(s.ticked("s")).toEqual([...steps(6, 10), ...early, ...steps(6, 10).map((n) => n + 80)]);
-    expect(s.realigned).toHaveLength(1);
   },
 );
 
-test("clock: a schedule that an older version left silent for years goes on", async () => {
+test("clock: resuming sets back a schedule that an older version left silent for years", async () => {
   await using bundle = await createScheduleWorld();
   const { world, app } = bundle;
   await app.schedules.create("s", { task: "t", every: "10s", overlap: "allow" });
@@ -61,6 +59,7 @@ test("clock: a schedule that an older version left silent for years goes on", as
   const silent = { ...old, fired: 1, runs, lastTick, nextTick: lastTick + 10_000 };
   const writes = [put("schedule/s", Buffer.from(JSON.stringify(silent)))];
   await world.store.commit([{ guards: [], writes }]);
+  await pauseAndResume(app);
   bundle.tick();
   await world.clock.advance(30_000);
   expect(bundle.ticked("s")).toEqual([10, 20, 30]);
@@ -68,6 +67,7 @@ test("clock: a schedule that an older version left silent for years goes on", as
 
 test("clock: what ran early by a clock that was ahead does not run again at its time", async () => {
   await using s = await setup({ every: "10s" }, 300_000);
+  await pauseAndResume(s.app);
   await s.world.clock.advance(10_000);
   for (const id of s.specs().keys()) await s.app.backend.remove(id);
   await s.world.clock.advance(300_000);
@@ -90,12 +90,13 @@ test("clock: a run that a clock which was ahead put off by its jitter holds up n
   const isWaiting = async () => (await app.schedules.get("s"))?.runs.at(-1)?.state === "scheduled";
   await world.until(isWaiting);
   clock.skewMs = 0;
+  await world.drive(pauseAndResume(app));
   using ticked = noteEvents("etask:schedule:ticked");
   await world.clock.advance(300_000);
   expect(ticked.seen).toHaveLength(5);
 });
 
-test("clock: a schedule made by a host whose clock is ahead runs by the right time", async () => {
+test("clock: resuming sets back a schedule that a host created while its clock was ahead", async () => {
   await using bundle = await createScheduleWorld();
   const { world } = bundle;
   const clock = createWrongClock(world.clock, 5 * YEAR);
@@ -103,19 +104,10 @@ test("clock: a schedule made by a host whose clock is ahead runs by the right ti
   await ahead.schedules.create("s", { task: "t", every: "10s", overlap: "allow" });
   bundle.tick();
   await world.clock.advance(31_000);
-  expect(bundle.ticked("s")).toEqual([10, 20, 30]);
-  await ahead.schedules.pause("s");
-  await ahead.schedules.resume("s");
+  expect(bundle.ticked("s")).toEqual([]);
+  await pauseAndResume(bundle.app);
   await world.clock.advance(20_000);
-  expect(bundle.ticked("s")).toEqual([10, 20, 30, 40, 50]);
-});
-
-test("clock: resuming and changing a schedule reckons from now, also without a Beat", async () => {
-  await using s = await setup({ every: "10s" });
-  const next = async () => (await s.app.schedules.get("s"))?.nextRun?.getTime();
-  await s.app.schedules.pause("s");
-  await s.app.schedules.resume("s");
-  expect(await next()).toBe(Date.parse(s.idAt("s", 90).slice(2)));
+  expect(bundle.ticked("s")).toEqual([40, 50]);
 });
 
 test("clock: what a rhythm puts off is left where it is", async () => {
@@ -126,10 +118,9 @@ test("clock: what a rhythm puts off is left where it is", async () => {
   await s.world.clock.leap(2 * HOUR);
   expect((await s.app.schedules.get("s"))?.nextRun).toEqual(before?.nextRun);
   expect((await s.app.schedules.get("later"))?.nextRun).toEqual(start);
-  expect(s.realigned).toEqual([]);
 });
 
-test("clock: a single run that a clock which was ahead took for missed comes at its time", async () => {
+test("clock: resuming restores a single run that a clock which was ahead took for missed", async () => {
   await using bundle = await createScheduleWorld();
   const { world, app } = bundle;
   const at = new Date(world.clock.now() + 600_000);
@@ -139,33 +130,12 @@ test("clock: a single run that a clock which was ahead took for missed comes at 
   await world.clock.advance(1_000);
   expect(bundle.skipped("s")).toEqual([[600, "missed"]]);
   clock.skewMs = 0;
+  await pauseAndResume(app);
   await world.clock.advance(600_000);
   expect(bundle.ticked("s")).toEqual([600]);
 });
 
-test.each([
-  ["an hour", HOUR],
-  ["five years", 5 * YEAR],
-])(
-  "clock: a throttle lasts for its period, also when a clock that was %s ahead began it",
-  async (_, ahead) => {
-    await using world = createWorld();
-    const clock = createWrongClock(world.clock, ahead);
-    const app = await world.app([], { clock });
-    using realigned = noteEvents("etask:throttle:realigned");
-    const minute = { throttle: { key: "a", per: "1m" } } as const;
-    const first = await app.enqueue("ping", 1, minute);
-    clock.skewMs = 0;
-    expect(await app.enqueue("ping", 2, minute)).toMatchObject({ id: first.id, created: false });
-    await world.clock.advance(59_000);
-    expect(await app.enqueue("ping", 3, minute)).toMatchObject({ id: first.id, created: false });
-    await world.clock.advance(1_000);
-    expect(await app.enqueue("ping", 4, minute)).toMatchObject({ created: true });
-    expect(realigned.seen).toHaveLength(1);
-  },
-);
-
-test("clock: a throttle that an older version began by a clock years ahead is over", async () => {
+test("clock: a throttle that a clock put years into the future is over", async () => {
   await using world = createWorld();
   const app = await world.app([], { beat: false });
   const until = world.clock.now() + 5 * YEAR;
@@ -173,21 +143,6 @@ test("clock: a throttle that an older version began by a clock years ahead is ov
   await world.store.commit([{ guards: [], writes }]);
   const handle = await app.enqueue("ping", 1, { throttle: { key: "a", per: "1m" } });
   expect(handle.created).toBe(true);
-});
-
-test("clock: maxWait bounds a debounce, also when a clock that was ahead began it", async () => {
-  await using world = createWorld();
-  const clock = createWrongClock(world.clock, HOUR);
-  const app = await world.app([], { clock });
-  app.createBeat().start();
-  const debounce = { key: "a", wait: "2s", maxWait: "5s" } as const;
-  const first = await app.enqueue("ping", 0, { debounce });
-  clock.skewMs = 0;
-  for (let call = 1; call <= 5; call += 1) {
-    expect((await app.enqueue("ping", call, { debounce })).id).toBe(first.id);
-    await world.clock.advance(call < 5 ? 1_000 : 1_100);
-  }
-  expect(await first.state()).toMatchObject({ state: "pending", input: 5 });
 });
 
 test("clock: a clock that goes back repeats no run from before a change", async () => {

@@ -64,7 +64,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-errors"],
   worker: ["waiting-kinds"],
-  beat: ["beat-view"],
+  beat: ["beat-view", "written-ahead"],
 };
 
 const ADVICE =

@@ -27,7 +27,6 @@ import { readOr } from "../../task/task-reader.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
 import { type LineKind, lineKinds, lookAtKinds } from "./line-look.ts";
-import { withPausesBegun } from "./pauses.ts";
 
 export { numberText } from "../../task/limit-options.ts";
 
@@ -211,8 +210,7 @@ function viewOf(
   now: number,
   counts: Pick<LimitView, "used" | "usedExact" | "waiting">,
 ): LimitView {
-  const { kind, count, perMs, keyed = false, keys: stored = {} } = settings;
-  const { paused = {} } = withPausesBegun(settings, now);
+  const { kind, count, perMs, keyed = false, keys: stored = {}, paused = {} } = settings;
   const keys = Object.fromEntries(
     Object.entries(stored).map(([key, number]) => [keyText(key), number]),
   );

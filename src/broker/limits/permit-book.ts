@@ -19,14 +19,9 @@ import type { Entry, Revision } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempt.ts";
 import { decodeLimit, decodePermit, isForStart, isGivenBack } from "../../task/decode-limit.ts";
 import { limitKey, limitOfKey, parsePermitKey, permitKey, poolOf } from "../../task/limit-keys.ts";
-import type {
-  LimitNumber,
-  LimitPause,
-  LimitRecord,
-  LimitSettings,
-} from "../../task/limit-record.ts";
+import type { LimitNumber, LimitRecord, LimitSettings } from "../../task/limit-record.ts";
 import { readOr } from "../../task/task-reader.ts";
-import { pauseOf, withPausesBegun } from "./pauses.ts";
+import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
 
 /** Most permits held above a lowered number with which others are still issued. */
@@ -180,7 +175,8 @@ export class PermitBook {
   supply(given: LimitRecord, now: number): Supply {
     const limit = this.inForce(given);
     const { revision } = this.#settingsOf(limit.name);
-    const isShut = this.#pauseOf(limit, now) || revision > this.#permitsSeen;
+    const isShut =
+      pauseOf(this.#settingsOf(limit.name).record, limit.key, now) || revision > this.#permitsSeen;
     if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
     const pool = poolOf(limit);
@@ -312,19 +308,11 @@ export class PermitBook {
     }
   }
 
-  /** Stores a pause with a corrected begin, so that it does not begin again at every call. */
-  #pauseOf({ name, key }: LimitRecord, now: number): LimitPause | undefined {
-    const seen = this.#settingsOf(name);
-    const record = seen.record && withPausesBegun(seen.record, now);
-    if (record !== seen.record) this.#settings.set(name, { ...seen, record });
-    return pauseOf(record, key, now);
-  }
-
   #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
     const limit = this.inForce(given);
     const pool = poolOf(limit);
-    const { revision } = this.#settingsOf(limit.name);
-    const paused = this.#pauseOf(limit, now);
+    const { record, revision } = this.#settingsOf(limit.name);
+    const paused = pauseOf(record, limit.key, now);
     if (paused) return { pool, until: paused.until ?? Number.POSITIVE_INFINITY };
     if (limit.kind === "ready") return { limit, revision: 0, above: [] };
     if (revision > this.#permitsSeen) {

@@ -1,4 +1,3 @@
-import { isFromAhead } from "../../base/clock.ts";
 import type { Revision } from "../../store/store.ts";
 
 /** A permit that is issued or reserved. */
@@ -92,17 +91,13 @@ export class PermitPool {
     return this.#held.get(number)?.revision ?? 0;
   }
 
-  /**
-   * Whether a permit counts. A start in the future was written by a clock that was ahead, and would
-   * count for too long. So it counts from the first time that it is checked.
-   */
+  /** Whether a permit counts. */
   isOut(number: number, perMs: number | undefined, now: number): boolean {
     const held = this.#held.get(number);
     if (held === undefined) return false;
     const { at } = held;
     if (at === undefined) return true;
     if (perMs === undefined) return false;
-    if (isFromAhead(at, now)) this.#held.set(number, { ...held, at: now });
     return at + perMs > now;
   }
 

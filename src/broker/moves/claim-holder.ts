@@ -1,19 +1,12 @@
 /**
  * Finds the task that holds a claim, by the claim's entry and the state of the task that it names.
  */
-import { CLOCKS_APART_MS } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/claim.ts";
-import {
-  type ClaimKind,
-  claimDeadlineKey,
-  claimKey,
-  parseClaimKey,
-} from "../../task/claim-keys.ts";
+import { type ClaimKind, claimKey, parseClaimKey } from "../../task/claim-keys.ts";
 import { currentState, hasBegun } from "../../task/current.ts";
 import { decodeClaim } from "../../task/decode.ts";
 import { decodePermit } from "../../task/decode-limit.ts";
@@ -25,7 +18,6 @@ import type { LimitRecord } from "../../task/limit-record.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records.ts";
 import { isFinal } from "../../task/state.ts";
 import { readOr, readRecords, type StoredTask } from "../../task/task-reader.ts";
-import { claimWrites } from "./claim-part.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its
@@ -52,10 +44,7 @@ export async function holderOf(
   const record = readOr(entry, decodeClaim);
   if (kind === undefined || !record) return undefined;
   const { id } = record;
-  if (kind === "throttle") {
-    const held = await isWithinPeriod(store, entry, record, now);
-    return held ? { id, task: undefined } : undefined;
-  }
+  if (kind === "throttle") return isWithinPeriod(record, now) ? { id, task: undefined } : undefined;
   const { task, readRevision } = await readRecords(store, id);
   // The task was created in the same commit as the entry, so an older read would not show it.
   requireSince(entry.modRevision, readRevision);
@@ -64,26 +53,11 @@ export async function holderOf(
 }
 
 /**
- * Whether a throttle's period still lasts. If it begins in the future, it was written by a clock
- * that was ahead. Then it is rewritten to begin now, or else it would last too long.
+ * Whether a throttle's period still lasts. No command releases a throttle, so one that a clock put
+ * years into the future must not hold its key until then.
  */
-async function isWithinPeriod(
-  store: Store,
-  { key, modRevision }: Entry,
-  { id, from, until = 0 }: ClaimRecord,
-  now: number,
-): Promise<boolean> {
-  const latest = now + CLOCKS_APART_MS;
-  // Older versions did not store when the period began.
-  if (from === undefined) return until > now && until <= latest + THROTTLE_MS_MAX;
-  if (from <= latest) return until > now;
-  const record = { id, from: now, until: now + until - from };
-  const writes = [...claimWrites(key, record), del(claimDeadlineKey(until, key))];
-  const [result] = await store.commit([{ guards: [keyUnchanged(key, modRevision)], writes }]);
-  if (result?.applied) {
-    publish("etask:throttle:realigned", { claim: key, from: until, to: record.until });
-  }
-  return true;
+function isWithinPeriod({ until = 0 }: ClaimRecord, now: number): boolean {
+  return until > now && until <= now + 2 * THROTTLE_MS_MAX;
 }
 
 /** Deletes a claim without a holder, if its entry is unchanged. */

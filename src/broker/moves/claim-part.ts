@@ -57,5 +57,5 @@ export function claimWrites(key: string, record: ClaimRecord): Write[] {
 
 function timesOf({ createdAt, dueAt, throttle, debounce }: SpecRecord): Omit<ClaimRecord, "id"> {
   if (debounce) return { until: (dueAt ?? createdAt) + DEBOUNCE_LOOK_MS };
-  return throttle ? { from: createdAt, until: throttle.until } : {};
+  return throttle ? { until: throttle.until } : {};
 }

@@ -30,18 +30,16 @@ export interface DebouncedCall {
 export function debouncePart(
   task: StoredTask,
   { input, limits, priority, how }: DebouncedCall,
-  at: number,
+  now: number,
 ): Part {
   const current = requireWaiting(task);
-  const { createdAt, debounce } = task.spec;
-  const first = debounce?.latestAt ?? at;
-  // The clock of the first call was ahead, so its `latestAt` would allow too long a delay.
-  const latestAt = createdAt > at ? Math.min(first, at + how.maxWaitMs) : first;
-  const due = Math.min(at + how.waitMs, latestAt);
+  // This call comes after the task's last change, even if this clock is behind.
+  const at = Math.max(now, current.at);
+  const due = Math.min(at + how.waitMs, task.spec.debounce?.latestAt ?? at);
   const { limits: _before, ...rest } = task.spec;
   const given =
     how.payload === "first" ? task.spec : { ...specWith(rest, input), ...(limits && { limits }) };
-  const spec = dueSpec({ ...given, ...(debounce && { debounce: { ...debounce, latestAt } }) }, due);
+  const spec = dueSpec(given, due);
   const { kept, ...counts } = current;
   // With another input, permits that the task has kept may belong to another key.
   const keeps = kept && isDeepStrictEqual(spec.limits, task.spec.limits) ? { kept } : undefined;

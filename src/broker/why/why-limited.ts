@@ -7,7 +7,7 @@ import { keyText } from "../../task/key-text.ts";
 import { LIMIT_COUNT_MAX, numberText } from "../../task/limit-options.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/limit-record.ts";
 import { readLimit } from "../limits/limit-settings.ts";
-import { pauseOf, withPausesBegun } from "../limits/pauses.ts";
+import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, type WhyLimit, type WhyReason } from "./reason.ts";
@@ -29,8 +29,7 @@ export async function whyLimited(
   const circle = new CircleSearch(store, now);
   const reasons = await Promise.all(
     limits.map(async (limit) => {
-      const stored = (await readLimit(store, limit.name)).settings;
-      const settings = stored && withPausesBegun(stored, now);
+      const { settings } = await readLimit(store, limit.name);
       const pause = pauseOf(settings, limit.key, now);
       if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
       const book = await bookOf(store, [limit]);

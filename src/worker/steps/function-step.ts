@@ -1,4 +1,4 @@
-import { type CancelTimer, isFromAhead } from "../../base/clock.ts";
+import type { CancelTimer } from "../../base/clock.ts";
 import { copyJson } from "../../base/json.ts";
 import { isRetryAt, isSnooze } from "../../task/outcome.ts";
 import type { RetryRecord } from "../../task/records.ts";
@@ -47,12 +47,6 @@ export class FunctionStep implements StepWork {
     } else {
       if (!record?.done) this.#tries = record?.tries ?? 0;
       this.#until = record?.until ?? 0;
-      const now = this.#desk.with.world.clock.now();
-      if (record?.until && isFromAhead(record.at, now)) {
-        // After a clock that was ahead, the pause begins anew.
-        this.#until = now + record.until - record.at;
-        this.#isNew = true;
-      }
       this.#arm();
     }
   }

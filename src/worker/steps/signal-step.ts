@@ -1,4 +1,3 @@
-import { isFromAhead } from "../../base/clock.ts";
 import { copyJson } from "../../base/json.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -44,8 +43,7 @@ export class SignalStep implements StepWork {
     const { record, revision } = remembered ?? {};
     if (revision !== undefined && record?.done) {
       this.#asked.resolve(revision, copyJson(record.result));
-      // After a clock that was ahead, the time to wait begins anew.
-    } else if (record && !isFromAhead(record.at, this.#since) && this.#isOurs(record)) {
+    } else if (record && this.#isOurs(record)) {
       this.#until = record.until;
       this.#since = record.at;
       this.#isNew = false;

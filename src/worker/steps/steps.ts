@@ -16,7 +16,7 @@
  * task can neither record nor start anything, because all of its writes are guarded by its fence.
  */
 
-import { isFromAhead, nextTurn } from "../../base/clock.ts";
+import { nextTurn } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { Wakeup } from "../../base/wakeup.ts";
@@ -387,9 +387,6 @@ export class Steps implements StepDesk {
 
   async #sleep(open: readonly Asked[]): Promise<Outcome> {
     const { attempt } = this.host;
-    const { takenAt = 0 } = attempt.state;
-    // The times that it awaits were set by a clock that was ahead. The next call sets them anew.
-    if (isFromAhead(takenAt, this.with.world.clock.now())) return { kind: "released" };
     const plan = await planSleep(open, attempt, this.with.world, () => this.#memory.readBell());
     const share = await this.#progress.asleep(this.#asked.values());
     const { outcome } = plan;

@@ -1,4 +1,4 @@
-import { type CancelTimer, isFromAhead } from "../../base/clock.ts";
+import type { CancelTimer } from "../../base/clock.ts";
 import type { Remembered } from "../../task/step-record.ts";
 import type { Asked, StepWork, Wakes } from "./asked.ts";
 import type { StepNature } from "./misuse.ts";
@@ -28,8 +28,7 @@ export class TimeStep implements StepWork {
       this.#asked.resolve(revision, undefined);
       return;
     }
-    // After a clock that was ahead, the pause begins anew.
-    if (record && !isFromAhead(record.at, this.#since)) {
+    if (record) {
       this.#until = record.until ?? this.#until;
       this.#since = record.at;
       this.#isNew = false;

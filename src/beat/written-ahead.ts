@@ -1,0 +1,89 @@
+/**
+ * Finds tasks and schedules that will be late because the clock that wrote them was ahead.
+ *
+ * A delay is stored as two times of the same clock: when it was written, and when it ends. If the
+ * first is still in the future, either that clock was ahead or this one is behind. The store cannot
+ * tell which, so this module only reads, and `etask doctor` leaves the decision to a person.
+ */
+import { CLOCKS_APART_MS, isFromAhead } from "../base/clock.ts";
+import { INSTANT_MS_MAX } from "../base/date.ts";
+import { inLanes } from "../base/lanes.ts";
+import { setBack } from "../schedule/reckoning.ts";
+import { isScheduleName } from "../schedule/resolve-schedule.ts";
+import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
+import { decodeSchedule, type ScheduleRecord } from "../schedule/schedule-record.ts";
+import type { Store } from "../store/store.ts";
+import { currentState } from "../task/current.ts";
+import { decodeDue } from "../task/decode.ts";
+import {
+  idOfDueKey,
+  laterDueRange,
+  parseTaskKey,
+  SCHEDULES_RANGE,
+  scheduleOfKey,
+  tasksRange,
+} from "../task/keyspace.ts";
+import { sequenceFloor } from "../task/ready-keys.ts";
+import { readOr, readTask, type StoredTask } from "../task/task-reader.ts";
+
+/** Most entries read of each range. */
+const READ_MAX = 1_000;
+
+/** A scheduled task whose delay begins in the future. */
+export interface TaskFromAhead {
+  readonly id: string;
+  /** How far in the future it begins. */
+  readonly aheadMs: number;
+  /** Its length; `undefined` for a sleeping workflow, whose steps hold its times. */
+  readonly delayMs: number | undefined;
+}
+
+/** Such tasks, among those that are due next or whose generated id is in the future. */
+export async function tasksFromAhead(store: Store, now: number): Promise<TaskFromAhead[]> {
+  const from = now + 2 * CLOCKS_APART_MS;
+  const firstId = (ms: number) => tasksRange(sequenceFloor(ms)).start;
+  const [due, generated] = await Promise.all([
+    store.range(laterDueRange(from, INSTANT_MS_MAX), { limit: READ_MAX }),
+    store.range({ start: firstId(from), end: firstId(INSTANT_MS_MAX) }, { limit: READ_MAX }),
+  ]);
+  const ids = new Set([
+    ...due.entries.flatMap((entry) => {
+      // Only a task that never changed has a copy of its spec here, which saves reading it.
+      const copy = readOr(entry, decodeDue)?.spec;
+      return copy && !isFromAhead(copy.createdAt, now) ? [] : (idOfDueKey(entry.key) ?? []);
+    }),
+    ...generated.entries.flatMap(({ key }) => parseTaskKey(key)?.id ?? []),
+  ]);
+  const tasks = await inLanes([...ids], (id) => readTask(store, id));
+  return tasks.flatMap((task) => (task && fromAhead(task, now)) ?? []);
+}
+
+function fromAhead({ id, spec, state }: StoredTask, now: number): TaskFromAhead | undefined {
+  const current = currentState(spec, state);
+  const { at, dueAt, asleep } = current;
+  if (current.state !== "scheduled" || dueAt === undefined || !isFromAhead(at, now)) return;
+  // A date means the same on every clock, and so does the instant of a schedule.
+  if (state ? state.dated : (spec.dated ?? spec.schedule)) return;
+  if (asleep && asleep.until === undefined) return;
+  return { id, aheadMs: at - now, delayMs: asleep ? undefined : Math.max(0, dueAt - at) };
+}
+
+/** The names of running schedules whose next run would come sooner if it were computed now. */
+export async function schedulesFromAhead(store: Store, now: number): Promise<string[]> {
+  const { entries } = await store.range(SCHEDULES_RANGE, { limit: READ_MAX });
+  return entries.flatMap((entry) => {
+    const name = scheduleOfKey(entry.key);
+    const record = isScheduleName(name) ? readOr(entry, decodeSchedule) : undefined;
+    return record && !record.paused && canSetBack(record, now) ? name : [];
+  });
+}
+
+function canSetBack(record: ScheduleRecord, now: number): boolean {
+  try {
+    return setBack(record, now) !== undefined;
+  } catch (error) {
+    // Its time zone is unknown on this machine.
+    if (error instanceof InvalidScheduleError) return false;
+    throw error;
+  }
+}

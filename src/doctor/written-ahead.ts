@@ -1,0 +1,76 @@
+/** Names what a clock that was ahead has postponed, each with the command that corrects it. */
+import type { App } from "../app.ts";
+import { isFromAhead } from "../base/clock.ts";
+import { counted } from "../base/counted.ts";
+import { ageText, durationText } from "../base/duration.ts";
+import { shellWord } from "../base/shell-word.ts";
+import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
+import { type Finding, warning } from "./finding.ts";
+
+/** Most findings of each kind. */
+const NAMED_MAX = 20;
+const LIMITS_MAX = 1_000;
+
+/** If this machine's clock is behind, the commands would make things start early. */
+const IF_RIGHT = "If this machine's clock is right,";
+
+/** No findings if nothing seems to come from a clock that was ahead. */
+export async function checkWrittenAhead(app: App, now: number): Promise<Finding[]> {
+  return [
+    ...bounded("task", await taskFindings(app, now)),
+    ...bounded("schedule", await scheduleFindings(app, now)),
+    ...bounded("pause", await pauseFindings(app, now)),
+  ];
+}
+
+async function taskFindings({ store }: App, now: number): Promise<Finding[]> {
+  return (await tasksFromAhead(store, now)).map(({ id, aheadMs, delayMs }) =>
+    warning(
+      "clocks",
+      `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
+        `${ageText(aheadMs)} late`,
+      delayMs === undefined
+        ? "The sleep of a workflow cannot be moved. If it cannot wait, enqueue it again after: " +
+            `etask tasks cancel ${id}`
+        : `${IF_RIGHT} reschedule it: etask tasks edit ${id} --in ${durationText(delayMs)}`,
+    ),
+  );
+}
+
+async function scheduleFindings({ store }: App, now: number): Promise<Finding[]> {
+  return (await schedulesFromAhead(store, now)).map((name) =>
+    warning(
+      "clocks",
+      `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
+      `${IF_RIGHT} compute it again: etask schedules pause ${name} && ` +
+        `etask schedules resume ${name}`,
+    ),
+  );
+}
+
+async function pauseFindings({ limits }: App, now: number): Promise<Finding[]> {
+  const { items } = await limits.list({ limit: LIMITS_MAX });
+  return items.flatMap(({ limit: name, paused }) =>
+    paused.flatMap(({ key, at, until }) => {
+      if (!until || !isFromAhead(at.getTime(), now)) return [];
+      const which = key === undefined ? name : `${name} --key ${shellWord(key)}`;
+      return warning(
+        "clocks",
+        `limit ${name} seems to have been paused by a clock that was ahead: the pause lasts ` +
+          `until ${until.toISOString()}`,
+        `${IF_RIGHT} end the pause: etask limits resume ${which}`,
+      );
+    }),
+  );
+}
+
+function bounded(noun: string, findings: readonly Finding[]): Finding[] {
+  const more = findings.length - NAMED_MAX;
+  if (more <= 0) return [...findings];
+  const rest = warning(
+    "clocks",
+    `the same goes for at least ${counted(more, `more ${noun}`)}`,
+    "Correct those above, then list the next ones: etask doctor",
+  );
+  return [...findings.slice(0, NAMED_MAX), rest];
+}
