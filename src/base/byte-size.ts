@@ -4,13 +4,11 @@ import { shown } from "./options.ts";
 /** Bytes, or a number with a unit: `"64KiB"`, `"256MiB"`, `"1.5GiB"`. */
 export type ByteSize = number | string;
 
-const UNIT_BYTES: Readonly<Record<string, number>> = {
-  B: 1,
-  KiB: 1_024,
-  MiB: 1_048_576,
-  GiB: 1_073_741_824,
-};
-const PATTERN = /^(\d+(?:\.\d+)?)\s*(B|KiB|MiB|GiB)$/;
+const UNIT_BYTES = { TiB: 2 ** 40, GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 } as const;
+/** A fraction needs a prefix: `10.000 B` is not ten bytes. `64Mi` is how Kubernetes writes it. */
+const PATTERN = /^(?:(\d+(?:\.\d+)?)\s*([KMGT])iB?|(\d+)\s*(?:B|bytes?))$/i;
+/** `MB` means 1000² bytes to some programs and 1024² to others. */
+const AMBIGUOUS = /^(\d+(?:\.\d+)?)\s*([KMGT])B?$/i;
 
 /**
  * Parses an amount of memory into whole bytes.
@@ -19,18 +17,42 @@ const PATTERN = /^(\d+(?:\.\d+)?)\s*(B|KiB|MiB|GiB)$/;
  *   [min, max].
  */
 export function byteSize(option: string, given: ByteSize, min: number, max: number): number {
-  const match = typeof given === "string" ? PATTERN.exec(given.trim()) : undefined;
-  const bytes = match ? Number(match[1]) * (UNIT_BYTES[match[2] as string] as number) : given;
+  const bytes = typeof given === "string" ? parseSize(given.trim()) : given;
   if (typeof bytes === "number" && bytes >= min && bytes <= max) return Math.round(bytes);
   throw new InvalidOptionsError(
     `${option} must be from ${shownBytes(min)} to ${shownBytes(max)}, as a number of bytes or text ` +
-      `such as "64KiB", "256MiB" or "1.5GiB"; got ${shown(given)}.`,
+      `such as "64KiB", "256MiB" or "1.5GiB"; got ${shown(given)}.` +
+      (typeof given === "string" ? adviceFor(given.trim()) : ""),
   );
+}
+
+function parseSize(text: string): number | undefined {
+  const [, number, prefix, bytes] = PATTERN.exec(text) ?? [];
+  if (prefix !== undefined) return Number(number) * UNIT_BYTES[unitOf(prefix)];
+  return bytes === undefined ? undefined : Number(bytes);
+}
+
+function adviceFor(text: string): string {
+  const [, number, prefix] = AMBIGUOUS.exec(text) ?? [];
+  if (prefix === undefined) return "";
+  return ` That unit can count in steps of 1000 or 1024: write "${number}${unitOf(prefix)}".`;
+}
+
+function unitOf(prefix: string): keyof typeof UNIT_BYTES {
+  return `${prefix.toUpperCase()}iB` as keyof typeof UNIT_BYTES;
+}
+
+/**
+ * A size from a command line or a form, where numbers arrive as text, too: plain digits are bytes.
+ * {@link byteSize} checks the result.
+ */
+export function typedSize(text: string): ByteSize {
+  return /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : text;
 }
 
 /** An amount of memory for people, in the largest unit that it fills: `"256 MiB"`. */
 export function shownBytes(bytes: number): string {
-  const units = Object.entries(UNIT_BYTES).reverse();
+  const units = Object.entries(UNIT_BYTES);
   const [name, size] = units.find(([, unit]) => bytes >= unit) ?? ["B", 1];
   return `${Number((bytes / size).toFixed(1))} ${name}`;
 }

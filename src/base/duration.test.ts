@@ -11,6 +11,14 @@ test.each([
   [" 5m ", 300_000],
   ["2h", 7_200_000],
   ["7d", 604_800_000],
+  ["1h30m", 5_400_000],
+  ["5min", 300_000],
+  ["3 days", 259_200_000],
+  ["3m 20s", 200_000],
+  ["1 Hour, 30 Minutes and 5 secs", 5_405_000],
+  ["2\u00a0weeks", 1_209_600_000],
+  ["1m5ms", 60_005],
+  ["120m", 7_200_000],
   ["0ms", 0],
   [0, 0],
   [1_234, 1_234],
@@ -19,17 +27,30 @@ test.each([
   expect(read(given)).toBe(ms);
 });
 
-test.each(["", "5", "m", "-5s", "5 minutes", "5m30s", "1e3ms", ".5s", "5M", Number.NaN, -1])(
-  "duration: %j is refused with the option's name and what is allowed",
-  (given) => {
-    expect(() => read(given)).toThrow(
-      expect.objectContaining({
-        code: "INVALID_OPTIONS",
-        message: expect.stringMatching(/^pause must be a duration from 0ms to 30d/),
-      }),
-    );
-  },
-);
+test.each([
+  "",
+  "5",
+  "m",
+  "-5s",
+  "1h30",
+  "1:30",
+  "5s 5m",
+  "5m5m",
+  "5m,",
+  "5 m s",
+  "1e3ms",
+  ".5s",
+  "5M",
+  Number.NaN,
+  -1,
+])("duration: %j is refused with the option's name and what is allowed", (given) => {
+  expect(() => read(given)).toThrow(
+    expect.objectContaining({
+      code: "INVALID_OPTIONS",
+      message: expect.stringMatching(/^pause must be a duration from 0ms to 30d/),
+    }),
+  );
+});
 
 test("duration: a value outside of the bounds is refused, and one at a bound is not", () => {
   const bounded = (given: number | string) => durationMs("pause", given, 1_000, 60_000);
@@ -45,4 +66,12 @@ test("duration: a number of milliseconds and its text mean the same", () => {
       expect(read(`${ms}ms`)).toBe(read(ms));
     }),
   );
+});
+
+test.each([
+  ["5M", 'write "min" for minutes'],
+  ["1 month", "use days or weeks"],
+  ["1,500s", "A comma is ambiguous"],
+])("duration: %j is ambiguous, and the error says what to write", (given, advice) => {
+  expect(() => read(given)).toThrow(advice);
 });

@@ -1,17 +1,27 @@
 import { InvalidOptionsError } from "./errors.ts";
 import { shown } from "./options.ts";
 
-/** Milliseconds, or a number with a unit: `"250ms"`, `"30s"`, `"5m"`, `"2h"`, `"7d"`. */
+/**
+ * Milliseconds, or text with units: `"250ms"`, `"30s"`, `"5min"`, `"1h30m"`, `"3 days"`,
+ * `"2 weeks"`.
+ */
 export type Duration = number | string;
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-const PATTERN = /^(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)$/;
+/** The units that etask prints, largest first. */
+const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const;
+
+/** The units that it reads. A lone `M` is not one: it means months as often as minutes. */
+const SPELLINGS: readonly (readonly [RegExp, number])[] = [
+  [/^(ms|msecs?|millis|milliseconds?)$/i, UNIT_MS.ms],
+  [/^(s|secs?|seconds?)$/i, UNIT_MS.s],
+  [/^m$/, UNIT_MS.m],
+  [/^(mins?|minutes?)$/i, UNIT_MS.m],
+  [/^(h|hrs?|hours?)$/i, UNIT_MS.h],
+  [/^(d|days?)$/i, UNIT_MS.d],
+  [/^(w|wks?|weeks?)$/i, 7 * UNIT_MS.d],
+];
+/** A number and its unit, with what separates them from the next number. */
+const TERM = /(\d+(?:\.\d+)?)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=\d)|$)/giy;
 
 /**
  * Parses a duration into whole milliseconds.
@@ -20,18 +30,50 @@ const PATTERN = /^(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)$/;
  *   in [min, max].
  */
 export function durationMs(option: string, given: Duration, min: number, max: number): number {
-  const match = typeof given === "string" ? PATTERN.exec(given.trim()) : undefined;
-  const ms = match ? Number(match[1]) * (UNIT_MS[match[2] as string] as number) : given;
+  const ms = typeof given === "string" ? parseDuration(given.trim()) : given;
   if (typeof ms === "number" && ms >= min && ms <= max) return Math.round(ms);
   throw new InvalidOptionsError(
     `${option} must be a duration from ${durationText(min)} to ${durationText(max)}, as a number of ` +
-      `milliseconds or text such as "250ms", "30s", "5m", "2h" or "7d"; got ${shown(given)}.`,
+      `milliseconds or text such as "250ms", "30s", "5m", "1h30m" or "7d"; got ${shown(given)}.` +
+      (typeof given === "string" ? adviceFor(given) : ""),
   );
+}
+
+/** `undefined` unless the whole text consists of terms, from the largest unit to the smallest. */
+function parseDuration(text: string): number | undefined {
+  let ms = 0;
+  let unitBefore = Number.POSITIVE_INFINITY;
+  TERM.lastIndex = 0;
+  do {
+    const [, number, name = ""] = TERM.exec(text) ?? [];
+    const unit = SPELLINGS.find(([spelling]) => spelling.test(name))?.[1];
+    if (unit === undefined || unit >= unitBefore) return undefined;
+    ms += Number(number) * unit;
+    unitBefore = unit;
+  } while (TERM.lastIndex < text.length);
+  return ms;
+}
+
+function adviceFor(text: string): string {
+  if (/\d\s*M(?![a-zA-Z])/.test(text)) return ' "M" is ambiguous: write "min" for minutes.';
+  if (/\d\s*(mo|months?|y|yrs?|years?)(?![a-z])/i.test(text)) {
+    return " Months and years vary in length: use days or weeks.";
+  }
+  if (/\d,\d/.test(text)) return " A comma is ambiguous: omit it, or use a dot for a fraction.";
+  return "";
+}
+
+/**
+ * A duration from a command line or a form, where numbers arrive as text, too: plain digits are
+ * milliseconds. {@link durationMs} checks the result.
+ */
+export function typedDuration(text: string): Duration {
+  return /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : text;
 }
 
 /** A duration in the largest unit that divides it: `90s`, `1h`, `1500ms`. */
 export function durationText(ms: number): string {
-  const units = Object.entries(UNIT_MS).reverse();
+  const units = Object.entries(UNIT_MS);
   const [unit, unitMs] = units.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
   return `${ms / unitMs}${unit}`;
 }

@@ -1,23 +1,26 @@
-import { type Instant, instantMs } from "./date.ts";
+import { type Instant, instantMs, isDay } from "./date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "./duration.ts";
 import { InvalidOptionsError } from "./errors.ts";
 import { shown } from "./options.ts";
 
 /**
- * Parses a time in the past: an instant, or how long ago it was.
+ * Parses a time in the past: an instant, a day (its start in UTC), or how long ago it was, as in
+ * `"5m"` or `"5m ago"`.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option` when it is neither.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option` when it is none of these.
  */
 export function momentMs(option: string, given: Instant | Duration, now: number): number {
+  if (given instanceof Date) return instantMs(option, given);
+  const text = typeof given === "string" ? given.trim() : "";
+  if (/^\d{4}-\d{2}-\d{2}/.test(text)) {
+    return instantMs(option, isDay(text) ? `${text}T00:00Z` : text);
+  }
   try {
-    if (given instanceof Date || /^\d{4}-/.test(String(given))) {
-      return instantMs(option, given as Instant);
-    }
-    return now - durationMs(option, given, 0, TEN_YEARS_MS);
+    return now - durationMs(option, text ? text.replace(/\sago$/i, "") : given, 0, TEN_YEARS_MS);
   } catch {
     throw new InvalidOptionsError(
-      `${option} must be how long ago, such as "10m" or "2h", or a time in ISO 8601 with a zone, ` +
-        `such as "2030-01-31T09:00Z"; got ${shown(given)}.`,
+      `${option} must be how long ago, such as "10m" or "2h", a day in UTC, such as "2030-01-31", ` +
+        `or a time with a zone, such as "2030-01-31T09:00Z"; got ${shown(given)}.`,
     );
   }
 }

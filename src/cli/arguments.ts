@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { Option } from "commander";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
+import { wholeNumber } from "../base/whole-number.ts";
 import type { AtOption, IfRevision } from "../index.ts";
 import { decodeText, parseJson } from "./json-text.ts";
 
@@ -10,14 +11,8 @@ import { decodeText, parseJson } from "./json-text.ts";
 const INPUT_BYTES_MAX = 4 * 1_048_576;
 const HEADER = /^([^=]+)=(.*)$/s;
 
-/**
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `text` is a whole number that is not
- *   negative.
- */
-export function wholeNumber(option: string, text: string): number {
-  if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new InvalidOptionsError(`${option} must be a whole number; got ${shown(text)}.`);
-}
+export { typedDuration as durationArgument } from "../base/duration.ts";
+export { wholeNumber };
 
 /** `--at` of commands that set when a task becomes ready; excludes `--in`. */
 export function atOption(): Option {
@@ -65,11 +60,6 @@ export function ifRevisionOption(): Option {
 export function ifRevisionOf({ ifRevision }: { readonly ifRevision?: string }): IfRevision {
   if (ifRevision === undefined) return {};
   return { ifRevision: wholeNumber("--if-revision", ifRevision) };
-}
-
-/** Milliseconds, or text with a unit, which the API checks. */
-export function durationArgument(text: string): number | string {
-  return /^\d{1,15}$/.test(text) ? Number(text) : text;
 }
 
 /** Collects the values of an option that may be repeated. */

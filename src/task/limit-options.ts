@@ -3,9 +3,9 @@
  * key. A limit's kind and number belong to its name, so tasks that use the same name share the
  * limit.
  */
-import { durationMs, durationText } from "../base/duration.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { parseRate, type RateBounds, rateText } from "../base/rate.ts";
 import type { KeyOf, ResolvedClaim } from "./claim.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "./key-text.ts";
 import {
@@ -21,8 +21,11 @@ import { requireTaskName } from "./names.ts";
 export const LIMITS_MAX = 3;
 /** Highest number of a limit. */
 export const LIMIT_COUNT_MAX = 1_000;
-const PER_MS_MIN = 100;
-const PER_MS_MAX = 86_400_000;
+const STARTS_BOUNDS: RateBounds = {
+  countMax: LIMIT_COUNT_MAX,
+  perMsMin: 100,
+  perMsMax: 86_400_000,
+};
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */
 export interface LimitOptions<In = never> {
@@ -38,7 +41,7 @@ export interface LimitOptions<In = never> {
   readonly running?: number;
   /** Most tasks that have started and not ended; one that sleeps or waits for a retry counts. */
   readonly unfinished?: number;
-  /** Most starts within a period, such as `"100/1m"`; each attempt counts. From 100 ms to 1 day. */
+  /** Most starts within a period, such as `"100/min"`; each attempt counts. From 100 ms to 1 day. */
   readonly starts?: string;
   /**
    * Tasks per turn: keys take turns, and each starts this many in a row. Does not limit how many
@@ -178,7 +181,7 @@ export function limitNumberIn(
       `${at} must have exactly one of ${LIMIT_KINDS.join(", ")}; got ${got}.`,
     );
   }
-  if (kind === "starts") return { kind, ...rateIn(`${at}.starts`, given.starts) };
+  if (kind === "starts") return { kind, ...parseRate(`${at}.starts`, given.starts, STARTS_BOUNDS) };
   return { kind, count: requireInteger(`${at}.${kind}`, given[kind], 1, LIMIT_COUNT_MAX) };
 }
 
@@ -187,26 +190,7 @@ export function numberText({
   count,
   perMs,
 }: Pick<LimitNumber, "count"> & { readonly perMs?: number | undefined }): string {
-  return perMs === undefined ? String(count) : `${count}/${durationText(perMs)}`;
-}
-
-function rateIn(option: string, given: unknown): LimitNumber {
-  const [, count, per] =
-    /^\s*(\d+)\s*\/\s*(.+)$/.exec(typeof given === "string" ? given : "") ?? [];
-  if (per === undefined) {
-    throw new InvalidOptionsError(
-      `${option} must be a number and a time, such as "100/1m" or "10/1s"; got ${shown(given)}.`,
-    );
-  }
-  return {
-    count: requireInteger(`The number of ${option}`, Number(count), 1, LIMIT_COUNT_MAX),
-    perMs: durationMs(
-      `The time of ${option}`,
-      /^\d/.test(per) ? per : `1${per}`,
-      PER_MS_MIN,
-      PER_MS_MAX,
-    ),
-  };
+  return perMs === undefined ? String(count) : rateText({ count, perMs });
 }
 
 function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
