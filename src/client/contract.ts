@@ -145,6 +145,8 @@ export interface TaskAnswer extends ShownMoment {
    * permission to see them, their size in whole KiB.
    */
   readonly cut: { readonly input: number; readonly result: number };
+  /** Whether the server's `redact` has changed the input, which then cannot be replaced. */
+  readonly inputRedacted?: boolean;
   readonly why: Arrived<TaskWhy>;
   /** Whether it may have steps; get them with `tree`. */
   readonly hasSteps: boolean;
@@ -299,7 +301,11 @@ export interface SeenTask {
 /** Actions on tasks. */
 export type TaskAction = "cancel" | "retry" | "remove" | "run" | "edit";
 
-/** An action. Needs the permission with the same name. */
+/**
+ * An action. Needs the permission with the same name. A request is refused if its action does not
+ * support one of its members: `reason` is for cancels and pauses, `change` for `edit` and `retry`,
+ * and `revision` for neither `purge`, `trigger` nor `removeSchedule`.
+ */
 export type Act =
   | {
       readonly action: TaskAction;
@@ -311,6 +317,7 @@ export type Act =
       /** For all matching tasks; at most 1,000 per request, continue with `cursor`. */
       readonly action: TaskAction;
       readonly filter: Omit<TaskQuery, "group" | "text" | "cursor" | "limit" | "at">;
+      readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
       readonly change?: TaskEdit | undefined;

@@ -3,6 +3,7 @@
  * including explanations, is based on the result.
  */
 import { isDeepStrictEqual } from "node:util";
+import { copyJson } from "../base/json.ts";
 import { shown } from "../base/options.ts";
 import type { TaskFailure, TaskView } from "../index.ts";
 import type { Visitor } from "./access.ts";
@@ -20,13 +21,22 @@ export interface Redaction {
    * Whether something may be removed. Then errors from an index must be redacted with their tasks.
    */
   readonly redacts: boolean;
+  /**
+   * Whether the server's `redact` changes the input of a task; absent if there is no `redact`.
+   * Saving an edited copy of such an input would destroy the hidden parts.
+   */
+  readonly altersInput: ((task: TaskView) => boolean) | undefined;
 }
 
 /** Combines the server's `redact` with the user's permissions. */
 export function redactionFor({ rights, user }: Visitor, redact: Redact | undefined): Redaction {
   const cut = redact ? (task: TaskView) => cutBy(redact, task, user) : (task: TaskView) => task;
-  if (rights.has("payloads")) return { redact: cut, redacts: redact !== undefined };
-  return { redact: (task) => withoutPayloads(cut(task)), redacts: true };
+  const altersInput =
+    redact &&
+    ((task: TaskView) =>
+      !isDeepStrictEqual(cut({ ...task, input: copyJson(task.input) }).input, task.input));
+  if (rights.has("payloads")) return { redact: cut, redacts: redact !== undefined, altersInput };
+  return { redact: (task) => withoutPayloads(cut(task)), redacts: true, altersInput };
 }
 
 function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskView {

@@ -16,6 +16,7 @@ import { currentRevision } from "../task/current-revision.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
 import type { Deed } from "./acts/act.ts";
 import { OTHER_DEEDS } from "./acts/others.ts";
+import { readAct } from "./acts/request.ts";
 import { TASK_DEEDS } from "./acts/tasks.ts";
 import { readAsset, readPage } from "./assets.ts";
 import { eventStream, liveAnswers, STREAM_HEADERS } from "./live.ts";
@@ -23,11 +24,10 @@ import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import type { Look, Viewed, Viewer } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
-const BODY_BYTES_MAX = 2 * 1_048_576;
 const STREAMS_MAX = 200;
 const LOOKS_MAX = 10;
 
-const DEEDS: Readonly<Record<string, Deed<never>>> = { ...TASK_DEEDS, ...OTHER_DEEDS };
+const DEEDS: Readonly<Record<Act["action"], Deed<never>>> = { ...TASK_DEEDS, ...OTHER_DEEDS };
 
 /** Answers all requests to a dashboard. */
 export class Responder {
@@ -115,10 +115,8 @@ export class Responder {
   async #act(request: Request, visitor: Visitor): Promise<Acted> {
     requireOwnPage(request);
     if (visitor.rights.size === 0) throw new Forbidden("You may not do anything here.");
-    const given = (await bodyOf(request)) as Act;
-    const deed = Object.hasOwn(DEEDS, String(given?.action)) ? DEEDS[given.action] : undefined;
-    if (!deed)
-      throw new InvalidOptionsError(`action must be one of ${Object.keys(DEEDS).join(", ")}.`);
+    const given = await readAct(request);
+    const deed = DEEDS[given.action];
     requireRight(visitor, deed.right);
     // This permission is also needed if the change is part of another action, such as a new run.
     if ("change" in given && given.change) requireRight(visitor, "edit");
@@ -187,29 +185,6 @@ function sameHost(origin: string | null, url: string, headers: Headers): boolean
   if (origin === null) return true;
   const hosts = [new URL(url).host, headers.get("host"), headers.get("x-forwarded-host")];
   return URL.canParse(origin) && hosts.includes(new URL(origin).host);
-}
-
-/** Measured while reading, because the length need not be declared. */
-async function bodyOf({ body, bodyUsed }: Request): Promise<unknown> {
-  if (bodyUsed) {
-    throw new InvalidOptionsError(
-      "The server has read the body already: let it read that of request.clone().",
-    );
-  }
-  const parts: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const part of body ?? []) {
-    bytes += part.length;
-    if (bytes > BODY_BYTES_MAX) {
-      throw new InvalidOptionsError(`A request may have up to ${BODY_BYTES_MAX} bytes.`);
-    }
-    parts.push(part);
-  }
-  try {
-    return JSON.parse(Buffer.concat(parts).toString());
-  } catch {
-    throw new InvalidOptionsError("The request is not valid JSON.");
-  }
 }
 
 async function page(): Promise<Response> {

@@ -28,6 +28,11 @@ export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted 
   };
 }
 
+/** Whether an optional member has a value: forms send an empty text for none, but 0 is one. */
+export function isGiven<T>(value: T | null | undefined): value is T {
+  return value !== undefined && value !== null && value !== "";
+}
+
 /**
  * The condition that a task is unchanged since the user saw it, if the request says when that was.
  */

@@ -1,9 +1,12 @@
+import { requireKnownKeys } from "../../base/options.ts";
 import type { Act } from "../../client/contract.ts";
-import { type ActWorld, acted, type Deed, ifSeen } from "./act.ts";
+import { type ActWorld, acted, type Deed, ifSeen, isGiven } from "./act.ts";
 
 type OnQueue = Extract<Act, { readonly queue: string; readonly settings?: unknown }>;
 type OnLimit = Extract<Act, { readonly limit: string }>;
 type OnSchedule = Extract<Act, { readonly schedule: string }>;
+
+const SETTINGS = ["retry", "timeout", "retention", "order", "concurrency", "keep"];
 
 /** The actions on queues, limits and schedules. */
 export const OTHER_DEEDS: Readonly<
@@ -16,15 +19,17 @@ export const OTHER_DEEDS: Readonly<
   ),
   resume: onQueue("pause", ({ app }, { queue, ...seen }) => app.queues.resume(queue, ifSeen(seen))),
   purge: onQueue("purge", ({ app }, { queue }) => app.queues.purge(queue, { confirm: queue })),
-  configure: onQueue("configure", ({ app }, { queue, settings = {}, ...seen }) =>
-    app.queues.set(queue, { ...settings, ...ifSeen(seen) } as never),
-  ),
-  setLimit: onLimit("configure", ({ app }, { limit, number, ...given }) =>
-    app.limits.set(limit, { ...Object(number), ...ofKey(given), ...ifSeen(given) }),
-  ),
+  configure: onQueue("configure", ({ app }, { queue, settings, ...seen }) => {
+    requireKnownKeys("settings", settings as object, SETTINGS);
+    return app.queues.set(queue, { ...settings, ...ifSeen(seen) } as never);
+  }),
+  setLimit: onLimit("configure", ({ app }, { limit, number, ...given }) => {
+    requireKnownKeys("number", number as object, ["running", "unfinished", "starts", "ready"]);
+    return app.limits.set(limit, { ...number, ...ofKey(given), ...ifSeen(given) });
+  }),
   pauseLimit: onLimit("pause", ({ app, by }, { limit, for: time, reason, ...given }) =>
     app.limits.pause(limit, {
-      ...(time && { for: time }),
+      ...(isGiven(time) && { for: time }),
       ...(reason && { reason }),
       ...(by && { by }),
       ...ofKey(given),
@@ -43,10 +48,11 @@ export const OTHER_DEEDS: Readonly<
     async ({ app }, { schedule, ...seen }) =>
       (await app.schedules.resume(schedule, ifSeen(seen))).name,
   ),
-  removeSchedule: onSchedule(async ({ app }, { schedule }) => {
-    await app.schedules.remove(schedule);
-    return schedule;
-  }),
+  removeSchedule: {
+    right: "schedules",
+    act: async ({ app }, { schedule }) =>
+      acted((await app.schedules.remove(schedule)) ? [schedule] : []),
+  },
 };
 
 function onQueue(

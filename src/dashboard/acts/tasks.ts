@@ -1,6 +1,12 @@
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
-import { requireInteger, shown } from "../../base/options.ts";
+import {
+  requireInteger,
+  requireKnownKeys,
+  requireOneOf,
+  requireText,
+  shown,
+} from "../../base/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type {
   Act,
@@ -10,13 +16,32 @@ import type {
   TaskEdit,
   TaskQuery,
 } from "../../client/contract.ts";
-import type { EditOptions, ManyOptions, ManyReport, Revision, TaskState } from "../../index.ts";
+import type {
+  EditOptions,
+  ManyOptions,
+  ManyProgress,
+  ManyReport,
+  Revision,
+  TaskState,
+} from "../../index.ts";
 import { currentRevision } from "../../task/current-revision.ts";
 import { groupFailures } from "../failure-groups.ts";
-import { type ActWorld, acted, type Deed, ifSeen } from "./act.ts";
+import { type ActWorld, acted, type Deed, ifSeen, isGiven } from "./act.ts";
 
 const TASKS_MAX = 1_000;
 const REFUSED_SHOWN = 20;
+const GROUP_LENGTH_MAX = 10_000;
+const CHANGES = ["input", "queue", "priority", "in"];
+const FILTERS = ["tab", "state", "queue", "name", "prefix", "error", "since", "until"];
+/** The tabs that can be acted on, with the state of their tasks if they have only one. */
+const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
+  recent: undefined,
+  waiting: "pending",
+  scheduled: "scheduled",
+  running: "running",
+  failed: "failed",
+  all: undefined,
+};
 
 type Given = Extract<Act, { readonly action: TaskAction }>;
 
@@ -24,8 +49,7 @@ type Given = Extract<Act, { readonly action: TaskAction }>;
 const ONE: Readonly<
   Record<TaskAction, (world: ActWorld, seen: SeenTask, given: Given) => unknown>
 > = {
-  cancel: async ({ app, by }, { id, ...seen }, given) => {
-    const reason = "reason" in given ? given.reason : undefined;
+  cancel: async ({ app, by }, { id, ...seen }, { reason }) => {
     const note = { ...(reason && { reason }), ...(by && { by }) };
     const { outcome } = await app.tasks.cancel(id, { ...note, ...ifSeen(seen) });
     if (outcome === "ended") throw new InvalidOptionsError("It has ended already.");
@@ -42,11 +66,25 @@ const ONE: Readonly<
 function deed(action: TaskAction, right: Deed<Given>["right"]): Deed<Given> {
   return {
     right,
-    act: (world, given) =>
-      "tasks" in given
-        ? toEach(requireTasks(given.tasks), (seen) => ONE[action](world, seen, given))
-        : toAll(world, action, given),
+    act: (world, given) => {
+      requireKnownKeys("change", given.change ?? {}, CHANGES);
+      if (!("tasks" in given)) return toAll(world, action, given);
+      return toEach(requireTasks(given.tasks), async (seen) => {
+        if (given.change?.input !== undefined) await requireWholeInput(world, seen.id);
+        await ONE[action](world, seen, given);
+      });
+    },
   };
+}
+
+/** @throws InvalidOptionsError if `redact` hides a part of the task's input from the user. */
+async function requireWholeInput({ app, altersInput }: ActWorld, id: string): Promise<void> {
+  const task = altersInput && (await app.tasks.get(id));
+  if (!task || !altersInput(task)) return;
+  throw new InvalidOptionsError(
+    `Parts of the input of ${id} are hidden from you, and a new input would overwrite them. ` +
+      "Leave the input out, or change it with etask tasks edit.",
+  );
 }
 
 /** The actions on tasks. */
@@ -63,6 +101,7 @@ export const TASK_DEEDS: Readonly<Record<TaskAction, Deed<Given>>> & {
     right: "retry",
     act: async (world, { group, dryRun, cursor }) => {
       const { app } = world;
+      requireText("group", group, GROUP_LENGTH_MAX);
       const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
       const { letters, complete } = await readFailures(app.store, until);
       const groups = await groupFailures(app.store, letters, world);
@@ -79,7 +118,7 @@ export const TASK_DEEDS: Readonly<Record<TaskAction, Deed<Given>>> & {
   enqueue: {
     right: "enqueue",
     act: async ({ app }, { name, input, queue, in: delay }) => {
-      const options = { ...(queue && { queue }), ...(delay && { in: delay as never }) };
+      const options = { ...(isGiven(queue) && { queue }), ...(isGiven(delay) && { in: delay }) };
       const { id } = await app.enqueue(name, input, options);
       return acted([id]);
     },
@@ -119,32 +158,29 @@ async function toAll(
   given: Extract<Given, { readonly filter: unknown }>,
 ): Promise<Acted> {
   const { app, by } = world;
-  const { filter, dryRun = false, cursor, change } = given;
-  if ("group" in filter) {
-    throw new InvalidOptionsError("filter cannot select a group of errors: use retryGroup.");
+  const { dryRun = false, cursor, change, reason } = given;
+  const fits = selectionOf(given.filter);
+  const page = { limit: TASKS_MAX, ...(cursor && { cursor }) };
+  if (change?.input !== undefined && world.altersInput) {
+    const ids = new Set<string>();
+    const onProgress = (found: ManyProgress) => {
+      for (const id of found.ids) ids.add(id);
+    };
+    const would = await many({ ...page, dryRun: true, ...(action === "edit" && { onProgress }) });
+    for (const id of would.ids) ids.add(id);
+    await inLanes([...ids], (id) => requireWholeInput(world, id));
   }
-  if (filter.tab === "workflows") {
-    throw new InvalidOptionsError("filter cannot select workflows in progress: name their ids.");
-  }
-  const fits = Object.fromEntries(
-    Object.entries({ ...filter, tab: undefined, state: stateOf(filter) }).filter(
-      ([, value]) => value !== undefined && value !== "",
-    ),
-  );
-  if (Object.keys(fits).length === 0) {
-    throw new InvalidOptionsError(
-      "filter must select tasks by tab (waiting, scheduled, running, failed), " +
-        "state, queue, name, prefix or error.",
-    );
-  }
-  const options: ManyOptions = { dryRun, limit: TASKS_MAX, ...(cursor && { cursor }) };
-  const report = await many();
+  const report = await many({ ...page, dryRun });
   return acted(report.ids, { done: report.done, cursor: report.cursor });
 
-  async function many(): Promise<ManyReport> {
+  async function many(options: ManyOptions): Promise<ManyReport> {
     switch (action) {
       case "cancel":
-        return app.tasks.cancelMany(fits, { ...options, ...(by && { by }) });
+        return app.tasks.cancelMany(fits, {
+          ...options,
+          ...(reason && { reason }),
+          ...(by && { by }),
+        });
       case "remove":
         return app.tasks.removeMany(fits, options);
       case "run":
@@ -166,24 +202,52 @@ async function toAll(
   }
 }
 
-/** A tab for a single state selects tasks in this state. */
-function stateOf({ tab, state }: TaskQuery): TaskState | undefined {
-  if (tab === "waiting") return "pending";
-  return tab === "scheduled" || tab === "running" || tab === "failed" ? tab : state;
-}
-
-function requireTasks(given: unknown): readonly SeenTask[] {
-  if (Array.isArray(given) && given.length > 0 && given.length <= TASKS_MAX) return given;
+/** The filter as the app takes it: a tab for a single state selects tasks in this state. */
+function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
+  if (filter?.group) {
+    throw new InvalidOptionsError("filter cannot select a group of errors: use retryGroup.");
+  }
+  if (filter?.tab === "workflows") {
+    throw new InvalidOptionsError("filter cannot select workflows in progress: name their ids.");
+  }
+  requireKnownKeys("filter", filter, FILTERS);
+  const { tab, state, ...others } = filter;
+  const ofTab = STATE_OF_TAB[requireOneOf("filter.tab", tab || "all", Object.keys(STATE_OF_TAB))];
+  if (ofTab && state && state !== ofTab) {
+    throw new InvalidOptionsError(
+      `filter.tab ${shown(tab)} and filter.state ${shown(state)} contradict each other: omit one.`,
+    );
+  }
+  const members = Object.entries({ ...others, state: ofTab ?? state }).filter(
+    ([, value]) => value !== undefined && value !== "",
+  );
+  if (members.length > 0) return Object.fromEntries(members);
   throw new InvalidOptionsError(
-    `tasks must be a list of 1 to ${TASKS_MAX} tasks, each { id, revision }; got ${shown(given)}.`,
+    "filter must select tasks by tab (waiting, scheduled, running, failed), " +
+      "state, queue, name, prefix or error.",
   );
 }
 
-function editOf({ input, queue, priority, in: delay }: TaskEdit = {}): EditOptions {
+function requireTasks(given: unknown): readonly SeenTask[] {
+  if (!Array.isArray(given) || given.length === 0 || given.length > TASKS_MAX) {
+    throw new InvalidOptionsError(
+      `tasks must be a list of 1 to ${TASKS_MAX} tasks, each { id, revision }; got ${shown(given)}.`,
+    );
+  }
+  for (const [index, task] of given.entries()) {
+    // A task from an answer may be passed back whole.
+    const isFromAnswer = task?.revision !== undefined && task.state !== undefined;
+    if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision"]);
+  }
+  return given;
+}
+
+function editOf(change: TaskEdit | undefined): EditOptions {
+  const { input, queue, priority, in: delay } = change ?? {};
   return {
     ...(input !== undefined && { input }),
-    ...(queue && { queue }),
+    ...(isGiven(queue) && { queue }),
     ...(priority !== undefined && { priority }),
-    ...(delay && { in: delay as never }),
+    ...(isGiven(delay) && { in: delay }),
   };
 }

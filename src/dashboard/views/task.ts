@@ -24,12 +24,15 @@ export const TASK: View = {
 };
 
 function taskAnswer(stored: StoredTask, why: object, world: ViewWorld): TaskAnswer {
+  // First, because `redact` may modify the input in place.
+  const inputRedacted = world.payloads && world.altersInput?.(viewOf(stored)) === true;
   const task = world.redact(viewOf(stored));
   const input = shownOf(task.input, stored.spec.input, world);
   const result = shownOf(task.result, stored.state?.result, world);
   return {
     task: { ...task, input: input.value, result: result.value } as never,
     cut: { input: input.cut, result: result.cut },
+    inputRedacted,
     why: why as never,
     hasSteps: stored.state?.steps === 1,
     ...momentOf(world),
