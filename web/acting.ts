@@ -31,8 +31,9 @@ export async function act(deed: Act, done: string): Promise<void> {
 /** Executes an action of a form, which says itself why it was refused: that is returned. */
 export async function actOrSay(deed: Act, done: string): Promise<string | undefined> {
   try {
-    say(await client.value.act(deed), done);
-    return undefined;
+    const acted = await client.value.act(deed);
+    if (acted.refused.length === 0) say(acted, done);
+    return acted.refused[0]?.why;
   } catch (error) {
     return messageOf(error);
   }

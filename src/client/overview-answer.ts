@@ -6,6 +6,8 @@ import type { ShownMoment } from "./contract.ts";
 
 /** Something that needs attention, with advice. */
 export interface Concern {
+  /** The same in every answer while the problem lasts, however its numbers change. */
+  readonly key?: string;
   readonly level: "error" | "warning";
   readonly text: string;
   readonly advice: string | undefined;

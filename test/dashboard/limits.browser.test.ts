@@ -39,7 +39,7 @@ describe("limits", () => {
     const dialog = page.getByRole("dialog");
     const count = dialog.getByLabel("Tasks that start");
     expect(await count.inputValue()).toBe("1");
-    expect(await dialog.getByLabel("in", { exact: true }).inputValue()).toBe("1");
+    expect(await dialog.getByLabel("in", { exact: true }).inputValue()).toBe("1h");
     await count.fill("0");
     await dialog.getByRole("button", { name: "Set" }).click();
     await dialog

@@ -142,10 +142,9 @@ const stories = {
     const pauses = async () => (await served.app.limits.get("report")).paused;
     await expect.poll(pauses).toMatchObject([{ key: "globex" }]);
     await page.getByRole("button", { name: "Resume report for globex" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Resume" }).click();
     await expect.poll(pauses).toEqual([]);
-    expect(watched.faults).toEqual([
-      expect.stringContaining("400"), // A browser tells of each refusal.
-    ]);
+    expect(watched.faults).toEqual([]);
   },
   "failures are retried as a group, after it was said how many": async (browser: Browser) => {
     const { served } = await busySystem();
@@ -215,8 +214,7 @@ const stories = {
       .getByText(/^Must be a whole number/)
       .waitFor();
     await most.fill("7");
-    await page.getByLabel("Timeout of an attempt", { exact: true }).fill("5");
-    await page.getByLabel("Unit of Timeout of an attempt").selectOption("min");
+    await page.getByLabel("Timeout of an attempt", { exact: true }).fill("5 min");
     await page.getByRole("button", { name: "Save" }).click();
     await page.getByText("default is set.").waitFor();
     expect((await served.app.queues.get("default")).settings).toEqual({

@@ -1,9 +1,11 @@
 /** What people click does not move under their hands, in a real browser. */
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { systemClock } from "../../src/base/clock.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { extent } from "../support/extent.ts";
 import { defineHeldTask } from "../support/tasks.ts";
+import { createWrongClock } from "../support/wrong-clock.ts";
 import { failAll, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const mail = defineTask({
@@ -45,6 +47,51 @@ const stories = {
     calls[1]?.end.reject(new Error("The bank is closed"));
     await expect.poll(() => button("Retry").getAttribute("class")).toBe("strong");
     expect(watched.faults).toEqual([]);
+  },
+  '"Resume" keeps its place and its queue, or asks first': async (browser: Browser) => {
+    // The page is read with the real clock, so every task has waited for ten minutes at once.
+    const clock = createWrongClock(systemClock, -600_000);
+    await using served = await serveDashboard([mail], {}, { clock });
+    const { app } = served;
+    const queues = ["one", "two", "three"];
+    const add = (queue: string, count: number) =>
+      mail.delayMany(Array<string>(count).fill("full"), () => ({ queue }));
+    for (const [index, queue] of queues.entries()) {
+      await app.queues.pause(queue);
+      await add(queue, 3 - index);
+    }
+    await app.createWorker({ queues, drain: 0 }).start();
+    await using watched = await openPage(browser, served.url);
+    const { page } = watched;
+    const row = (queue: string) => page.locator(".concerns li", { hasText: `queue ${queue},` });
+    const resume = (queue: string) => row(queue).getByRole("button", { name: "Resume" });
+    const paused = async () => (await app.queues.list()).filter((each) => each.paused);
+    await resume("three").waitFor();
+    const places = await placesOf(resume("two"), resume("three"));
+    await add("three", 9);
+    await resume("one").click();
+    await row("one").getByText("Outdated").waitFor();
+    await row("three").getByText("10 mail tasks wait").waitFor();
+    expect(await placesOf(resume("two"), resume("three"))).toEqual(places);
+    expect(await resume("one").count()).toBe(0);
+    await page.getByRole("button", { name: "Refresh" }).click();
+    await row("one").waitFor({ state: "detached" });
+
+    await page.getByRole("link", { name: "two", exact: true }).click();
+    const button = (name: string) => page.locator(".heading").getByRole("button", { name });
+    await page.getByText(/^Paused/).waitFor();
+    const buttons = await placesOf(button("Pause"), button("Resume"));
+    await app.queues.resume("two");
+    await expect.poll(() => button("Resume").isDisabled()).toBe(true);
+    expect(await placesOf(button("Pause"), button("Resume"))).toEqual(buttons);
+
+    const { id } = await mail.delay("full", { queue: "three" });
+    await page.goto(`${served.url}#/task/${id}`);
+    await page.locator(".why").getByRole("button", { name: "Resume" }).click();
+    await page.getByText("Resume queue three?").waitFor();
+    expect(await paused()).toHaveLength(1);
+    await page.getByRole("dialog").getByRole("button", { name: "Resume" }).click();
+    await expect.poll(paused).toEqual([]);
   },
   "a schedule runs once more only when that is meant": async (browser: Browser) => {
     await using served = await serveDashboard([mail]);

@@ -1,60 +1,51 @@
-import { useSignal } from "@preact/signals";
 import type { TaskAnswer, TaskEdit } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
-import { JsonForm } from "../parts/json-form.tsx";
+import { actOrSay } from "../acting.ts";
+import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
+import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { mayRepeat } from "../parts/repeat.ts";
 import { may, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
 
 /** Changes a waiting task, or retries an ended one with changes. */
-export function Edit({ of: task }: { readonly of: Task }) {
+export function Edit({
+  of: task,
+  inputRedacted,
+}: {
+  readonly of: Task;
+  readonly inputRedacted: boolean;
+}) {
   const waits = task.state === "pending" || task.state === "scheduled";
-  const queue = useSignal(task.queue);
-  const priority = useSignal(String(task.priority));
   if (task.state === "running" || past.value !== undefined) return null;
   if (!may("edit") || !may("payloads") || !(waits || may("retry"))) return null;
-  const save = async (input: unknown, typed: boolean) => {
-    const change: TaskEdit = {
-      ...(typed && { input }),
-      ...(queue.value !== task.queue && { queue: queue.value }),
-      ...(priority.value !== String(task.priority) && { priority: Number(priority.value) }),
-    };
-    const tasks = [{ id: task.id, revision: task.revision }];
-    const action = waits ? "edit" : "retry";
-    if (!(await mayRepeat(task))) return;
-    act({ action, tasks, change }, waits ? "changed" : "retried");
+  const input: Field = {
+    ...{ name: "input", label: "Input (JSON)", type: JSON_VALUE, value: task.input },
+    // An input can be replaced, but not removed.
+    empty: task.input === undefined ? "none" : undefined,
+  };
+  const fields: readonly Field[] = [
+    ...(inputRedacted ? [] : [input]),
+    { name: "queue", label: "Queue", type: TEXT, value: task.queue },
+    { name: "priority", label: "Priority (0 to 9)", type: COUNT, value: task.priority },
+  ];
+  const save = async (_: Values, { changed, revision = task.revision }: Draft) => {
+    if (waits && Object.keys(changed).length === 0) return "Nothing has been changed.";
+    if (!(await mayRepeat(task))) return "It was not run again.";
+    const deed = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
+    return actOrSay({ action: waits ? "edit" : "retry", ...deed }, waits ? "changed" : "retried");
   };
   return (
-    <JsonForm
-      title={waits ? "Edit" : "Retry with changes"}
-      label="Input (JSON)"
-      value={task.input}
-      yes={waits ? "Save" : "Retry"}
-      save={save}
-    >
-      <label>
-        Queue
-        <input
-          value={queue.value}
-          autocomplete="off"
-          onInput={({ currentTarget }) => {
-            queue.value = currentTarget.value;
-          }}
-        />
-      </label>
-      <label>
-        Priority (0 to 9)
-        <input
-          type="number"
-          min={0}
-          max={9}
-          value={priority.value}
-          onInput={({ currentTarget }) => {
-            priority.value = currentTarget.value;
-          }}
-        />
-      </label>
-    </JsonForm>
+    <details class="edit">
+      <summary>{waits ? "Edit" : "Retry with changes"}</summary>
+      {inputRedacted && (
+        <p class="faint">Parts of the input are hidden from you, so you cannot edit it here.</p>
+      )}
+      <FieldForm
+        fields={fields}
+        yes={waits ? "Save" : "Retry"}
+        save={save}
+        revision={task.revision}
+      />
+    </details>
   );
 }

@@ -1,7 +1,8 @@
-import { act } from "../acting.ts";
+import { actOrSay } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
-import { Answer, Heading, Table } from "../parts/basics.tsx";
-import { JsonForm } from "../parts/json-form.tsx";
+import { Answer, Command, Heading, Table } from "../parts/basics.tsx";
+import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
+import { type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { durationText } from "../parts/time.tsx";
 import { Work } from "../parts/work.tsx";
 import { linkTo, may, past, session } from "../state.ts";
@@ -82,20 +83,32 @@ export function KindPage({ name }: { readonly name: string }) {
     <>
       <Heading>{name}</Heading>
       <Work name={name} />
-      {may("enqueue") && past.value === undefined && <Enqueue name={name} checked={known} />}
+      {may("enqueue") && past.value === undefined && <Enqueue name={name} isKnown={known} />}
       <Tasks name={name} />
     </>
   );
 }
 
-function Enqueue({ name, checked }: { readonly name: string; readonly checked: boolean }) {
+/** Without the task's definition, the server does not know its queue, so the form asks for it. */
+function Enqueue({ name, isKnown }: { readonly name: string; readonly isKnown: boolean }) {
+  const label = `Input (JSON${isKnown ? ", checked before it is enqueued" : ""})`;
+  const fields: readonly Field[] = [
+    { name: "input", label, type: JSON_VALUE, empty: "none" },
+    ...(isKnown ? [] : [{ name: "queue", label: "Into queue", type: TEXT }]),
+  ];
+  const save = ({ input, queue }: Values) =>
+    actOrSay({ action: "enqueue", name, input, queue: queue as string | undefined }, "enqueued");
   return (
-    <JsonForm
-      title="Enqueue a task"
-      label={`Input (JSON${checked ? ", checked before it is enqueued" : ""})`}
-      value={undefined}
-      yes="Enqueue"
-      save={(input) => act({ action: "enqueue", name, input }, "enqueued")}
-    />
+    <details class="edit">
+      <summary>Enqueue a task</summary>
+      {!isKnown && (
+        <p class="note warn">
+          This dashboard does not have the definition of {name}, so the task will not get the queue
+          or the limits set there, and its input is not checked. To apply them, run{" "}
+          <Command text="etask dashboard --app FILE" />
+        </p>
+      )}
+      <FieldForm id="enqueue" fields={fields} yes="Enqueue" save={save} />
+    </details>
   );
 }

@@ -1,9 +1,14 @@
 import { useState } from "preact/hooks";
+import { durationText } from "../../src/base/duration.ts";
+import { rateText } from "../../src/base/rate.ts";
 import type { LimitAnswer } from "../../src/client/index.ts";
 import { act, actOrSay } from "../acting.ts";
-import { confirmWith } from "../parts/confirm.tsx";
-import { type Field, FieldForm, TIMES, type Values } from "../parts/fields.tsx";
+import { confirmWith, REASON } from "../parts/confirm.tsx";
+import { COUNT, DURATION } from "../parts/field-types.ts";
+import { type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { Modal } from "../parts/modal.tsx";
+import { PauseButtons } from "../parts/pause-buttons.tsx";
+import { confirmResume, resume } from "../parts/resume.ts";
 import { may, past } from "../state.ts";
 import { allowsText, mostWaiting, tasksText, timeText } from "./limit-text.ts";
 
@@ -30,12 +35,17 @@ export function LimitActions(subject: Subject) {
       title: `Pause ${what}?`,
       text: "No task that needs it starts meanwhile. What runs goes on.",
       yes: "Pause",
-      fields: ["For how long, as in 30s; empty: until it is resumed", "Reason, for others"],
+      fields: [
+        { name: "for", label: "For how long", type: DURATION, empty: "until it is resumed" },
+        REASON,
+      ],
     });
     if (!given) return;
-    const [time = "", reason] = given;
-    act({ action: "pauseLimit", limit, key, for: time.trim(), reason }, "is paused");
+    const { for: ms, reason } = given as { readonly for?: number; readonly reason?: string };
+    const time = ms === undefined ? undefined : durationText(ms);
+    act({ action: "pauseLimit", limit, key, for: time, reason }, "is paused");
   };
+  const toggle = paused ? "Resume" : "Pause";
   const look = row ? "quiet" : "";
   return (
     <div class="actions">
@@ -50,19 +60,22 @@ export function LimitActions(subject: Subject) {
         </button>
       )}
       {may("pause") &&
-        (paused ? (
+        (row ? (
           <button
             type="button"
-            class={look || "strong"}
-            aria-label={`Resume ${what}`}
-            onClick={() => act({ action: "resumeLimit", limit, key }, "goes on")}
+            class={look}
+            aria-label={`${toggle} ${what}`}
+            onClick={paused ? () => confirmResume({ limit, key }) : pause}
           >
-            Resume
+            {toggle}
           </button>
         ) : (
-          <button type="button" class={look} aria-label={`Pause ${what}`} onClick={pause}>
-            Pause
-          </button>
+          <PauseButtons
+            of={what}
+            isPaused={paused !== undefined}
+            pause={pause}
+            resume={() => resume({ limit })}
+          />
         ))}
       {isSetting && (
         <Modal title={`Set ${what}`} close={() => setSetting(false)}>
@@ -87,20 +100,17 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
   const key = row?.key;
   const fields: readonly Field[] = [
     {
-      ...{ name: kind, label: LABELS[kind], value: count },
+      ...{ name: kind, label: LABELS[kind], type: COUNT, value: count },
       ...(key !== undefined && { empty: `as all others: ${of.count}` }),
     },
-    ...(kind === "starts" ? [{ name: "per", label: "in", value: perMs, units: TIMES }] : []),
+    ...(kind === "starts" ? [{ name: "per", label: "in", type: DURATION, value: perMs }] : []),
   ];
   // Without a condition on its revision: any task's 429 response changes the limit, even while the
   // user types.
   const save = async ({ [kind]: number, per }: Values) => {
-    const isBack = key !== undefined && number === undefined;
-    const given =
-      kind === "starts"
-        ? `${number ?? ""}/${typeof per === "number" ? per / 1_000 : (per ?? "")}s`
-        : (number ?? "");
-    const set = { [kind]: isBack ? null : given };
+    const rate = { count: Number(number), perMs: Number(per) };
+    const given = kind === "starts" ? rateText(rate) : rate.count;
+    const set = { [kind]: number === undefined ? null : given };
     const refusal = await actOrSay({ action: "setLimit", limit, key, number: set }, "is set");
     if (refusal === undefined) close();
     return refusal;

@@ -1,9 +1,11 @@
+import { useMemo } from "preact/hooks";
 import type { Concern } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Command, Heading, Tile } from "../parts/basics.tsx";
 import { Help } from "../parts/help.tsx";
+import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { Work } from "../parts/work.tsx";
-import { linkTo } from "../state.ts";
+import { linkTo, past } from "../state.ts";
 import { QueueTable } from "./queues.tsx";
 
 export { Plots } from "../parts/work.tsx";
@@ -58,25 +60,51 @@ export function OverviewPage() {
   );
 }
 
+/** The worst first, as they were when the page was opened: each keeps its place and its button. */
 function Concerns({ of }: { readonly of: readonly Concern[] }) {
+  // Only a reason has a button. Without any, the list may follow every change.
+  const subject = of.some(({ reason }) => reason) ? "held" : of.map(keyOf).join();
+  const { standing, renew } = useStill(`${past.value} ${subject}`, of, keyOf);
+  const first = standing[0]?.item;
+  // Decided once, because a row that changed its size would move the others.
+  const isGrave = useMemo(() => first?.level === "error", [first && keyOf(first)]);
   if (of.length === 0) return <p class="note good">Nothing needs attention.</p>;
+  const isOutdated = standing.some(({ item }, index) => item !== of[index]);
   return (
     <section aria-labelledby="attention">
-      <h2 id="attention">Needs attention</h2>
-      <ul class="concerns">
-        {of.map(({ level, text, advice, link, reason, queue = "" }) => (
-          <li key={text} class={level}>
-            <strong>{link ? <a href={`#/${link}`}>{text}</a> : text}</strong>
-            {reason ? (
-              <Help of={reason} queue={queue} />
-            ) : advice?.startsWith("etask ") ? (
-              <Command text={advice} />
-            ) : (
-              <span>{advice}</span>
-            )}
-          </li>
+      <div class="above">
+        <h2 id="attention">Needs attention</h2>
+        <Renew text={isOutdated ? "Refresh" : ""} renew={renew} />
+      </div>
+      <ul class={isGrave ? "concerns grave" : "concerns"}>
+        {standing.map((each) => (
+          <ConcernRow key={keyOf(each.item)} of={each} />
         ))}
       </ul>
     </section>
+  );
+}
+
+/** An older server sends no key. */
+function keyOf({ key, text }: Concern): string {
+  return key ?? text;
+}
+
+function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }) {
+  const { level, text, advice, link, reason, queue = "" } = item;
+  return (
+    <li class={isGone ? "outdated" : level}>
+      <strong>{link ? <a href={`#/${link}`}>{text}</a> : text}</strong>
+      <span class="remedy">
+        {reason ? (
+          <Help of={reason} queue={queue} staysInPlace />
+        ) : advice?.startsWith("etask ") ? (
+          <Command text={advice} />
+        ) : (
+          advice
+        )}
+      </span>
+      {isGone && <span class="outcome">Outdated</span>}
+    </li>
   );
 }

@@ -1,6 +1,7 @@
 import type { QueueList } from "../../src/client/index.ts";
 import { actOrSay } from "../acting.ts";
-import { type Field, FieldForm, fieldText, SIZES, TIMES, type Values } from "../parts/fields.tsx";
+import { COUNT, DURATION, SIZE, TEXT } from "../parts/field-types.ts";
+import { type Draft, type Field, FieldForm, fieldText, type Values } from "../parts/fields.tsx";
 import { may, past } from "../state.ts";
 
 type Queue = QueueList["rows"][number];
@@ -15,55 +16,58 @@ function fieldsOf({ concurrency, order, timeout, retry, retention, keep }: Setti
   return [
     {
       ...{ name: "concurrency", label: "Tasks at once on each worker", value: concurrency },
-      empty: "as many as it has slots",
+      ...{ type: COUNT, empty: "as many as it has slots" },
     },
     {
-      ...{ name: "order", label: "Order", value: order ?? "sharded" },
+      ...{ name: "order", label: "Order", type: TEXT, value: order ?? "sharded" },
       choices: { sharded: "nearly by age, and quick", strict: "strictly by age" },
     },
     {
       ...{ name: "timeout", label: "Timeout of an attempt", value: timeout?.softMs },
-      ...{ units: TIMES, empty: `${kept} none` },
+      ...{ type: DURATION, empty: `${kept} none` },
     },
     {
       ...{ name: "retry.attempts", label: "Attempts in all", value: retry?.attempts },
-      empty: `${kept} 1`,
+      ...{ type: COUNT, empty: `${kept} 1` },
     },
     {
       ...{ name: "retry.delay", label: "Pause before the first retry", value: retry?.delayMs },
-      ...{ units: TIMES, empty: "1 s, then doubled" },
+      ...{ type: DURATION, empty: "1 s, then doubled" },
     },
     {
       ...{ name: "retention.succeeded", label: "Keep succeeded tasks for" },
-      ...{ value: retention?.succeededMs, units: TIMES, empty: `${kept} 1 h` },
+      ...{ value: retention?.succeededMs, type: DURATION, empty: `${kept} 1 h` },
     },
     {
       ...{ name: "retention.failed", label: "Keep all other ended tasks for" },
-      ...{ value: retention?.failedMs, units: TIMES, empty: `${kept} 7 d` },
+      ...{ value: retention?.failedMs, type: DURATION, empty: `${kept} 7 d` },
     },
     {
       ...{ name: "keep.count", label: "Keep at most so many ended tasks", value: keep?.count },
-      empty: "no limit",
+      ...{ type: COUNT, empty: "no limit" },
     },
     {
       ...{ name: "keep.bytes", label: "Keep at most so much of them", value: keep?.bytes },
-      ...{ units: SIZES, empty: "no limit" },
+      ...{ type: SIZE, empty: "no limit" },
     },
   ];
 }
 
-/** What the server is to set; `null` resets a setting. What has no field stays as it is. */
-function settingsOf(values: Values, { timeout, retry }: Settings): object {
-  const { softMs = 0, hardMs } = timeout ?? {};
+/**
+ * The settings in which the user has changed a field; `null` resets one. Parts of them that have no
+ * field stay as they are.
+ */
+function settingsOf(values: Values, changed: Values, { timeout, retry }: Settings): Values {
+  const { softMs, hardMs } = timeout ?? {};
   const soft = values.timeout;
-  const isOwn = hardMs !== undefined && hardMs !== softMs + GRACE_MS;
+  const isOwn = hardMs !== undefined && (softMs === undefined || hardMs !== softMs + GRACE_MS);
   const [succeeded, failed] = [values["retention.succeeded"], values["retention.failed"]];
   const [attempts, delay] = [values["retry.attempts"], values["retry.delay"]];
   const { delayMs: _delay, maxMs, attempts: _attempts, ...others } = retry ?? {};
-  return {
+  const all = {
     concurrency: values.concurrency ?? null,
     order: values.order === "strict" ? "strict" : null,
-    timeout: soft === undefined ? null : isOwn ? { soft, hard: hardMs } : soft,
+    timeout: isOwn ? { soft, hard: hardMs } : (soft ?? null),
     retry:
       attempts === undefined && delay === undefined
         ? null
@@ -71,6 +75,8 @@ function settingsOf(values: Values, { timeout, retry }: Settings): object {
     retention: succeeded === undefined && failed === undefined ? null : { succeeded, failed },
     keep: { count: values["keep.count"] ?? null, bytes: values["keep.bytes"] ?? null },
   };
+  const touched = Object.keys(changed).map((name) => name.split(".")[0]);
+  return Object.fromEntries(Object.entries(all).filter(([name]) => touched.includes(name)));
 }
 
 /** The settings that somebody has made. */
@@ -96,14 +102,14 @@ export function QueueSettings({
   readonly of: Queue;
 }) {
   if (!may("configure") || past.value !== undefined) return null;
-  const save = (values: Values) => {
-    const next = settingsOf(values, settings) as Readonly<Record<string, unknown>>;
-    return actOrSay({ action: "configure", queue, settings: next, revision }, "is set");
+  const save = (values: Values, { changed, revision: seen }: Draft) => {
+    const next = settingsOf(values, changed, settings);
+    return actOrSay({ action: "configure", queue, settings: next, revision: seen }, "is set");
   };
   return (
     <details class="edit">
       <summary>Settings</summary>
-      <FieldForm fields={fieldsOf(settings)} yes="Save" save={save}>
+      <FieldForm fields={fieldsOf(settings)} yes="Save" save={save} revision={revision}>
         {({ concurrency }) =>
           typeof concurrency === "number" && workers > 0
             ? `With ${workers} ${workers === 1 ? "worker" : "workers"}, at most ${concurrency * workers} of its tasks run at once.`

@@ -2,9 +2,10 @@ import type { QueueList, StatSeries } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Command, Heading, Table } from "../parts/basics.tsx";
-import { confirm } from "../parts/confirm.tsx";
+import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Numbers } from "../parts/numbers.tsx";
+import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { useStill } from "../parts/still.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { linkTo, may, past } from "../state.ts";
@@ -185,7 +186,7 @@ function QueueActions({ of }: { readonly of: Queue }) {
       title: `Pause ${queue}?`,
       text: "No more tasks are taken from it. Running ones continue, and you see here when they are done.",
       yes: "Pause",
-      field: "Reason, for others",
+      field: REASON,
     });
     if (reason !== undefined) act({ action: "pause", queue, reason, revision }, "is paused");
   };
@@ -197,20 +198,13 @@ function QueueActions({ of }: { readonly of: Queue }) {
   };
   return (
     <div class="actions">
-      {may("pause") &&
-        (paused ? (
-          <button
-            type="button"
-            class="strong"
-            onClick={() => act({ action: "resume", queue, revision }, "goes on")}
-          >
-            Resume
-          </button>
-        ) : (
-          <button type="button" onClick={pause}>
-            Pause
-          </button>
-        ))}
+      {may("pause") && (
+        <PauseButtons
+          isPaused={paused !== undefined}
+          pause={pause}
+          resume={() => act({ action: "resume", queue, revision }, "goes on")}
+        />
+      )}
       {may("purge") && (
         <button type="button" disabled={waiting === 0} onClick={purge}>
           Purge

@@ -2,8 +2,9 @@ import type { ScheduleList } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
-import { confirm } from "../parts/confirm.tsx";
+import { confirm, REASON } from "../parts/confirm.tsx";
 import { Json } from "../parts/json.tsx";
+import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { Ago, Clock, dateText, durationText } from "../parts/time.tsx";
 import { linkTo, may, past } from "../state.ts";
 
@@ -164,7 +165,7 @@ function ScheduleActions({
   };
   const pause = async () => {
     const text = "It creates no more tasks until somebody resumes it.";
-    const asked = { title: `Pause ${schedule}?`, text, yes: "Pause", field: "Reason, for others" };
+    const asked = { title: `Pause ${schedule}?`, text, yes: "Pause", field: REASON };
     const reason = await confirm(asked);
     if (reason !== undefined)
       act({ action: "pauseSchedule", schedule, reason, revision }, "paused");
@@ -184,18 +185,11 @@ function ScheduleActions({
       <button type="button" onClick={trigger}>
         Run now
       </button>
-      {paused ? (
-        <button
-          type="button"
-          onClick={() => act({ action: "resumeSchedule", schedule, revision }, "resumed")}
-        >
-          Resume
-        </button>
-      ) : (
-        <button type="button" onClick={pause}>
-          Pause
-        </button>
-      )}
+      <PauseButtons
+        isPaused={paused !== undefined}
+        pause={pause}
+        resume={() => act({ action: "resumeSchedule", schedule, revision }, "resumed")}
+      />
       {!declared && (
         <button type="button" onClick={remove}>
           Remove

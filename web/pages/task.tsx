@@ -5,7 +5,7 @@ import { act, notice } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Bar, Copy, Heading, State } from "../parts/basics.tsx";
-import { confirm } from "../parts/confirm.tsx";
+import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Json } from "../parts/json.tsx";
 import { Log } from "../parts/log.tsx";
@@ -57,7 +57,7 @@ export function TaskPage({
         )}
       </p>
       <Answer of={answer}>
-        {({ task: found, cut, why }) => (
+        {({ task: found, cut, inputRedacted = false, why }) => (
           <>
             {(found.state === "running" || (!found.finishedAt && found.progress)) && (
               <p class="running">
@@ -77,7 +77,9 @@ export function TaskPage({
               <Payload title="Input" part="input" task={found} cut={cut.input} />
               <Payload title="Result" part="result" task={found} cut={cut.result} />
             </div>
-            {cut.input === 0 && !(found.parent && found.finishedAt) && <Edit of={found} />}
+            {cut.input === 0 && !(found.parent && found.finishedAt) && (
+              <Edit of={found} inputRedacted={inputRedacted} />
+            )}
             {may("payloads") && <Log id={id} />}
             <Facts of={found} />
             <History of={found} />
@@ -344,7 +346,7 @@ function TaskActions({
     const title = `Cancel ${name} ${shortId(id)}?`;
     const text = state === "running" ? "Its handler is told to stop." : "It will not run.";
     const reason = await confirm({
-      ...{ title, text, field: "Reason, for others" },
+      ...{ title, text, field: REASON },
       ...{ yes: "Cancel task", no: "Don’t cancel" },
     });
     // A running task changes all the time, so the cancel does not depend on its revision.

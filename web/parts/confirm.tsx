@@ -2,6 +2,8 @@
 import { signal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import { route } from "../state.ts";
+import { TEXT } from "./field-types.ts";
+import { type Field, FieldForm, type Values } from "./fields.tsx";
 
 interface Question {
   readonly title: string;
@@ -9,35 +11,48 @@ interface Question {
   readonly yes: string;
   /** The word for leaving things as they are. Default "Cancel". */
   readonly no?: string | undefined;
-  /** A text that the user has to type first. */
-  readonly typed?: string | undefined;
-  /** Labels of text fields, such as a reason. */
-  readonly fields: readonly string[];
-  /** What is in the first field at the beginning. */
-  readonly given?: string | undefined;
-  readonly answer: (answers: readonly string[] | undefined) => void;
+  readonly fields: readonly Field[];
+  readonly answer: (values: Values | undefined) => void;
 }
 
 const question = signal<Question | undefined>(undefined);
 
-/** Resolves to the contents of the fields; `undefined` if the user cancels. */
-export function confirmWith(
-  asked: Omit<Question, "answer">,
-): Promise<readonly string[] | undefined> {
+/** The field for the reason of a pause or a cancel. */
+export const REASON: Field = {
+  name: "reason",
+  label: "Reason, for others",
+  type: TEXT,
+  empty: "optional",
+};
+
+/** Resolves to the values of the fields; `undefined` if the user cancels. */
+export function confirmWith(asked: Omit<Question, "answer">): Promise<Values | undefined> {
   return new Promise((resolve) => {
     question.value = { ...asked, answer: resolve };
   });
 }
 
-/** The same with one field or none; without a field the text is empty. */
+/** The same with one text field or none; without a field the text is empty. */
 export async function confirm({
   field,
+  typed,
   ...asked
 }: Omit<Question, "answer" | "fields"> & {
-  readonly field?: string | undefined;
+  readonly field?: Field;
+  /** A text that the user has to type first. */
+  readonly typed?: string | undefined;
 }): Promise<string | undefined> {
-  const answers = await confirmWith({ ...asked, fields: field === undefined ? [] : [field] });
-  return answers && (answers[0] ?? "");
+  const only = typed === undefined ? field : typedField(typed);
+  const values = await confirmWith({ ...asked, fields: only ? [only] : [] });
+  return values && String(values[only?.name ?? ""] ?? "");
+}
+
+function typedField(wanted: string): Field {
+  const read = (text: string) => {
+    if (text === wanted) return text;
+    throw new Error(`This is not ${wanted}.`);
+  };
+  return { name: "typed", label: `Type ${wanted} to confirm`, type: { ...TEXT, read } };
 }
 
 /** The dialog. */
@@ -57,43 +72,18 @@ export function Confirm() {
     [page, name, query.get("open")],
   );
   if (!asked) return null;
-  const end = (answers: readonly string[] | undefined) => {
+  const end = async (values?: Values) => {
     dialog.current?.close();
     question.value = undefined;
-    asked.answer(answers);
+    asked.answer(values);
+    return undefined;
   };
-  const submit = (event: Event) => {
-    event.preventDefault();
-    const inputs = [...(dialog.current?.querySelectorAll("input") ?? [])];
-    const answers = inputs.map(({ value }) => value);
-    if (asked.typed !== undefined && answers[0] !== asked.typed) inputs[0]?.focus();
-    else end(answers);
-  };
-  const labels = asked.typed === undefined ? asked.fields : [`Type ${asked.typed} to confirm`];
+  const { title, text, fields, yes, no } = asked;
   return (
-    <dialog ref={dialog} aria-labelledby="question" onCancel={() => end(undefined)}>
-      <form method="dialog" onSubmit={submit}>
-        <h2 id="question">{asked.title}</h2>
-        <p>{asked.text}</p>
-        {labels.map((label, index) => (
-          <label key={label}>
-            {label}
-            <input
-              autocomplete="off"
-              required={asked.typed !== undefined}
-              defaultValue={index === 0 ? asked.given : undefined}
-            />
-          </label>
-        ))}
-        <footer>
-          <button type="button" onClick={() => end(undefined)}>
-            {asked.no ?? "Cancel"}
-          </button>
-          <button type="submit" class="strong">
-            {asked.yes}
-          </button>
-        </footer>
-      </form>
+    <dialog ref={dialog} aria-labelledby="question" onCancel={() => end()}>
+      <h2 id="question">{title}</h2>
+      <p>{text}</p>
+      <FieldForm fields={fields} yes={yes} save={end} no={no} cancel={() => end()} />
     </dialog>
   );
 }

@@ -1,119 +1,150 @@
-/** Forms whose fields have units and show what is in force; mistakes are said beside them. */
+/**
+ * The form behind every action that takes input. Below each field it shows what it has understood,
+ * or what is wrong. Nothing is sent until every field is understood, and what the user has typed
+ * stays until it is saved.
+ */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
+import { useRef } from "preact/hooks";
+import { type FieldType, JSON_VALUE } from "./field-types.ts";
 
-/** Names of units, and how many of the smallest unit each has. */
-type Units = Readonly<Record<string, number>>;
-
-export const TIMES: Units = { s: 1_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
-export const SIZES: Units = { KiB: 1_024, MiB: 1_048_576, GiB: 1_073_741_824 };
+const ROWS_MAX = 16;
 
 /** A field of a form. */
 export interface Field {
   /** As the server names it when it refuses a value. */
   readonly name: string;
   readonly label: string;
-  /** What is in force; with `units` in the smallest one. */
-  readonly value?: number | string | undefined;
-  readonly units?: Units;
+  readonly type: FieldType;
+  /** The current value. */
+  readonly value?: unknown;
   /** The values to choose from, with their texts. */
   readonly choices?: Readonly<Record<string, string>>;
-  /** What holds while it is empty. */
-  readonly empty?: string;
+  /** What it means to leave the field empty. Without this, the field is required. */
+  readonly empty?: string | undefined;
 }
 
 /** The contents of a form by the names of its fields; `undefined`: empty. */
-export type Values = Readonly<Record<string, number | string | undefined>>;
+export type Values = Readonly<Record<string, unknown>>;
 
-interface Typed {
+/** What the user has done in a form. */
+export interface Draft {
+  /** The values of the fields that the user has changed. */
+  readonly changed: Values;
+  /** The form's `revision` when the user began to type. */
+  readonly revision: number | undefined;
+}
+
+interface Content {
+  readonly field: Field;
   readonly text: string;
-  readonly unit: string;
+  readonly isChanged: boolean;
+  readonly value?: unknown;
+  readonly mistake?: string;
 }
 
-/** What a field shows before somebody types. */
-function shownOf({ value, units }: Field): Typed {
-  if (!units) return { text: String(value ?? ""), unit: "" };
-  const sizes = Object.entries(units);
-  const first = sizes[0]?.[0] ?? "";
-  if (typeof value !== "number") return { text: "", unit: first };
-  const [unit, size] = sizes.findLast(([, each]) => value > 0 && value % each === 0) ?? [first, 1];
-  return { text: String(value / (units[unit] ?? size)), unit };
+/** The current value of a field, as in "5 minutes". */
+export function fieldText({ type, value, choices }: Field): string {
+  return choices?.[String(value)] ?? type.explain?.(value) ?? type.write(value);
 }
 
-/** What is in force, as in "5 min". */
-export function fieldText(field: Field): string {
-  const { text, unit } = shownOf(field);
-  return [field.choices?.[text] ?? text, text && unit].filter(Boolean).join(" ");
+function contentOf(field: Field, typed: string | undefined): Content {
+  const current = field.value === undefined ? "" : field.type.write(field.value);
+  const text = typed ?? current;
+  const content = { field, text, isChanged: text !== current };
+  if (text.trim() === "") {
+    return field.empty === undefined ? { ...content, mistake: "Enter a value." } : content;
+  }
+  try {
+    return { ...content, value: field.type.read(text) };
+  } catch (error) {
+    return { ...content, mistake: (error as Error).message };
+  }
 }
 
-function contentOf({ units, choices }: Field, { text, unit }: Typed): number | string | undefined {
-  const given = text.trim();
-  if (given === "") return undefined;
-  const number = Number(given);
-  // Anything else goes to the server as it is, whose answer says what is wrong.
-  return choices || Number.isNaN(number) ? given : number * (units?.[unit] ?? 1);
+function valuesOf(contents: readonly Content[]): Values {
+  return Object.fromEntries(contents.map(({ field, value }) => [field.name, value]));
 }
 
-/** The field that a message names, as in "The number of set.starts must be …". */
+/** The field that a message is about, as in "The number of set.starts must be …". */
 function fieldIn(message: string, fields: readonly Field[]): Field | undefined {
-  const words = message.split(" ").map((word) => `.${word}.`);
-  const found = words.map((word) => fields.find(({ name }) => word.includes(`.${name}.`)));
-  return found.find((field) => field !== undefined);
+  const [subject = "", rest] = message.split(" must ");
+  const words = rest === undefined ? [] : subject.split(" ").map((word) => `.${word}.`);
+  const named = (word: string) => fields.find(({ name }) => word.includes(`.${name}.`));
+  return words.map(named).find((field) => field !== undefined);
 }
 
-/**
- * `save` returns why it was refused, which is shown at the field that it names. `children` says
- * what would follow from the present contents.
- */
-export function FieldForm({
-  fields,
-  yes,
-  save,
-  cancel,
-  children,
-}: {
+/** A message as it is shown below its field, which takes no bare number for a time or a size. */
+function belowField(message: string): string {
+  return message.replace(/^[^"]*? must /, "Must ").replace(/as a number of \w+ or text /, "");
+}
+
+interface FormProps {
   readonly fields: readonly Field[];
   readonly yes: string;
-  readonly save: (values: Values) => Promise<string | undefined>;
+  /** Resolves to the reason for a refusal, which is shown at the field that it names. */
+  readonly save: (values: Values, draft: Draft) => Promise<string | undefined>;
+  /** The revision of what is being edited. */
+  readonly revision?: number;
+  /** The prefix of the ids of its fields, where two forms have fields of the same name. */
+  readonly id?: string;
+  readonly no?: string | undefined;
   readonly cancel?: () => void;
+  /** Says what would follow from the present contents. */
   readonly children?: (values: Values) => ComponentChildren;
-}) {
-  const typed = useSignal<Readonly<Record<string, Typed>>>({});
+}
+
+/** A form. */
+export function FieldForm(props: FormProps) {
+  const { fields, yes, save, revision, id = "field", no, cancel, children } = props;
+  const typed = useSignal<Readonly<Record<string, string>>>({});
   const refusal = useSignal<string | undefined>(undefined);
-  const shown = (field: Field) => typed.value[field.name] ?? shownOf(field);
-  const values = Object.fromEntries(
-    fields.map((each) => [each.name, contentOf(each, shown(each))]),
-  );
+  const isChecked = useSignal(false);
+  const isSaving = useRef(false);
+  const begunAt = useRef<number | undefined>(undefined);
+  const contents = fields.map((field) => contentOf(field, typed.value[field.name]));
   const said = refusal.value;
-  const wrong = said === undefined ? undefined : fieldIn(said, fields);
+  const refused = said === undefined ? undefined : fieldIn(said, fields);
   const submit = async (event: Event) => {
     event.preventDefault();
-    refusal.value = await save(values);
+    const wrong = contents.find(({ mistake }) => mistake !== undefined);
+    isChecked.value = wrong !== undefined;
+    if (wrong) document.getElementById(`${id}-${wrong.field.name}`)?.focus();
+    if (wrong || isSaving.current) return;
+    const changed = valuesOf(contents.filter(({ isChanged }) => isChanged));
+    const draft = { changed, revision: begunAt.current ?? revision };
+    isSaving.current = true;
+    refusal.value = await save(valuesOf(contents), draft);
+    isSaving.current = false;
+    // Whoever was told of a conflict may save again.
+    begunAt.current = undefined;
     if (refusal.value === undefined) typed.value = {};
   };
   return (
     <form class="fields" onSubmit={submit} noValidate>
-      {fields.map((field) => (
+      {contents.map((content) => (
         <FieldRow
-          key={field.name}
-          of={field}
-          shown={shown(field)}
-          wrong={field === wrong ? said?.replace(/^.*? must /, "Must ") : undefined}
-          type={(next) => {
-            typed.value = { ...typed.value, [field.name]: { ...shown(field), ...next } };
+          key={content.field.name}
+          id={`${id}-${content.field.name}`}
+          of={content}
+          wrong={content.field === refused ? said : isChecked.value ? content.mistake : undefined}
+          type={(text) => {
+            begunAt.current ??= revision;
+            if (content.field === refused) refusal.value = undefined;
+            typed.value = { ...typed.value, [content.field.name]: text };
           }}
         />
       ))}
-      {said && !wrong && (
+      {said && !refused && (
         <p class="bad" role="alert">
           {said}
         </p>
       )}
-      {children && <p class="follows">{children(values)}</p>}
+      {children && <p class="follows">{children(valuesOf(contents))}</p>}
       <footer>
         {cancel && (
           <button type="button" onClick={cancel}>
-            Cancel
+            {no ?? "Cancel"}
           </button>
         )}
         <button type="submit" class="strong">
@@ -124,60 +155,57 @@ export function FieldForm({
   );
 }
 
+function understoodText({ field, text, value, mistake }: Content): string {
+  if (!field.type.explain || text.trim() === "") return "";
+  if (mistake !== undefined) return "Not a valid value yet";
+  const words = field.type.explain(value);
+  return words === text ? "" : `= ${words}`;
+}
+
 function FieldRow({
-  of: { name, label, units, choices, empty },
-  shown: { text, unit },
+  id,
+  of: content,
   wrong,
   type,
 }: {
-  readonly of: Field;
-  readonly shown: Typed;
+  readonly id: string;
+  readonly of: Content;
   readonly wrong: string | undefined;
-  readonly type: (next: Partial<Typed>) => void;
+  readonly type: (text: string) => void;
 }) {
-  const id = `field-${name}`;
+  const { field, text } = content;
   const input = {
     id,
     value: text,
     "aria-invalid": wrong !== undefined,
-    "aria-describedby": wrong && `${id}-wrong`,
+    "aria-describedby": `${id}-note`,
+    onInput: (event: Event) => type((event.currentTarget as HTMLInputElement).value),
   };
+  const isJson = field.type === JSON_VALUE;
+  const rows = Math.min(ROWS_MAX, text.split("\n").length + 1);
   return (
-    <div class="field">
-      <label for={id}>{label}</label>
-      <span>
-        {choices ? (
-          <select {...input} onInput={({ currentTarget }) => type({ text: currentTarget.value })}>
-            {Object.entries(choices).map(([value, each]) => (
-              <option key={value} value={value}>
-                {each}
-              </option>
-            ))}
-          </select>
-        ) : (
-          <input
-            {...input}
-            inputMode="decimal"
-            autocomplete="off"
-            placeholder={empty}
-            onInput={({ currentTarget }) => type({ text: currentTarget.value })}
-          />
-        )}
-        {units && (
-          <select
-            aria-label={`Unit of ${label}`}
-            value={unit}
-            onInput={({ currentTarget }) => type({ unit: currentTarget.value })}
-          >
-            {Object.keys(units).map((each) => (
-              <option key={each}>{each}</option>
-            ))}
-          </select>
-        )}
-      </span>
-      {wrong && (
-        <p id={`${id}-wrong`} class="bad" role="alert">
-          {wrong}
+    <div class={isJson ? "field wide" : "field"}>
+      <label for={id}>{field.label}</label>
+      {field.choices ? (
+        <select {...input}>
+          {Object.entries(field.choices).map(([value, each]) => (
+            <option key={value} value={value}>
+              {each}
+            </option>
+          ))}
+        </select>
+      ) : isJson ? (
+        <textarea {...input} rows={rows} spellcheck={false} placeholder={field.empty} />
+      ) : (
+        <input {...input} autocomplete="off" placeholder={field.empty} />
+      )}
+      {wrong === undefined ? (
+        <p id={`${id}-note`} class="understood">
+          {understoodText(content)}
+        </p>
+      ) : (
+        <p key="wrong" id={`${id}-note`} class="bad" role="alert">
+          {belowField(wrong)}
         </p>
       )}
     </div>

@@ -3,7 +3,9 @@ import type { TaskAnswer } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { linkTo, may, past } from "../state.ts";
 import { Command } from "./basics.tsx";
-import { confirm } from "./confirm.tsx";
+import { confirmWith } from "./confirm.tsx";
+import { COUNT, type FieldType, RATE } from "./field-types.ts";
+import { confirmResume, resume } from "./resume.ts";
 
 type Reason = TaskAnswer["why"]["reasons"][number];
 
@@ -21,7 +23,16 @@ export function ReasonText({ of: { text, limit } }: { readonly of: Reason }) {
 }
 
 /** A button that does what the remedy says; where there is none, the command to copy. */
-export function Help({ of, queue }: { readonly of: Reason; readonly queue: string }) {
+export function Help({
+  of,
+  queue,
+  staysInPlace = false,
+}: {
+  readonly of: Reason;
+  readonly queue: string;
+  /** Whether no other button can take its place, so that it need not ask before it acts. */
+  readonly staysInPlace?: boolean;
+}) {
   const { code, remedy, limit } = of;
   if (past.value !== undefined) return null;
   if (limit?.more && may("configure")) {
@@ -33,11 +44,10 @@ export function Help({ of, queue }: { readonly of: Reason; readonly queue: strin
   }
   const isPaused = code === "paused" || (limit !== undefined && remedy !== undefined);
   if (isPaused && may("pause")) {
-    const deed = limit
-      ? ({ action: "resumeLimit", limit: limit.name, key: limit.key } as const)
-      : ({ action: "resume", queue } as const);
+    const paused = limit ? { limit: limit.name, key: limit.key } : { queue };
+    const click = staysInPlace ? resume : confirmResume;
     return (
-      <button type="button" class="strong" onClick={() => act(deed, "goes on")}>
+      <button type="button" class="strong" onClick={() => click(paused)}>
         Resume
       </button>
     );
@@ -49,15 +59,17 @@ export function Help({ of, queue }: { readonly of: Reason; readonly queue: strin
 
 async function raise({ text, limit }: Reason): Promise<void> {
   const { name = "", key, more = {} } = limit ?? {};
-  const [[kind = "", number] = []] = Object.entries(more);
-  const given = await confirm({
+  const [[kind = "", number = ""] = []] = Object.entries(more);
+  const isRate = kind === "starts";
+  const type: FieldType = isRate ? RATE : COUNT;
+  const label = isRate ? "Number and time, as in 100/min" : "Number";
+  const given = await confirmWith({
     title: `Raise ${name}${key === undefined ? "" : ` for ${key}`}`,
     text: `${text}.`,
     yes: "Raise it",
-    field: kind === "starts" ? "Number and time, as in 100/1m" : "Number",
-    given: number,
+    fields: [{ name: "number", label, type, value: type.read(number) }],
   });
   if (given === undefined) return;
-  const value = /^\d+$/.test(given.trim()) ? Number(given) : given.trim();
+  const value = isRate ? type.write(given.number) : Number(given.number);
   act({ action: "setLimit", limit: name, key, number: { [kind]: value } }, "is set");
 }

@@ -41,6 +41,7 @@ export async function concernsOf(
   const failures = await inLanes(queues, async ({ queue }) => failedLately(world, queue));
   const failed = failures.reduce((sum, count) => sum + count, 0);
   const lately: Concern = {
+    key: "failed",
     level: "warning",
     text: `${failed} ${failed === 1 ? "task has" : "tasks have"} failed in the last 15 minutes.`,
     advice: "See what they have in common.",
@@ -55,9 +56,11 @@ export async function concernsOf(
   ].toSorted((a, b) => Number(b.level === "error") - Number(a.level === "error"));
 }
 
-function concernOf({ level, message, advice }: Finding): Concern {
+function concernOf(finding: Finding, _: number, all: readonly Finding[]): Concern {
+  const { level, check, message, advice } = finding;
   const text = `${message.charAt(0).toUpperCase()}${message.slice(1)}.`;
-  return { level: level === "error" ? "error" : "warning", text, advice, link: "health" };
+  const key = `${check} ${all.filter((each) => each.check === check).indexOf(finding)}`;
+  return { key, level: level === "error" ? "error" : "warning", text, advice, link: "health" };
 }
 
 function noWorkers(queues: readonly HeldQueue[], now: number): Concern {
@@ -66,6 +69,7 @@ function noWorkers(queues: readonly HeldQueue[], now: number): Concern {
   const since = ageText(now - Math.min(now, ...times));
   const text = `${counted(waiting, "task")} ${waiting === 1 ? "waits" : "wait"}, the first for ${since}`;
   return {
+    key: "no workers",
     level: waiting > 0 ? "error" : "warning",
     text: `No worker is running${waiting > 0 ? `: ${text}` : ""}.`,
     advice: "etask worker --app FILE",
@@ -92,6 +96,12 @@ async function heldConcerns(
     const isError = STUCK.includes(reason.code) || late !== undefined;
     const queue = queueOf.get(first) ?? "";
     return {
+      // With the key of a paused limit, because that is what "Resume" acts on.
+      key: JSON.stringify([
+        each.waitFor,
+        each.idle,
+        reason.code === "limit-paused" && reason.limit?.key,
+      ]),
       level: isError ? "error" : "warning",
       text: `${late === undefined ? "" : `${late} is late: `}${heldText(each, now)}.`,
       advice: reason.remedy,
@@ -129,7 +139,9 @@ function forgottenPause({ queue, paused, held }: HeldQueue, now: number): Concer
   if (ageMs < PAUSE_MS_LONG || held.length > 0) return [];
   const text = `Queue ${queue} has been paused for ${ageText(ageMs)}.`;
   const link = `queue/${encodeURIComponent(queue)}`;
-  return [{ level: "warning", text, advice: "Resume it, or purge it.", link }];
+  return [
+    { key: `paused ${queue}`, level: "warning", text, advice: "Resume it, or purge it.", link },
+  ];
 }
 
 /** Their tasks go on elsewhere, but somebody should know why they died. */
@@ -147,7 +159,9 @@ async function lostLately({ app, past, now }: ViewWorld): Promise<Concern[]> {
     lost.length === 1
       ? `Worker ${last.name} was lost ${ago} ago with ${tasks}.`
       : `${lost.length} workers were lost with ${tasks}, the last one, ${last.name}, ${ago} ago.`;
-  return [{ level: "warning", text, advice: "See what became of them.", link: "workers" }];
+  return [
+    { key: "lost", level: "warning", text, advice: "See what became of them.", link: "workers" },
+  ];
 }
 
 async function failedLately({ store, now }: ViewWorld, queue: string): Promise<number> {
