@@ -12,7 +12,7 @@ export function requireExactNumbers(what: string, json: string): void {
     // JavaScript prints this number with the same digits, so it is read back unchanged.
     if (String(Number(digits)) === digits) return digits;
     throw new InvalidOptionsError(
-      `${what} has a number that would be changed at ${placeOf(json, offset)}: ` +
+      `${what} has a number that would be changed at ${lineAndColumn(json, offset)}: ` +
         `${digits.slice(0, 40)} is beyond what JavaScript can hold; write it as text: ` +
         `"${digits.slice(0, 40)}".`,
     );
@@ -20,7 +20,7 @@ export function requireExactNumbers(what: string, json: string): void {
 }
 
 /** A position in a text, as in "line 2, column 7". */
-export function placeOf(text: string, offset: number): string {
+export function lineAndColumn(text: string, offset: number): string {
   const lines = text.slice(0, offset).split("\n");
   return `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
 }
