@@ -15,7 +15,7 @@ import {
   utimes,
   writeFile,
 } from "node:fs/promises";
-import { dirname, join, relative } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import {
   ensureInstalled,
   isMain,
@@ -111,9 +111,10 @@ async function joinModules(modules, work) {
  */
 async function buildPage(folder) {
   const { build: bundle } = await import("esbuild");
-  await bundle({
+  const { metafile } = await bundle({
     absWorkingDir: ROOT,
     entryPoints: { main: "web/main.tsx", style: "web/style.css" },
+    metafile: true,
     outdir: folder,
     bundle: true,
     minify: true,
@@ -137,10 +138,15 @@ async function buildPage(folder) {
   });
   const files = await readdir(join(ROOT, folder));
   const page = await readFile(join(ROOT, "web", "index.html"), "utf8");
-  const named = page.replace(
-    /assets\/(main\.js|style\.css)/g,
-    (_all, name) => `assets/${files.find((file) => matches(file, name))}`,
-  );
+  const main = Object.values(metafile.outputs).find((each) => each.entryPoint === "web/main.tsx");
+  // What the script shares with its later chunks; the browser fetches both at the same time.
+  const shared = main.imports.find(({ kind }) => kind === "import-statement");
+  const named = page
+    .replace("shared.js", basename(shared.path))
+    .replace(
+      /assets\/(main\.js|style\.css)/g,
+      (_all, name) => `assets/${files.find((file) => matches(file, name))}`,
+    );
   await writeFile(join(ROOT, folder, "index.html"), named);
   await cp(join(ROOT, "web", "icon.svg"), join(ROOT, folder, "icon.svg"));
 }

@@ -1,60 +1,75 @@
-import { effect } from "@preact/signals";
+import { effect, signal } from "@preact/signals";
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
-import { ErrorPage, ErrorsPage } from "./pages/errors.tsx";
-import { HealthPage } from "./pages/health.tsx";
-import { KindPage, KindsPage } from "./pages/kinds.tsx";
-import { LimitPage, LimitsPage } from "./pages/limits.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
 import { QueuePage, QueuesPage } from "./pages/queues.tsx";
-import { SchedulePage, SchedulesPage } from "./pages/schedules.tsx";
+import type * as Secondary from "./pages/secondary.ts";
 import { TaskPage } from "./pages/task.tsx";
 import { TasksPage } from "./pages/tasks.tsx";
-import { WorkerPage, WorkersPage } from "./pages/workers.tsx";
 import { Beside } from "./parts/beside.tsx";
 import { Confirm } from "./parts/confirm.tsx";
 import { Shell } from "./parts/shell.tsx";
 import { cameBack } from "./place.ts";
 import { route, session } from "./state.ts";
 
+/** `undefined` while these pages load. */
+const secondary = signal<typeof Secondary | "failed" | undefined>(undefined);
+
 function Page() {
   const { page, name } = route.value;
+  const shown = primaryPage(page, name) ?? secondaryPage(page, name);
   // After following a link, screen readers announce the new page.
   useEffect(() => {
     document.getElementById("heading")?.focus({ preventScroll: true });
     if (!cameBack()) scrollTo(0, 0);
-  }, [page, name]);
+  }, [page, name, shown === null]);
+  return shown;
+}
+
+function primaryPage(page: string, name: string) {
   switch (page) {
+    case "overview":
+      return <OverviewPage />;
     case "tasks":
       return <TasksPage />;
     case "task":
       return <TaskPage id={name} />;
-    case "errors":
-      return <ErrorsPage />;
-    case "error":
-      return <ErrorPage group={name} />;
     case "queues":
       return <QueuesPage />;
     case "queue":
       return <QueuePage name={name} />;
+    default:
+      return undefined;
+  }
+}
+
+function secondaryPage(page: string, name: string) {
+  const pages = secondary.value;
+  if (!pages) return null;
+  if (pages === "failed") return <p role="alert">This page did not load. Reload to try again.</p>;
+  switch (page) {
+    case "errors":
+      return <pages.ErrorsPage />;
+    case "error":
+      return <pages.ErrorPage group={name} />;
     case "limits":
-      return <LimitsPage />;
+      return <pages.LimitsPage />;
     case "limit":
-      return <LimitPage name={name} />;
+      return <pages.LimitPage name={name} />;
     case "schedules":
-      return <SchedulesPage />;
+      return <pages.SchedulesPage />;
     case "schedule":
-      return <SchedulePage name={name} />;
+      return <pages.SchedulePage name={name} />;
     case "workers":
-      return <WorkersPage />;
+      return <pages.WorkersPage />;
     case "worker":
-      return <WorkerPage id={name} />;
+      return <pages.WorkerPage id={name} />;
     case "kinds":
-      return <KindsPage />;
+      return <pages.KindsPage />;
     case "kind":
-      return <KindPage name={name} />;
+      return <pages.KindPage name={name} />;
     case "health":
-      return <HealthPage />;
+      return <pages.HealthPage />;
     default:
       return <OverviewPage />;
   }
@@ -79,3 +94,13 @@ if (place) {
     place,
   );
 }
+
+// At once, so that every page works even if the server goes away later.
+import("./pages/secondary.ts").then(
+  (pages) => {
+    secondary.value = pages;
+  },
+  () => {
+    secondary.value = "failed";
+  },
+);
