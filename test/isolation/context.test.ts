@@ -46,6 +46,19 @@ each("isolation: %s: a handler knows its task, and its result is JSON", async (_
   }
 });
 
+each("isolation: %s: user code has Node's own channel to itself", async (_kind, task) => {
+  await using _world = await startWorker([task]);
+  const handle = await task.delay({ act: "chatter" });
+  for await (const { progress } of handle.watch()) if (progress) break;
+  await handle.cancel();
+  const { heard, place } = (await handle.result()) as { heard: unknown[]; place: Place };
+  expect(heard).toEqual([]);
+  // The same runner still works, also with messages that need several reads.
+  expect(await (await task.delay({ act: "where" })).result()).toEqual(place);
+  const text = "ä\n\u2028".repeat(30_000);
+  expect(await (await task.delay({ act: "echo", text })).result()).toBe(text);
+});
+
 each("isolation: %s: progress and log arrive before the end does", async (_kind, task) => {
   await using _world = await startWorker([task]);
   const handle = await task.delay({ act: "report" });

@@ -1,7 +1,8 @@
 /** The tasks of the tests of isolated execution, one for each kind of runner. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { threadId } from "node:worker_threads";
+import { parentPort, threadId } from "node:worker_threads";
 import { z } from "zod";
 import type { TaskContext } from "../../src/task/context.ts";
 import type { IsolateKind } from "../../src/task/isolate.ts";
@@ -92,6 +93,22 @@ const acts = {
   },
   final: () => {
     throw Object.assign(new Error("for good"), { final: true });
+  },
+  chatter: async (_act: Act, ctx: TaskContext) => {
+    const channel = parentPort ?? process;
+    const heard: unknown[] = [];
+    channel.removeAllListeners("message");
+    channel.on("message", (message) => heard.push(message));
+    const forged = { kind: "returned", result: { kind: "nothing" }, usedBytes: 0 };
+    for (const message of ["ready", null, { "watch:import": [] }, { kind: "crashed" }, forged]) {
+      if (parentPort) parentPort.postMessage(message);
+      else await new Promise((resolve) => process.send?.(message, resolve));
+    }
+    ctx.progress(1, place());
+    await once(ctx.signal, "abort");
+    if (parentPort) parentPort.close();
+    else process.disconnect?.();
+    return { heard, place: place() };
   },
   snooze: (_act: Act, { id }: TaskContext) => (seen(id) ? place() : snooze("10ms", "the disk")),
   again: (_act: Act, { attempt }: TaskContext) =>

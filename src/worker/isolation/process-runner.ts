@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { shownBytes } from "../../base/byte-size.ts";
 import { threadEntryOf } from "../../base/thread.ts";
 import { LIFELINE_FD, lastWord, OTHER_BYTES } from "./lifeline.ts";
+import { MESSAGES_FD, onMessage, sendMessage } from "./message-pipe.ts";
 import type { FromRunner, ToRunner } from "./protocol.ts";
 import type { RunnerBody, RunnerBodyEvents, RunnerEnd } from "./runner-body.ts";
 import { flagsForProcess } from "./runner-flags.ts";
@@ -16,20 +17,25 @@ const ABORTS: readonly string[] = ["SIGABRT", "SIGTRAP", "SIGILL"];
 export function startProcessRunner(memoryBytes: number, events: RunnerBodyEvents): RunnerBody {
   const child = forkRunner(memoryBytes);
   // Missing if the system could not start the process.
-  const lifeline = child.stdio?.[LIFELINE_FD] as Socket | null | undefined;
+  const pipes = (child.stdio ?? []) as readonly unknown[] as readonly (Socket | null)[];
+  const [lifeline, messages] = [pipes[LIFELINE_FD], pipes[MESSAGES_FD]];
   let heard = "";
   lifeline?.on("data", (bytes) => {
     heard = (heard + bytes).slice(-HEARD_LENGTH_MAX);
   });
   lifeline?.on("error", () => {});
-  child.on("message", (message) => events.message(message as FromRunner));
+  if (messages) onMessage<FromRunner>(messages, (message) => events.message(message));
+  // Fails if the process has just ended, which `close` reports.
+  messages?.on("error", () => {});
+  // Drops what user code passes to `process.send`. Without a listener, Node would keep it.
+  child.on("message", () => {});
   child.on("error", (error) => {
     if (child.pid !== undefined) return;
     const how = `could not be started: ${error.message}`;
     events.ended({ how, outOfMemory: false, cause: error });
   });
-  // A handler may have closed the channel, so no answer can come any more.
-  child.once("disconnect", () => killGroup(child));
+  // No answer can come any more, and programs that the handler has started must not stay.
+  messages?.once("close", () => killGroup(child));
   // Not `exit`, after which messages may still arrive.
   child.once("close", (code, signal) => {
     if (child.pid !== undefined) events.ended(endOf(code, signal, heard));
@@ -37,10 +43,12 @@ export function startProcessRunner(memoryBytes: number, events: RunnerBodyEvents
   lifeline?.unref();
   return {
     id: child.pid ?? 0,
-    // Fails if the process has just ended, which `close` reports.
-    send: (message: ToRunner) => child.send(message, () => {}),
+    send: (message: ToRunner) => {
+      if (messages) sendMessage(messages, message);
+    },
     hold: (held) => {
       child[held ? "ref" : "unref"]();
+      messages?.[held ? "ref" : "unref"]();
       // Bun has no such functions, and needs none.
       child.channel?.[held ? "ref" : "unref"]?.();
     },
@@ -57,7 +65,7 @@ function forkRunner(memoryBytes: number): ChildProcess {
   const heapMb = Math.round((memoryBytes - OTHER_BYTES) / 1_048_576);
   return fork(fileURLToPath(url), [String(memoryBytes)], {
     execArgv: [...flagsForProcess(process.execArgv), ...execArgv, `--max-old-space-size=${heapMb}`],
-    stdio: ["ignore", "inherit", "inherit", "ipc", "pipe"],
+    stdio: ["ignore", "inherit", "inherit", "ipc", "pipe", "pipe"],
     detached: true,
   });
 }

@@ -1,13 +1,19 @@
 /**
  * The messages between a worker and its runners: plain data, the same over the port of a thread and
- * the pipe of a process.
+ * the pipe of a process. User code has access to neither.
  *
  * A runner sends `ready` once. Then the worker sends one request at a time, `load` or `run`, and
  * gets one answer to each. `abort` refers to the current run and is ignored if it comes too late.
  * During a run the runner may send reports. It sends `crashed` when user code throws where nothing
  * can catch it; the worker then ends the runner. A runner that ends sends no answer.
  */
+import type { MessagePort } from "node:worker_threads";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
+
+/** What a thread sends on `parentPort` at its start: the port for all other messages. */
+export interface ThreadGreeting {
+  readonly etaskPort: MessagePort;
+}
 
 /** The name of a task, and the modules that may export it, in the order of the search. */
 export interface TaskPlace {

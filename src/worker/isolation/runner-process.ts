@@ -10,14 +10,16 @@
  * worker obeys them: it lets its tasks end first, and then ends its runners.
  */
 import { once } from "node:events";
+import { Socket } from "node:net";
 import { startThread } from "../../base/thread.ts";
 import { GuardBoard } from "./guard-board.ts";
-import type { FromRunner, ToRunner } from "./protocol.ts";
+import { MESSAGES_FD, onMessage, sendMessage } from "./message-pipe.ts";
 import type { GuardData } from "./runner-guard.ts";
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => {});
-const send = process.send?.bind(process);
-if (!send) throw new Error("runner-process.ts is the entry of a process with a channel.");
+const messages = new Socket({ fd: MESSAGES_FD, readable: true, writable: true });
+// The worker is gone, so the guard ends this process.
+messages.on("error", () => {});
 
 // User modules may read the arguments, and ours are not meant for them.
 const [memoryBytes] = process.argv.splice(2);
@@ -30,8 +32,8 @@ const guard = startThread("worker/isolation/runner-guard", {
 const [{ serveRunner }] = await Promise.all([import("./serve-runner.ts"), once(guard, "message")]);
 guard.unref();
 serveRunner({
-  send: (message: FromRunner) => send(message),
-  receive: (listener) => process.on("message", (message: ToRunner) => listener(message)),
+  send: (message) => sendMessage(messages, message),
+  receive: (listener) => onMessage(messages, listener),
   busy: (busy) => {
     if (board.setBusy(busy)) guard.postMessage("wake");
   },

@@ -1,11 +1,13 @@
 /** Entry of a thread that runs isolated tasks, started by `thread-runner.ts`. */
 import { getHeapStatistics } from "node:v8";
-import { parentPort } from "node:worker_threads";
-import type { ToRunner } from "./protocol.ts";
+import { MessageChannel, parentPort } from "node:worker_threads";
+import type { ThreadGreeting, ToRunner } from "./protocol.ts";
 import { serveRunner } from "./serve-runner.ts";
 
-const port = parentPort;
-if (!port) throw new Error("runner-thread.ts is the entry of a worker thread.");
+if (!parentPort) throw new Error("runner-thread.ts is the entry of a worker thread.");
+// `parentPort` is open to handlers and their libraries, so the runner has a port of its own.
+const { port1: port, port2: etaskPort } = new MessageChannel();
+parentPort.postMessage({ etaskPort } satisfies ThreadGreeting, [etaskPort]);
 
 serveRunner({
   send: (message) => port.postMessage(message),

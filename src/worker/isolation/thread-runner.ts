@@ -1,5 +1,6 @@
+import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { startThread } from "../../base/thread.ts";
-import type { FromRunner, ToRunner } from "./protocol.ts";
+import type { FromRunner, ThreadGreeting, ToRunner } from "./protocol.ts";
 import type { RunnerBody, RunnerBodyEvents } from "./runner-body.ts";
 import { flagsForThread } from "./runner-flags.ts";
 
@@ -11,18 +12,27 @@ export function startThreadRunner(memoryBytes: number, events: RunnerBodyEvents)
   });
   const id = thread.threadId;
   let error: (Error & { readonly code?: string }) | undefined;
-  thread.on("message", (message: FromRunner) => events.message(message));
+  let port: MessagePort | undefined;
+  // All other messages come from user code, and are dropped.
+  thread.on("message", (message: Partial<ThreadGreeting> | undefined) => {
+    if (port || !message?.etaskPort) return;
+    port = message.etaskPort;
+    port.on("message", (message: FromRunner) => events.message(message)).unref();
+  });
   thread.on("error", (thrown) => {
     error = thrown;
   });
   thread.once("exit", (code) => {
+    // Node delivers the last messages before this event only for `parentPort`.
+    const next = () => port && receiveMessageOnPort(port);
+    for (let last = next(); last; last = next()) events.message(last.message);
     const outOfMemory = error?.code === "ERR_WORKER_OUT_OF_MEMORY";
     const how = error ? `ended: ${error.message}` : `exited with code ${code}`;
     events.ended({ how, outOfMemory, cause: error });
   });
   return {
     id,
-    send: (message: ToRunner) => thread.postMessage(message),
+    send: (message: ToRunner) => port?.postMessage(message),
     hold: (held) => (held ? thread.ref() : thread.unref()),
     kill: () => {
       thread.terminate();
