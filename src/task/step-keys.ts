@@ -68,6 +68,19 @@ export function inputsRange(id: string, step: string): KeyRange {
   return prefixRange(`mail/${id}#/${step}/`);
 }
 
+/**
+ * `mail/{id}#//{index}`: the result of one input of a chunk, if they are too large together. These
+ * are stored among the signals for the same reason as {@link inputsKey}; no step has an empty name.
+ */
+export function itemKey(id: string, index: number): string {
+  return inputsKey(id, "", index);
+}
+
+/** All such results of a chunk. */
+export function itemsRange(id: string): KeyRange {
+  return inputsRange(id, "");
+}
+
 /** The index of the first input under such a key. */
 export function placeInKey(key: string): number {
   return Number(key.slice(key.lastIndexOf("/") + 1));

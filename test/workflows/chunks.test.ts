@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { prefixRange } from "../../src/store/range.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import { retryAt, snooze } from "../../src/task/outcome.ts";
 import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
@@ -143,6 +144,83 @@ test("chunks: a worker that stops repeats nothing of what is done", async () => 
   // The one that was under way may be begun once more.
   expect(ran.length).toBeLessThanOrEqual(31);
   expect(await app.tasks.get("w/part.00000")).toMatchObject({ state: "succeeded", attempt: 1 });
+});
+
+test.each([
+  ["many small", 100, 3_000, undefined],
+  ["the largest", 4, 1_048_574, 1_048_576],
+])(
+  "chunks: %s results may exceed the limit together",
+  async (_name, count, size, payloadBytesMax) => {
+    await using world = createWorld();
+    const ran: number[] = [];
+    const textOf = (n: number) => `${n}`.padEnd(size, "x");
+    const part = defineTask({
+      name: "part",
+      retry: { attempts: 2, delay: "1s" },
+      run: (n: number) => {
+        const isFirst = !ran.includes(n);
+        ran.push(n);
+        // The chunk continues in another attempt.
+        if (n === 1 && isFirst) throw new Error("not yet");
+        return textOf(n);
+      },
+    });
+    const inputs = [...Array(count).keys()];
+    const whole = defineTask({
+      name: "whole",
+      retention: "1m",
+      run: async (_: unknown, ctx) => {
+        const made = await ctx.map(part, inputs, { chunk: count });
+        return [made.count, (await made.toArray()).every((text, n) => text === textOf(n))];
+      },
+    });
+    const app = await world.app([whole, part], payloadBytesMax ? { payloadBytesMax } : {});
+    await app.createWorker().start();
+    const handle = await whole.delay(undefined);
+    expect(await world.drive(handle.result())).toEqual([count, true]);
+    expect(ran).toEqual([...inputs, 1]);
+    const stored = async () => (await world.store.range(prefixRange("mail/"))).entries.length;
+    expect(await stored()).toBe(count);
+    await world.until(async () => (await stored()) === 0);
+  },
+);
+
+test("chunks: failures may exceed the limit together, and a retry runs only those", async () => {
+  await using world = createWorld();
+  let ran: number[] = [];
+  let isFixed = false;
+  const part = defineTask({
+    name: "part",
+    run: (n: number) => {
+      ran.push(n);
+      if (n % 2 === 1 && !isFixed) throw new Error(`no ${n}`.padEnd(500, "!"));
+      return n;
+    },
+  });
+  const inputs = [...Array(40).keys()];
+  const failures: string[] = [];
+  const whole = defineTask({
+    name: "whole",
+    run: async (_: unknown, ctx) => {
+      const made = await ctx.map(part, inputs, { chunk: 40, failures: "collect" });
+      for await (const { step } of made.failures()) failures.push(step);
+      if (made.failed > 0) throw new Error(`${made.failed} of ${made.count} failed`);
+      return made;
+    },
+  });
+  const app = await world.app([whole, part], { payloadBytesMax: 5_000 });
+  await app.createWorker().start();
+  const handle = await whole.delay(undefined);
+  const error = { message: "20 of 40 failed" };
+  expect(await world.drive(handle.settle())).toMatchObject({ error });
+  const odd = inputs.filter((n) => n % 2 === 1);
+  expect(failures).toEqual(odd.map((n) => `part.00000[${n}]`));
+  ran = [];
+  isFixed = true;
+  await handle.retry();
+  expect(await world.drive(handle.result())).toEqual(inputs);
+  expect(ran).toEqual(odd);
 });
 
 test("steps: a function that says snooze is called again then, and no sooner", async () => {

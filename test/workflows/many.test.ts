@@ -112,7 +112,7 @@ test("many: the first failure is that of the step, at once", async () => {
   expect((await app.tasks.get("a/slow.00000"))?.state).toBe("cancelled");
 });
 
-test("many: the results of a chunk are one result, and may be too large", async () => {
+test("many: the results of a chunk may be larger together than one result", async () => {
   await using world = createWorld();
   const text = defineTask({
     name: "text",
@@ -132,8 +132,7 @@ test("many: the results of a chunk are one result, and may be too large", async 
   const app = await world.app([task, text]);
   await app.createWorker().start();
   expect(await world.drive((await task.delay(10_000)).result())).toBe(20);
-  const end = await world.drive((await task.delay(100_000)).settle());
-  expect(end).toMatchObject({ state: "failed", error: { cause: { code: "PAYLOAD_TOO_LARGE" } } });
+  expect(await world.drive((await task.delay(100_000)).result())).toBe(20);
 });
 
 test("many: a chunk may have more steps than fit a page", async () => {

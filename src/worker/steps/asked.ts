@@ -37,8 +37,8 @@ export interface StepWork {
   /** Reads what has happened to the step outside this attempt. */
   look?(): Promise<void>;
   /**
-   * The record of a step that waits for a time or a signal, the first time that this is called. It
-   * shows people what the task waits for, and keeps the time if the worker dies.
+   * The record of a step that waits for a time or a signal, the first time that this is called
+   * before the wait ends. It shows what the task waits for, and keeps the time if the worker dies.
    */
   unnoted?(): StepFacts | undefined;
   /** When looking at it gives a result although nothing has happened. */
@@ -71,6 +71,8 @@ export class Asked {
   used = false;
   /** Its result was delivered to the handler. */
   settled = false;
+  /** Its known result is a failure. */
+  hasFailed = false;
   /** Revision as of which it had no result yet; 0: it must be looked at. */
   lookedAt: Revision = 0;
   /** Identifies the `ctx.all` that needs it together with other steps. */
@@ -193,7 +195,12 @@ export class Asked {
 
   /** Called when it has lost a race. Does nothing while other code waits for it. */
   lost(): void {
-    if (!this.settled && !this.isWanted) this.#work.giveUp?.();
+    if (!this.settled && !this.isWanted) this.giveUp();
+  }
+
+  /** See {@link StepWork.giveUp}. */
+  giveUp(): void {
+    this.#work.giveUp?.();
   }
 
   sleepOn(plan: SleepPlan, wakes: Wakes): void {
@@ -207,12 +214,14 @@ export class Asked {
 
   /** Notes that it failed at `revision`. */
   reject(revision: Revision, error: unknown): void {
-    if (!this.#known && error instanceof StepMisusedError) this.misuse = error;
+    if (this.#known) return;
+    this.hasFailed = true;
+    if (error instanceof StepMisusedError) this.misuse = error;
     const settle = () => {
       this.#failures.gives(error);
       this.#result.reject(error);
     };
-    this.#known ??= { revision, settle };
+    this.#known = { revision, settle };
   }
 
   /**

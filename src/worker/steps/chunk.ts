@@ -7,18 +7,22 @@
  * come; meanwhile the others continue. If an input fails for good, that is its result. When the
  * workflow is retried by hand, only failed inputs run again.
  *
+ * Results that exceed the payload limit together are stored one by one (`chunk-items.ts`), and the
+ * record only says which inputs have one.
+ *
  * If an input's error pauses the limit of the task, the others wait for its end, too.
  *
  * Once the attempt is to stop, no further input starts. If it has reached its time limit, the
  * remaining inputs run in another attempt, and the one that was cut off does not count against the
  * task: only an input that had the whole time for itself was too slow.
  */
+import { encodeJson } from "../../base/json.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Write } from "../../store/part.ts";
-import type { TaskFailure } from "../../task/failure.ts";
 import { isRetryAt, isSnooze } from "../../task/outcome.ts";
 import { CHUNK_STEP, type Remembered } from "../../task/step-record.ts";
 import { resultOf } from "../../task/task-payloads.ts";
+import { type ChunkItem, failureIn, itemWrite, STORED_SEPARATELY } from "./chunk-items.ts";
 import type { StepFacts } from "./step-desk.ts";
 import { pausesLimit } from "./step-failed.ts";
 import type { Steps } from "./steps.ts";
@@ -26,8 +30,16 @@ import type { Steps } from "./steps.ts";
 const PERIOD_MS = 250;
 const NAME = CHUNK_STEP;
 
-/** Result of one input: a list with the returned value, if any, or the failure. */
-export type ChunkItem = readonly [result?: unknown] | { readonly error: TaskFailure };
+/** Largest record; it is written with the outcome, in one commit. */
+const RECORD_BYTES_MAX = 1_100_000;
+/** Upper estimate of what the record needs for an input, besides its result. */
+const INPUT_BYTES = 64;
+
+/** In place of an item that is stored separately. Older versions fail on a number. */
+const STORED = { succeeded: 1, failed: 2 } as const;
+
+/** What is known of one input; `null` if it has no result. */
+type Known = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
 
 /** An input that has started and has no result yet. */
 interface Later {
@@ -40,8 +52,8 @@ interface Later {
 }
 
 interface Done {
-  /** By index of the input; `null` for inputs without a result. */
-  readonly items: readonly (ChunkItem | null)[];
+  /** By index of the input. */
+  readonly items: readonly Known[];
   /** Failures of the first input without a result, for versions that know only these. */
   readonly tries: number;
   /** By index of the input. */
@@ -52,14 +64,14 @@ interface Done {
 type Pause = Outcome & { readonly kind: "retry" | "snoozed" };
 
 /**
- * Runs the inputs that have no result yet, and returns all results. Never resolves if some inputs
- * are left to another attempt.
+ * Runs the inputs that have no result yet, and returns the result of the task. Never resolves if
+ * some inputs are left to another attempt.
  */
 export async function runChunk(
   steps: Steps,
   inputs: readonly unknown[],
   run: (input: unknown) => unknown,
-): Promise<readonly (ChunkItem | null)[]> {
+): Promise<readonly Known[]> {
   const { clock } = steps.with.world;
   const { signal } = steps.host;
   const memory = new ChunkMemory(steps, inputs.length, await steps.recall(NAME));
@@ -90,8 +102,10 @@ export async function runChunk(
     if (signal.aborted && begun > 1 && !Array.isArray(end)) break;
     if ("kind" in end) pause = firstOf(pause, end);
     memory.note(index, end);
+    const isFull = memory.isFull;
+    if (isFull) await memory.storeItems();
     if (isPaused) break;
-    if (clock.monotonic() < rememberedAt + PERIOD_MS) continue;
+    if (!isFull && clock.monotonic() < rememberedAt + PERIOD_MS) continue;
     await steps.remember(NAME, memory.facts());
     rememberedAt = clock.monotonic();
   }
@@ -100,12 +114,12 @@ export async function runChunk(
     if (signal.aborted && begun === 0) throw signal.reason;
     return steps.leave(memory.pause(signal.aborted ? cutOff(steps) : pause));
   }
+  const isStored = memory.isFull || memory.items.some((item) => typeof item === "number");
+  if (isStored) await memory.storeItems();
   steps.keeps = () => [];
   steps.cut = (outcome) => outcome;
-  if (memory.items.some((item) => item && failureIn(item))) {
-    await steps.remember(NAME, memory.facts());
-  }
-  return memory.items;
+  if (memory.items.some(hasFailed)) await steps.remember(NAME, memory.facts());
+  return isStored ? STORED_SEPARATELY : memory.items;
 }
 
 /** The result of one input, or what the handler threw or returned in its place. */
@@ -154,7 +168,9 @@ function firstOf(one: Pause | undefined, other: Pause): Pause {
 
 /** Results and failures of the inputs of a chunk. */
 class ChunkMemory {
-  readonly items: (ChunkItem | null)[];
+  readonly items: Known[];
+  /** Size as JSON of the items that are not stored separately, each with its comma. */
+  #bytes = 0;
   readonly #later = new Map<number, Later>();
   readonly #steps: Steps;
 
@@ -165,8 +181,9 @@ class ChunkMemory {
     const isOld = record?.generation !== steps.generation;
     this.items = Array.from({ length: count }, (_, index) => {
       const item = before?.items[index] ?? null;
-      return item && isOld && failureIn(item) ? null : item;
+      return isOld && hasFailed(item) ? null : item;
     });
+    for (const item of this.items) this.#bytes += bytesOf(item);
     if (isOld || !before) return;
     if (before.tries > 0) this.#later.set(this.#next, { tries: before.tries, until: 0 });
     for (const [index, later] of Object.entries(before.later ?? {})) {
@@ -177,6 +194,23 @@ class ChunkMemory {
   /** Whether each input has a result. */
   get isWhole(): boolean {
     return this.#next < 0;
+  }
+
+  /** Whether the items in memory are too large for the task's result, or for the record. */
+  get isFull(): boolean {
+    return this.#bytes >= this.#steps.with.resultBytesMax || !this.#fitsRecord;
+  }
+
+  /** Stores the items in memory separately. The next record refers to them. */
+  async storeItems(): Promise<void> {
+    const { host, writer } = this.#steps;
+    const stored = this.items.map(async (item, index) => {
+      if (item === null || typeof item === "number") return;
+      await writer.write([itemWrite(host.attempt.id, index, item)]);
+      this.items[index] = failureIn(item) ? STORED.failed : STORED.succeeded;
+      this.#bytes -= bytesOf(item);
+    });
+    await Promise.all(stored);
   }
 
   /** Whether an input should run now. */
@@ -192,6 +226,7 @@ class ChunkMemory {
   note(index: number, end: ChunkItem | Pause): void {
     if (!("kind" in end)) {
       this.items[index] = end;
+      this.#bytes += bytesOf(end);
       this.#later.delete(index);
       return;
     }
@@ -212,23 +247,21 @@ class ChunkMemory {
     return { ...pause, delayMs, step };
   }
 
-  /** @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) if the results together are too large. */
+  /** The record of the progress. */
   facts(): StepFacts {
-    const { host, with: world, generation } = this.#steps;
     const tries = this.triesOf(this.#next);
     const later = this.#later.size > 0 && { later: Object.fromEntries(this.#later) };
-    const done: Done = { items: this.items, tries, ...later };
-    const result = resultOf(host.spec?.name ?? NAME, done, world.resultBytesMax);
-    return { kind: "function", generation, result };
+    const result: Done = { items: [...this.items], tries, ...later };
+    return { kind: "function", generation: this.#steps.generation, result };
   }
 
-  /** The write that records the progress; none if the results are too large. */
+  /** The write that records the progress; none while too many items are still being stored. */
   writes(): readonly Write[] {
-    try {
-      return [this.#steps.recordWrite(NAME, this.facts())];
-    } catch {
-      return [];
-    }
+    return this.#fitsRecord ? [this.#steps.recordWrite(NAME, this.facts())] : [];
+  }
+
+  get #fitsRecord(): boolean {
+    return this.#bytes + this.items.length * INPUT_BYTES <= RECORD_BYTES_MAX;
   }
 
   get #next(): number {
@@ -240,7 +273,11 @@ class ChunkMemory {
   }
 }
 
-/** The failure of an input of a chunk; `undefined` if it succeeded. */
-export function failureIn(item: ChunkItem): TaskFailure | undefined {
-  return "error" in item ? item.error : undefined;
+function hasFailed(item: Known): boolean {
+  if (item === null) return false;
+  return typeof item === "number" ? item === STORED.failed : failureIn(item) !== undefined;
+}
+
+function bytesOf(item: Known): number {
+  return item === null || typeof item === "number" ? 0 : encodeJson(item).byteLength + 1;
 }

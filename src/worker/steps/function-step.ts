@@ -86,6 +86,7 @@ export class FunctionStep implements StepWork {
   }
 
   async #run(tries: number): Promise<void> {
+    this.#isNew = false;
     const { name } = this.#asked;
     const { enter, remember, with: world, host } = this.#desk;
     const since = world.world.clock.now();

@@ -14,8 +14,6 @@ const LOOK_RESTING_MS = 5_000;
 const KEYS_MAX = 16;
 /** With more keys, the ends of so many milliseconds are looked at together. */
 const TOGETHER_MS = 20;
-/** How long a handler rests before it is recorded what it waits for: many waits are shorter. */
-const NOTE_MS = 250;
 
 /** How long to listen, in milliseconds. */
 export interface Pause {
@@ -62,7 +60,6 @@ export class Listening {
       world.clock.after(Math.min(lookMs, Math.max(0, leftMs)), look),
       world.clock.after(Math.min(heldMs || restMs || lookMs, tellMs), () => this.#stirred.ring()),
     ];
-    if (restMs > NOTE_MS) timers.push(world.clock.after(NOTE_MS, () => this.#desk.note(open)));
     await this.#stirred.wait(giveUp);
     for (const cancel of timers) cancel();
     soon?.();

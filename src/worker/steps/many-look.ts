@@ -5,7 +5,7 @@ import type { TaskFailure } from "../../task/failure.ts";
 import { isFinal } from "../../task/state.ts";
 import type { TakenInput } from "../../task/taken-input.ts";
 import type { StoredTask } from "../../task/task-reader.ts";
-import { failureIn } from "./chunk.ts";
+import { failureIn } from "./chunk-items.ts";
 import { itemsOf, readMany } from "./many-results.ts";
 import type { StepDesk } from "./step-desk.ts";
 
@@ -61,18 +61,17 @@ export class ManyLook {
         open.push({ id: task.id, revision: task.stateRevision });
         continue;
       }
-      const { inputs, failed, error } = ended;
-      const items = itemsOf(task);
-      const errors = items.flatMap((item) => failureIn(item) ?? []);
+      let { inputs, failed, error } = ended;
+      for await (const item of itemsOf(this.#desk.with, task)) {
+        const failure = failureIn(item);
+        inputs += 1;
+        if (failure) failed += 1;
+        error ??= failure;
+      }
       const isOld = (task.spec.parent?.generation ?? 0) < this.#desk.generation;
-      if (isOld && errors.length > 0) again.push(task);
+      if (isOld && failed > ended.failed) again.push(task);
       else this.#isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, task.spec.input);
-      ended = {
-        count: ended.count + 1,
-        inputs: inputs + items.length,
-        failed: failed + errors.length,
-        error: error ?? errors[0],
-      };
+      ended = { count: ended.count + 1, inputs, failed, error };
       if (open.length === 0 && again.length === 0) this.#past = ended;
     }
     return { open, ended, again, isSame: this.#isSame };

@@ -10,8 +10,8 @@ import { readTasks } from "../../task/read-tasks.ts";
 import { StepFailedError, type StepResults } from "../../task/steps.ts";
 import { joinTask, type StoredTask } from "../../task/task-reader.ts";
 import { failureOfChild } from "./child.ts";
-import { type ChunkItem, failureIn } from "./chunk.ts";
-import type { StepDesk } from "./step-desk.ts";
+import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
+import type { StepDesk, StepsWorld } from "./step-desk.ts";
 
 /** The name of one task in a step with many. Names sort by index. */
 export function nameOfOne(name: string, index: number): string {
@@ -50,11 +50,15 @@ export async function* readMany(
 }
 
 /** The result of each input of an ended task: a single one, or those of a chunk. */
-export function itemsOf({ id, spec, state: record }: StoredTask): readonly ChunkItem[] {
+export function itemsOf(
+  world: StepsWorld,
+  task: StoredTask,
+): Iterable<ChunkItem> | AsyncIterable<ChunkItem> {
+  const { id, spec, state: record } = task;
   const state = currentState(spec, record);
   const inputs = spec.chunk && Array.isArray(spec.input) ? spec.input : [spec.input];
   if (state.state !== "succeeded") return inputs.map(() => ({ error: failureOfChild(id, state) }));
-  if (spec.chunk) return state.result as readonly ChunkItem[];
+  if (spec.chunk) return readItems(world, task, state.result as readonly ChunkItem[]);
   return [state.result === undefined ? [] : [state.result]];
 }
 
@@ -67,20 +71,25 @@ export async function readOut(returned: unknown): Promise<unknown> {
 export class ManyResults implements StepResults<unknown> {
   readonly count: number;
   readonly failed: number;
+  readonly #with: StepsWorld;
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
   constructor(
+    world: StepsWorld,
     { count, failed }: { readonly count: number; readonly failed: number },
     read: () => AsyncGenerator<StoredTask, void>,
   ) {
     this.count = count;
     this.failed = failed;
+    this.#with = world;
     this.#read = read;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
     for await (const task of this.#read()) {
-      for (const item of itemsOf(task)) if (!("error" in item)) yield copyJson(item[0]);
+      for await (const item of itemsOf(this.#with, task)) {
+        if (!("error" in item)) yield copyJson(item[0]);
+      }
     }
   }
 
@@ -93,11 +102,14 @@ export class ManyResults implements StepResults<unknown> {
   async *failures(): AsyncGenerator<StepFailedError, void> {
     for await (const task of this.#read()) {
       const step = task.id.slice(task.id.lastIndexOf("/") + 1);
-      const items = itemsOf(task);
-      for (const [index, item] of items.entries()) {
+      const { chunk, input } = task.spec;
+      const isList = chunk && Array.isArray(input) && input.length > 1;
+      let index = 0;
+      for await (const item of itemsOf(this.#with, task)) {
         const error = failureIn(item);
-        const which = items.length > 1 ? `${step}[${index}]` : step;
+        const which = isList ? `${step}[${index}]` : step;
         if (error) yield new StepFailedError(which, error, task.id);
+        index += 1;
       }
     }
   }

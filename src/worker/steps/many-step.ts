@@ -165,7 +165,8 @@ export class ManyStep implements StepWork {
       this.#asked.reject(revision, new StepFailedError(name, error));
     } else {
       const read = () => readMany(this.#desk, name, revision);
-      this.#asked.resolve(revision, new ManyResults({ count: inputs, failed }, read));
+      const counts = { count: inputs, failed };
+      this.#asked.resolve(revision, new ManyResults(this.#desk.with, counts, read));
     }
   }
 

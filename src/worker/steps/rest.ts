@@ -9,7 +9,6 @@
  *
  * A handler does not stay awake while it keeps others waiting: see `run/patience.ts`.
  */
-import { onAbort } from "../../base/aborted.ts";
 import type { StepsHost, StepsWorld } from "./step-desk.ts";
 
 const SLACK_MS = 1_000;
@@ -64,10 +63,8 @@ export class HandlerRest {
       this.#ring();
     };
     const leave = this.#with.awake.begin({ tire });
-    const forget = onAbort(this.#host.signal, this.#ring);
     const end = () => {
       leave();
-      forget();
       this.#end = undefined;
     };
     this.#end = end;

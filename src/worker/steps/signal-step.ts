@@ -76,6 +76,7 @@ export class SignalStep implements StepWork {
     const late = this.#until !== undefined && this.#until <= world.world.clock.now();
     if (!unread && !late) return;
     this.#over = true;
+    this.#isNew = false;
     during(() => this.#end(unread));
   }
 

@@ -7,11 +7,10 @@ import type { Write } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import type { Middleware } from "../../task/middleware.ts";
-import type { RetryRecord, SpecRecord } from "../../task/records.ts";
+import type { CancelRecord, RetryRecord, SpecRecord } from "../../task/records.ts";
 import type { Remembered, StepRecord } from "../../task/step-record.ts";
 import type { Hands } from "../take/hands.ts";
 import type { NextTaker } from "../take/next-taker.ts";
-import type { Asked } from "./asked.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
 import type { StepNews } from "./step-news.ts";
 
@@ -21,6 +20,8 @@ export interface StepsHost {
   readonly spec: SpecRecord | undefined;
   /** Aborts when the attempt is to stop. */
   readonly signal: AbortSignal;
+  /** The request to cancel the task, if the worker knows of one. */
+  readonly wish: CancelRecord | undefined;
   /** Its handler has just been called and has not waited for anything yet. */
   readonly isCalling: boolean;
   /**
@@ -92,19 +93,20 @@ export interface StepDesk {
    * @throws when the attempt is over.
    */
   remember(name: string, record: StepFacts, also?: readonly Write[]): Promise<Revision>;
-  /** Records the times and signals for which these steps wait. */
-  note(steps: readonly Asked[]): void;
   /** A step's record was written at that revision, together with something else. */
   wrote(name: string, revision: Revision): void;
   /** Runs `work` and keeps the task awake until it has ended. */
   during(work: () => Promise<void>): void;
-  /** Calls a function of the user, which must not ask for steps itself. */
+  /**
+   * Calls a function of the user, which must not ask for steps itself. Only for work of
+   * {@link during}. Never settles if the function may no longer start.
+   */
   enter<Out>(name: string, work: () => Out | Promise<Out>): Promise<Out>;
   /** Ends the attempt when all running functions have ended. */
   endBy(outcome: Outcome): void;
   /** Starts a task soon, at the latest when this one falls asleep. */
   want(task: WantedTask): void;
-  /** Starts tasks now. */
+  /** Starts tasks now, unless this one is cancelled. */
   start(tasks: readonly WantedTask[]): Promise<void>;
   /** The state of a step's task, and the revision as of which it was read. */
   stateOf(id: string): Promise<{ readonly entry: Entry | undefined; readonly revision: Revision }>;

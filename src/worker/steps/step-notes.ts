@@ -19,7 +19,8 @@ export class StepNotes {
   readonly #desk: NotingDesk;
   readonly #memory: StepMemory;
   readonly #writer: StepWriter;
-  #noting: Promise<void> | undefined;
+  /** The latest write that is under way for each step. */
+  readonly #writing = new Map<string, Promise<Revision>>();
 
   constructor(desk: NotingDesk, memory: StepMemory, writer: StepWriter) {
     this.#desk = desk;
@@ -40,9 +41,17 @@ export class StepNotes {
   }
 
   /** See {@link StepDesk.remember}. */
-  async remember(name: string, facts: StepFacts, also: readonly Write[]): Promise<Revision> {
-    // The guard below needs the revision of what is being written.
-    if (this.#noting) await this.#noting;
+  remember(name: string, facts: StepFacts, also: readonly Write[]): Promise<Revision> {
+    // The records of one step are written in order, each guarded by the one before.
+    const write = () => this.#store(name, facts, also);
+    const written = this.#writing.get(name)?.then(write, write) ?? write();
+    const forget = () => this.#writing.get(name) === written && this.#writing.delete(name);
+    this.#writing.set(name, written);
+    written.then(forget, forget);
+    return written;
+  }
+
+  async #store(name: string, facts: StepFacts, also: readonly Write[]): Promise<Revision> {
     if (this.#desk.isClosed) throw new Error("Its attempt is over, so nobody wants to know.");
     const write = this.write(name, facts);
     const before = this.#memory.writtenAt(name);
@@ -53,16 +62,12 @@ export class StepNotes {
     return revision;
   }
 
-  /** Records the times and signals for which steps wait. */
+  /** Records the times and signals for which steps wait, ahead of all later writes. */
   waits(steps: readonly Asked[]): void {
-    const notes = steps.flatMap((each) => {
+    for (const each of steps) {
       const facts = each.unnoted();
-      return facts ? [this.remember(each.name, facts, [])] : [];
-    });
-    if (notes.length === 0) return;
-    const noting = Promise.allSettled(notes).then(() => {
-      if (this.#noting === noting) this.#noting = undefined;
-    });
-    this.#noting = noting;
+      // It fails only if the attempt is over, or the step's next write fails, too.
+      if (facts) this.remember(each.name, facts, []).catch(() => {});
+    }
   }
 }

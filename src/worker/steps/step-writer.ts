@@ -7,20 +7,23 @@
  * rescue. It also moves the attempt's fence; a write that is refused for this reason does not mean
  * that the task is lost (`StepsHost`).
  *
+ * Records are also guarded by the absence of a cancel, but only to learn of it (`cancellation.ts`).
+ *
  * While the store is unavailable, writes wait. If it refuses one, the attempt has lost its task:
  * then no pending promise resolves, and the attempt ends.
  */
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
-import { partBytes } from "../../store/limits.ts";
-import { type Guard, type Part, put, type Write } from "../../store/part.ts";
+import { PART_OPS_MAX, partBytes } from "../../store/limits.ts";
+import { type Guard, keyAbsent, type Part, put, type Write } from "../../store/part.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
 import { type Attempt, attemptHolds, withSteps } from "../../task/attempt.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { formOf } from "../../task/form.ts";
 import { handKey, taskKey } from "../../task/keyspace.ts";
 import type { HandRecord, SpecRecord } from "../../task/records.ts";
+import type { Cancellation } from "./cancellation.ts";
 import type { StepsHost, StepsWorld } from "./step-desk.ts";
 
 /** Most writes in one part; leaves room for those that note that there are steps. */
@@ -40,13 +43,15 @@ interface Waiting {
 export class StepWriter {
   readonly #with: StepsWorld;
   readonly #host: StepsHost;
+  readonly #cancellation: Cancellation;
   #waiting: Waiting[] = [];
   #writing: Promise<void> | undefined;
   #lost = false;
 
-  constructor(world: StepsWorld, host: StepsHost) {
+  constructor(world: StepsWorld, host: StepsHost, cancellation: Cancellation) {
     this.#with = world;
     this.#host = host;
+    this.#cancellation = cancellation;
   }
 
   /** Whether a requested write may not have landed yet. */
@@ -119,11 +124,13 @@ export class StepWriter {
     let count = 0;
     let ops = 0;
     let bytes = 0;
-    for (const { writes, starts } of this.#waiting) {
+    let guardsLeft = PART_OPS_MAX - 1 - this.#cancellation.keys.length;
+    for (const { guards, writes, starts } of this.#waiting) {
+      guardsLeft -= guards.length;
       ops += writes.length;
       bytes += partBytes({ guards: [], writes });
       // The task that starts may belong to another one, which must not refuse the other writes.
-      const fits = ops <= WRITES_MAX && bytes <= BYTES_MAX && !starts;
+      const fits = ops <= WRITES_MAX && bytes <= BYTES_MAX && guardsLeft >= 0 && !starts;
       if (count > 0 && !fits) break;
       count += 1;
       if (starts) break;
@@ -169,9 +176,16 @@ export class StepWriter {
       const [result] = await commitUntilKnown(store, [own], world, giveUp);
       return result as PartResult;
     };
-    const { applied, revision } = await (starts ? next().commit(part, commit) : commit(part));
+    const otherwise = starts ? [] : this.#cancellation.keys;
+    const guards = [...part.guards, ...otherwise.map((key) => keyAbsent(key))];
+    const result = starts ? next().commit(part, commit) : commit({ ...part, guards, otherwise });
+    const { applied, revision, reads } = await result;
     if (applied) return revision;
     if (starts) return undefined;
+    if (otherwise.some((_, index) => reads[index])) {
+      this.#cancellation.found();
+      return this.#commit(part, starts);
+    }
     this.#lost = true;
     this.#host.lose("step");
     return undefined;

@@ -16,6 +16,7 @@
  * task can neither record nor start anything, because all of its writes are guarded by its fence.
  */
 
+import { onAbort } from "../../base/aborted.ts";
 import { nextTurn } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { inLanes } from "../../base/lanes.ts";
@@ -27,12 +28,15 @@ import type { Entry, Revision } from "../../store/store.ts";
 import type { Remembered } from "../../task/step-record.ts";
 import { requireStepName, type StepMisusedError, type TaskSteps } from "../../task/steps.ts";
 import { Asked, firstOf, type StepWork } from "./asked.ts";
+import { AskedSteps } from "./asked-steps.ts";
+import { CANCELLED, Cancellation } from "./cancellation.ts";
 import { Listening } from "./listening.ts";
 import { LooseFailures } from "./loose-failures.ts";
-import { leftBehind, misuseBy } from "./misuse.ts";
+import { misuseBy } from "./misuse.ts";
 import { PassedBy } from "./passed-by.ts";
 import { ReplayOrder } from "./replay-order.ts";
 import { HandlerRest } from "./rest.ts";
+import { RunningWork } from "./running-work.ts";
 import { planSleep } from "./sleep-plan.ts";
 import { fitSleep, startTasks } from "./start-tasks.ts";
 import type {
@@ -59,6 +63,7 @@ export class Steps implements StepDesk {
   readonly host: StepsHost;
   readonly judge: JudgeStep;
   readonly generation: number;
+  readonly writer: StepWriter;
   /** Further writes at the end of the attempt, whatever ends it. */
   keeps: () => readonly Write[] = () => [];
   /** Replaces the outcome if the attempt is ended while its handler runs. */
@@ -69,23 +74,20 @@ export class Steps implements StepDesk {
   readonly order: ReplayOrder;
   readonly #rest: HandlerRest;
   readonly #listening: Listening;
-  readonly #writer: StepWriter;
+  readonly #cancellation: Cancellation;
   readonly #notes: StepNotes;
   readonly #progress: StepProgress;
-  readonly #asked = new Map<string, Asked>();
+  readonly #asked = new AskedSteps();
+  readonly #work: RunningWork;
   readonly #failures: LooseFailures;
   /** The names of its steps begin with this. */
   #prefix = "";
-  /** Names of steps of earlier inputs that are over. */
-  readonly #over = new Set<string>();
   #methods: TaskSteps | undefined;
   readonly #stirred = new Wakeup();
   readonly #wanted = new Set<WantedTask>();
-  readonly #claimed = new Set<string>();
   #driving = false;
   /** The code can go no further by itself. */
   #stands = false;
-  #under = 0;
   #misuse: StepMisusedError | undefined;
   #end: Outcome | undefined;
   #closed = false;
@@ -102,14 +104,18 @@ export class Steps implements StepDesk {
     this.order = new ReplayOrder(world, host, this.#memory, this.#passed);
     this.#rest = new HandlerRest(world, host, () => this.#stirred.ring());
     this.#listening = new Listening(this, this.#stirred);
-    this.#writer = new StepWriter(world, host);
-    this.#notes = new StepNotes(this, this.#memory, this.#writer);
+    this.#cancellation = new Cancellation(host);
+    this.writer = new StepWriter(world, host, this.#cancellation);
+    this.#notes = new StepNotes(this, this.#memory, this.writer);
     this.#progress = new StepProgress(world, host);
+    const failed = (error: unknown) => this.#closed || this.endBy(judge(error, 1, undefined));
+    this.#work = new RunningWork(failed, () => this.#ring());
+    onAbort(host.signal, () => this.#stirred.ring());
   }
 
   /** The methods of `ctx` for steps. */
   get methods(): TaskSteps {
-    this.#methods ??= this.#failures.watch(stepMethods(this, this.#asked));
+    this.#methods ??= this.#failures.watch(stepMethods(this, this.#asked.byName));
     return this.#methods;
   }
 
@@ -126,10 +132,8 @@ export class Steps implements StepDesk {
    */
   returned(): void {
     if (this.#misuse) throw this.#misuse;
-    for (const { name, awaited, used } of this.#asked.values()) {
-      if (!awaited && !used && name.startsWith(this.#prefix)) throw leftBehind(name);
-    }
-    this.#passed.look(this.#asked, this.#prefix, true);
+    this.#asked.requireAwaited(this.#prefix);
+    this.#passed.look(this.#asked.byName, this.#prefix, true);
   }
 
   /** The attempt is over. */
@@ -138,7 +142,7 @@ export class Steps implements StepDesk {
   }
 
   asked(name: string): Asked | undefined {
-    return this.#asked.get(name);
+    return this.#asked.byName.get(name);
   }
 
   /** Called at the handler's end. Rejects with the failure of a branch it did not wait for. */
@@ -153,13 +157,12 @@ export class Steps implements StepDesk {
 
   /** Whether the handler waits for a step, and no function of one runs. */
   get rests(): boolean {
-    if (this.#under > 0) return false;
-    return [...this.#asked.values()].some(({ awaited, settled }) => awaited && !settled);
+    return !this.#work.isBusy && this.#asked.open.some(({ awaited }) => awaited);
   }
 
   /** Whether functions of steps are still running after the end of the attempt. */
   get leavesFunctions(): boolean {
-    return this.#closed && this.#under > 0;
+    return this.#closed && this.#work.isBusy;
   }
 
   /**
@@ -171,9 +174,8 @@ export class Steps implements StepDesk {
     this.#closed = true;
     this.#rest.close();
     this.#ring();
-    await this.#writer.idle();
-    const isOver = (name: string) => this.#over.has(name) || this.#asked.get(name)?.isOver;
-    return [...this.#asked.keys(), ...this.#memory.steps.keys()].every(isOver);
+    await this.writer.idle();
+    return this.#asked.areOver(this.#memory.steps.keys());
   }
 
   remembered = (name: string): Remembered | undefined => this.#memory.of(name);
@@ -182,24 +184,14 @@ export class Steps implements StepDesk {
   recordWrite = (name: string, facts: StepFacts): Write => this.#notes.write(name, facts);
   remember = (name: string, facts: StepFacts, also: readonly Write[] = []): Promise<Revision> =>
     this.#notes.remember(name, facts, also);
-  note = (steps: readonly Asked[]): void => this.#notes.waits(steps);
 
   during = (work: () => Promise<void>): void => {
-    if (this.#closed) return;
-    this.#under += 1;
-    work()
-      .catch((error: unknown) => {
-        if (!this.#closed) this.endBy(this.judge(error, 1, undefined));
-      })
-      .finally(() => {
-        this.#under -= 1;
-        this.#ring();
-      });
+    if (!this.#closed) this.#work.run(work);
   };
 
   enter = async <Out>(name: string, work: () => Out | Promise<Out>): Promise<Out> => {
     if (this.#rest.isOn && !(await this.#rest.over())) return this.leave({ kind: "released" });
-    return callStep(this, name, work);
+    return this.#cancellation.isKnown ? this.#work.abandon() : callStep(this, name, work);
   };
 
   endBy = (outcome: Outcome): void => {
@@ -213,14 +205,10 @@ export class Steps implements StepDesk {
   start = async (tasks: readonly WantedTask[]): Promise<void> => {
     const { world, giveUp } = this.with;
     await untilAnswered(() => this.#memory.readBell(), world, giveUp);
-    await startTasks(this, this.#writer, tasks);
+    if (!this.#cancellation.isKnown) await startTasks(this, this.writer, tasks);
   };
 
-  claim = ({ key }: Entry): boolean => {
-    if (this.#claimed.has(key)) return false;
-    this.#claimed.add(key);
-    return true;
-  };
+  claim = (mail: Entry): boolean => this.#asked.claim(mail);
 
   stateOf = (id: string): Promise<StateRead> => this.#memory.stateOf(id);
 
@@ -235,11 +223,7 @@ export class Steps implements StepDesk {
     this.#prefix = `${index}.`;
     this.order.begin(this.#prefix);
     this.#misuse = undefined;
-    for (const [name, asked] of this.#asked) {
-      if (!asked.settled || !asked.isOver) continue;
-      this.#asked.delete(name);
-      this.#over.add(name);
-    }
+    this.#asked.forgetEnded();
   }
 
   /** The record of a step that the handler did not ask for. */
@@ -269,7 +253,7 @@ export class Steps implements StepDesk {
   ask<Out>(given: string, workOf: (asked: Asked) => StepWork): Promise<Out> {
     const name = `${this.#prefix}${requireStepName(given)}`;
     const before = this.#memory.ofInput(this.#prefix);
-    const misuse = misuseBy(name, stepAround(this), this.#asked, before);
+    const misuse = misuseBy(name, stepAround(this), this.#asked.byName, before);
     if (misuse) {
       this.#misuse ??= misuse;
       this.#ring();
@@ -278,7 +262,7 @@ export class Steps implements StepDesk {
     if (this.#closed) this.#rest.leftBehind(this.order.movedAt);
     const at = this.order.asks(name);
     const asked = new Asked(name, at, workOf, () => this.#ring(), this.#failures);
-    this.#asked.set(name, asked);
+    this.#asked.byName.set(name, asked);
     // The attempt is over, so the step never starts and its promise never settles.
     if (this.#closed) return asked.promise as Promise<Out>;
     this.#stirred.ring();
@@ -312,12 +296,15 @@ export class Steps implements StepDesk {
     // The worker has stopped, so every wait below would return at once.
     if (this.with.giveUp.aborted) return this.#leave({ kind: "released" });
     if (this.misuse) return this.#leave(this.judge(this.misuse, 1, undefined));
-    const open = [...this.#asked.values()].filter(({ settled }) => !settled);
+    const { open } = this.#asked;
     this.#driving = open.length > 0;
     if (!this.#driving) return false;
+    if (this.#cancellation.isKnown) return this.#windDown(open);
     for (const each of open) each.begin(this.#memory.of(each.name));
-    if (this.#writer.busy) {
-      await this.#writer.idle();
+    // A task that falls asleep at once records its waits with that.
+    if (this.with.patienceMs > 0 || this.#work.isBusy) this.#notes.waits(open);
+    if (this.writer.busy) {
+      await this.writer.idle();
       return true;
     }
     const first = firstOf(open);
@@ -329,10 +316,23 @@ export class Steps implements StepDesk {
       await inLanes(behind, look);
       return true;
     }
-    const heldMs = first ? this.order.holds(first.revision ?? 0, this.#asked) : 0;
-    if (!first || heldMs > 0) return this.#wait(open, heldMs);
+    const heldMs = first ? this.order.holds(first.revision ?? 0, this.#asked.byName) : 0;
+    return !first || heldMs > 0 ? this.#wait(open, heldMs) : this.#deliver(first);
+  }
+
+  /** Does the next thing that is due after a cancel. */
+  async #windDown(open: readonly Asked[]): Promise<boolean> {
+    const ran = this.#cancellation.deliverable(open);
+    if (ran) return this.#deliver(ran);
+    if (!this.#work.isBusy && open.some(({ isWanted }) => isWanted)) return this.#leave(CANCELLED);
+    this.#cancellation.stopTasks(open);
+    await this.#stirred.wait(this.with.giveUp);
+    return true;
+  }
+
+  async #deliver(step: Asked): Promise<boolean> {
     if (!(await this.#rest.over())) return this.#leave({ kind: "released" });
-    await this.order.tell(() => this.#settle(first));
+    await this.order.tell(() => this.#settle(step));
     this.#stands = true;
     return true;
   }
@@ -349,10 +349,10 @@ export class Steps implements StepDesk {
   /** Called if there is no new result, or only one that must not be delivered yet. */
   async #wait(open: readonly Asked[], heldMs: number): Promise<boolean> {
     const awaited = open.filter((each) => each.isWanted);
-    const goesOn = heldMs > 0 || this.#under > 0 || awaited.length === 0;
+    const goesOn = heldMs > 0 || this.#work.isBusy || awaited.length === 0;
     // Before the task sleeps, its handler must have asked for all steps that it is to sleep on.
     const sleeps = !goesOn && !this.#end;
-    const ms = sleeps ? this.order.holds(Number.POSITIVE_INFINITY, this.#asked) : heldMs;
+    const ms = sleeps ? this.order.holds(Number.POSITIVE_INFINITY, this.#asked.byName) : heldMs;
     const restMs = sleeps && ms === 0 ? this.#rest.leftMs(this.order.movedAt) : 0;
     if (restMs > 0) this.#rest.begin();
     const busy = goesOn || ms > 0 || restMs > 0;
@@ -363,7 +363,7 @@ export class Steps implements StepDesk {
       return true;
     }
     if (busy) {
-      const tellMs = await this.#progress.awake(this.#asked.values());
+      const tellMs = await this.#progress.awake(this.#asked.byName.values());
       await this.#listening.wait(open, { heldMs: ms, restMs, tellMs });
       return true;
     }
@@ -371,7 +371,7 @@ export class Steps implements StepDesk {
       for (const each of open) each.lookAgain();
       return true;
     }
-    const misuse = this.#passed.look(this.#asked, this.#prefix, false);
+    const misuse = this.#passed.look(this.#asked.byName, this.#prefix, false);
     if (misuse) return this.#leave(this.judge(misuse, 1, undefined));
     return this.#leave(this.#end ?? (await this.#sleep(open)));
   }
@@ -388,11 +388,11 @@ export class Steps implements StepDesk {
   async #sleep(open: readonly Asked[]): Promise<Outcome> {
     const { attempt } = this.host;
     const plan = await planSleep(open, attempt, this.with.world, () => this.#memory.readBell());
-    const share = await this.#progress.asleep(this.#asked.values());
+    const share = await this.#progress.asleep(this.#asked.byName.values());
     const { outcome } = plan;
     const { writes } = outcome;
     if (writes.length <= WRITES_MAX) return { ...outcome, ...share, writes };
-    await Promise.all(writes.map((write) => this.#writer.write([write])));
+    await Promise.all(writes.map((write) => this.writer.write([write])));
     return { ...outcome, ...share, writes: [] };
   }
 }

@@ -45,6 +45,7 @@ export class TimeStep implements StepWork {
   }
 
   async #come(): Promise<void> {
+    this.#isNew = false;
     const { name } = this.#asked;
     const done = { kind: "time", since: this.#since, done: 1, until: this.#until } as const;
     this.#asked.resolve(await this.#desk.remember(name, done), undefined);
