@@ -62,7 +62,7 @@ export class Cancellation {
     return firstOf(ran.filter(({ hasFailed }) => !hasFailed));
   }
 
-  /** Cancels the tasks of open steps now, because the end of this task may take all of its grace. */
+  /** Cancels the tasks of open steps now, because this task may need all of its grace to end. */
   stopTasks(open: readonly Asked[]): void {
     // A task above may be retried, and then the steps of this one go on.
     if (this.#hasStopped || !this.#host.wish) return;
