@@ -74,13 +74,19 @@ export class Workforce {
     this.#companion = undefined;
     await beat.stop();
     this.#beats.delete(beat);
+    if (this.#workers.size + this.#beats.size === 0) this.#ignoreSignals();
   }
 
   /** Stops all workers, then all Beats. */
   async stop(): Promise<void> {
     await Promise.all([...this.#workers].map((worker) => worker.stop()));
     await Promise.all([...this.#beats].map((beat) => beat.stop()));
+    this.#ignoreSignals();
+  }
+
+  #ignoreSignals(): void {
     this.#forgetSignals?.();
+    this.#forgetSignals = undefined;
   }
 
   #heedSignals(): void {

@@ -4,16 +4,17 @@
  * without us.
  *
  * A program with its own listener for the signal decides alone; nothing here runs. One that waits
- * for a `run()` of ours goes on after it, so its process is not ended either.
+ * for a `run()` of ours goes on after it, so its process is not ended either. If the program's
+ * listener was for one signal only, the same signal later counts as the second one.
  */
 import type { Clock } from "./clock.ts";
 import { isSystemClock, systemClock } from "./clock.ts";
 import {
+  createSignalListeners,
   forgetOurs,
   isAwaited,
   isHeardByOthers,
   isLeaving,
-  markOurs,
   STOP_SIGNALS,
   type StopSignalName,
   TOGETHER_MS,
@@ -22,8 +23,12 @@ import {
 type Leave = (signal: StopSignalName) => Promise<void>;
 
 const leaving = new Set<Leave>();
-const listener = markOurs((name) => void onSignal(name), "leaving");
+const listen = createSignalListeners("leaving");
+let forgetSignals: (() => void) | undefined;
+/** When the signal came that `leaving` is busy with. */
 let heardAt: number | undefined;
+/** When each signal was last left to the program. */
+const passedAt = new Map<StopSignalName, number>();
 
 /**
  * Calls `leave` at the first stop signal, and ends the process once all such callbacks are done; a
@@ -32,7 +37,7 @@ let heardAt: number | undefined;
  */
 export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
   if (!isSystemClock(clock)) return () => {};
-  if (leaving.size === 0) for (const name of names()) process.on(name, listener);
+  forgetSignals ??= listen((name) => void onSignal(name));
   leaving.add(leave);
   return () => {
     if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) forget();
@@ -40,12 +45,11 @@ export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
 }
 
 async function onSignal(name: StopSignalName): Promise<void> {
-  if (heardAt !== undefined) {
-    if (systemClock.monotonic() - heardAt > TOGETHER_MS) end(name);
-    return;
-  }
-  if (isHeardByOthers(name)) return;
-  heardAt = systemClock.monotonic();
+  const now = systemClock.monotonic();
+  if (isHeardByOthers(name)) return void passedAt.set(name, now);
+  if (now - (heardAt ?? passedAt.get(name) ?? now) > TOGETHER_MS) return end(name);
+  if (heardAt !== undefined) return;
+  heardAt = now;
   const awaited = isAwaited(name);
   await Promise.allSettled([...leaving].map((leave) => leave(name)));
   forget();
@@ -55,7 +59,9 @@ async function onSignal(name: StopSignalName): Promise<void> {
 }
 
 function forget(): void {
-  for (const name of names()) process.off(name, listener);
+  forgetSignals?.();
+  forgetSignals = undefined;
+  passedAt.clear();
 }
 
 /** Gives the signal its default effect. */
@@ -66,8 +72,4 @@ function end(name: StopSignalName): void {
   if (process.pid === 1) process.exit(STOP_SIGNALS[name]);
   // `exit` hooks run in a later turn, which a program with nothing left to do would never reach.
   void systemClock.sleep(TOGETHER_MS);
-}
-
-function names(): readonly StopSignalName[] {
-  return Object.keys(STOP_SIGNALS) as StopSignalName[];
 }

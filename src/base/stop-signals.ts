@@ -7,6 +7,7 @@
  */
 import { onAbort } from "./aborted.ts";
 import type { Clock } from "./clock.ts";
+import { listenFirst } from "./listen-first.ts";
 
 /** With the exit codes that shells use. SIGHUP comes when the terminal is closed. */
 export const STOP_SIGNALS = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
@@ -25,6 +26,28 @@ type Listener = (name: StopSignalName) => void;
 type Purpose = true | "leaving";
 
 /**
+ * Returns a function that adds a listener for all stop signals, and returns how to remove it. The
+ * listeners share one on the process, because Node warns of a leak at the eleventh.
+ */
+export function createSignalListeners(purpose: Purpose): (listener: Listener) => () => void {
+  const listeners = new Set<Listener>();
+  const all: Listener = (name) => {
+    for (const listener of [...listeners]) listener(name);
+  };
+  Object.defineProperty(all, OURS, { value: purpose });
+  let forgets: readonly (() => void)[] = [];
+  return (listener) => {
+    if (listeners.size === 0) forgets = NAMES.map((name) => listenFirst(name, all));
+    listeners.add(listener);
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) for (const each of forgets) each();
+    };
+  };
+}
+
+const listenForRun = createSignalListeners(true);
+
+/**
  * Calls `stop` at the first signal and `again` at a later one; without `again`, a later one ends
  * the process as if nobody listened. Returns a function that stops listening.
  *
@@ -37,11 +60,8 @@ export function onStopSignal(
   again?: (name: StopSignalName) => void,
 ): () => void {
   let heardAt: number | undefined;
-  const forget = () => {
-    for (const name of NAMES) process.off(name, listener);
-  };
   const forgetSoon = () => void clock.after(TOGETHER_MS, forget);
-  const listener = markOurs((name) => {
+  const forget = listenForRun((name) => {
     if (heardAt !== undefined) {
       if (clock.monotonic() - heardAt > TOGETHER_MS) again?.(name);
       return;
@@ -50,8 +70,7 @@ export function onStopSignal(
     heardAt = clock.monotonic();
     stop(name);
     if (!again) forgetSoon();
-  }, true);
-  for (const name of NAMES) process.on(name, listener);
+  });
   return () => {
     // A repeat of the same signal may arrive after the program has stopped, and must be caught.
     if (heardAt === undefined) forget();
@@ -74,11 +93,6 @@ export async function stoppedBySignals(
     forget();
     forgetAbort?.();
   }
-}
-
-/** Marks a listener as one of ours. */
-export function markOurs(listener: Listener, purpose: Purpose): Listener {
-  return Object.defineProperty(listener, OURS, { value: purpose });
 }
 
 /** Whether the program itself listens to the signal. */

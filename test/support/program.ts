@@ -89,14 +89,17 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** Starts somebody's program in a folder with etask and a store of its own. */
-export async function startProgram(text: string): Promise<Program & { readonly folder: string }> {
+/** Starts somebody's program in a folder with etask and, unless `env` names one, its own store. */
+export async function startProgram(
+  text: string,
+  env: Readonly<Record<string, string>> = {},
+): Promise<Program & { readonly folder: string }> {
   const folder = await mkdtemp(join(tmpdir(), "etask-program-"));
   await mkdir(join(folder, "node_modules"));
   await symlink(ROOT, join(folder, "node_modules", "etask"));
   const path = join(folder, "program.mjs");
   await writeFile(path, text);
-  const program = new Program([path], { ETASK_STORE: `embedded:${folder}/store` });
+  const program = new Program([path], { ETASK_STORE: `embedded:${folder}/store`, ...env });
   const end = program[Symbol.asyncDispose].bind(program);
   return Object.assign(program, {
     folder,

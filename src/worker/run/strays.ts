@@ -25,6 +25,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { systemClock } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { LinkedList } from "../../base/linked-list.ts";
+import { listenFirst } from "../../base/listen-first.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { givenTo } from "../steps/loose-failures.ts";
 
@@ -52,6 +53,7 @@ const witnesses = new Set<Witness>();
 let named: { readonly source: Attempt; readonly at: number } | undefined;
 /** Whether an error is being raised again that was reported already. */
 let raising = false;
+let forgetRejections = () => {};
 
 /**
  * The time in which a handler may cause unhandled errors. They are assigned to its attempt, or to
@@ -90,7 +92,7 @@ export class Suspicion {
 /** Calls `witness` when such an error ends the process, until the returned function is called. */
 export function witnessStrays(witness: Witness): () => void {
   if (witnesses.size === 0) {
-    process.on("unhandledRejection", onRejection);
+    forgetRejections = listenFirst("unhandledRejection", onRejection);
     process.on("uncaughtExceptionMonitor", onException);
     // Goes first, because the embedded store refuses writes after its own listener.
     process.prependListener("exit", onExit);
@@ -98,7 +100,7 @@ export function witnessStrays(witness: Witness): () => void {
   witnesses.add(witness);
   return () => {
     if (!witnesses.delete(witness) || witnesses.size > 0) return;
-    process.off("unhandledRejection", onRejection);
+    forgetRejections();
     process.off("uncaughtExceptionMonitor", onException);
     process.off("exit", onExit);
   };
@@ -145,7 +147,7 @@ function raiseAgain(error: unknown): void {
   });
   systemClock.nextTurn(() => {
     raising = false;
-    for (const listener of away) process.on("unhandledRejection", listener);
+    for (const listener of away) process.prependListener("unhandledRejection", listener);
   });
 }
 
