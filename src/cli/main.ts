@@ -6,10 +6,6 @@ import { runCli } from "./program.ts";
 
 const { env, stdin, stdout, stderr } = process;
 
-// Warnings that libraries write to stderr do not concern the user.
-process.noDeprecation = env.ETASK_DEBUG !== "1";
-env.GRPC_VERBOSITY ??= "NONE";
-
 const output = new Output({ stdout, stderr, env });
 // A reader such as `head` may stop early, which is not an error.
 for (const stream of [stdout, stderr]) {
