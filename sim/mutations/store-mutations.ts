@@ -99,9 +99,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/backend/waiters.ts",
-        find: "      const options = { after: watch.position, signal, clock };",
-        replace:
-          "      const options = { after: await currentRevision(this.#store), signal, clock };",
+        find: "      const options = { after: watch.position, ",
+        replace: "      const options = { after: await currentRevision(this.#store), ",
       },
     ],
     caughtBy: ["I15"],
@@ -125,9 +124,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/live-watch.ts",
-        find: "    try {\n      for await (const batch of store.watch(range, { after: position, signal: ends })) {",
+        find: "    try {\n      const options = ",
         replace:
-          "    try {\n      if (position > after) position = (await store.range(range, { limit: 1 })).revision;\n      for await (const batch of store.watch(range, { after: position, signal: ends })) {",
+          "    try {\n      if (position > after) position = (await store.range(range, { limit: 1 })).revision;\n      const options = ",
       },
     ],
     caughtBy: ["I15"],

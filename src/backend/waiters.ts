@@ -12,7 +12,7 @@
  * by id. A task may be retried by hand after its end while the watch lags behind, so an end that is
  * older than what a waiter knows is ignored. For the same reason, an end from before the watch was
  * opened is not delivered; instead the task is read. The watch starts with the first waiter and
- * ends once there has been none for a while.
+ * ends once there has been none for a while. Only the waiters keep the process alive.
  *
  * If history is lost, the watch starts again from now, and the tasks of all waiters are read until
  * that succeeds. While the store is away, the watch reconnects and reads are repeated; waiters keep
@@ -112,15 +112,16 @@ export class Waiters {
     if (this.#closing.signal.aborted) throw new StoreClosedError();
     const waiter: Waiter = { ...createDeferred<LastState>(), openAt: openAt ?? 0, left: false };
     const forget = signal && onAbort(signal, waiter.reject);
-    // An endless wait does not keep the process alive, because it may be in vain.
-    if (signal) holdProcess();
+    // In memory an endless wait is in vain once the process has nothing else to do.
+    const holds = signal !== undefined || this.#isShared;
+    if (holds) holdProcess();
     this.#enter(id, waiter);
     try {
       this.#cover(id, waiter, openAt).catch(waiter.reject);
       return await waiter.promise;
     } finally {
       forget?.();
-      if (signal) releaseProcess();
+      if (holds) releaseProcess();
       waiter.left = true;
       waiter.reading?.abort();
       this.#leave(id, waiter);
@@ -134,6 +135,11 @@ export class Waiters {
     this.#rejectAll(new StoreClosedError());
     this.#watch?.stop.abort();
     await Promise.all(this.#loops);
+  }
+
+  /** Whether other processes can end a task. */
+  get #isShared(): boolean {
+    return this.#store.url !== undefined;
   }
 
   #rejectAll(error: StoreError): void {
@@ -224,7 +230,7 @@ export class Waiters {
     }
     try {
       const { clock } = this.#world;
-      const options = { after: watch.position, signal, clock };
+      const options = { after: watch.position, signal, clock, background: this.#isShared };
       for await (const batch of watchLive(this.#store, tasksRange(""), options)) {
         await this.#readEach(this.#apply(watch, batch.events));
         watch.position = batch.revision;

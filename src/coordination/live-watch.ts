@@ -16,14 +16,13 @@
 import type { Clock } from "../base/clock.ts";
 import { publish } from "../base/events.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Revision, Store, WatchBatch } from "../store/store.ts";
+import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
 
 /** Three periods of the Beat's heartbeat. */
 export const SILENCE_MS = 30_000;
 
 /** The start and end of a live watch. */
-export interface LiveWatchOptions {
-  readonly after: Revision;
+export interface LiveWatchOptions extends WatchOptions {
   readonly signal: AbortSignal;
   readonly clock: Clock;
 }
@@ -41,7 +40,7 @@ export function heartbeatOf({ start }: KeyRange): string {
 export async function* watchLive(
   store: Store,
   range: KeyRange,
-  { after, signal, clock }: LiveWatchOptions,
+  { after, signal, clock, background = false }: LiveWatchOptions,
 ): AsyncGenerator<WatchBatch, void> {
   const heartbeat = heartbeatOf(range);
   let position = after;
@@ -59,7 +58,8 @@ export async function* watchLive(
     };
     listen();
     try {
-      for await (const batch of store.watch(range, { after: position, signal: ends })) {
+      const options = { after: position, signal: ends, background };
+      for await (const batch of store.watch(range, options)) {
         cancel();
         cancel = () => {};
         position = batch.revision;

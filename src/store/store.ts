@@ -173,6 +173,8 @@ export interface WatchOptions {
   /** Deliver changes with a revision above this. */
   readonly after: Revision;
   readonly signal?: AbortSignal;
+  /** Nobody waits for this watch, so it must not keep the process alive. Default false. */
+  readonly background?: boolean;
 }
 
 /** One or more whole revisions of changes, in order. */

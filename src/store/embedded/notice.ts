@@ -40,13 +40,12 @@ export function createNotice(directory: string): Notice {
 export interface NoticeWatch {
   /** Whether notices can arrive. */
   readonly works: boolean;
+  /** Sets whether it keeps the process alive. */
+  hold(held: boolean): void;
   close(): void;
 }
 
-/**
- * Calls `onNotice` at each notice until it is closed. Until then it keeps the process alive, like
- * any open connection.
- */
+/** Calls `onNotice` at each notice until it is closed. */
 export function watchNotice(directory: string, onNotice: () => void): NoticeWatch {
   let watcher: FSWatcher | undefined;
   const close = () => {
@@ -64,6 +63,7 @@ export function watchNotice(directory: string, onNotice: () => void): NoticeWatc
     get works() {
       return watcher !== undefined;
     },
+    hold: (held) => void (held ? watcher?.ref() : watcher?.unref()),
     close,
   };
 }

@@ -62,6 +62,8 @@ export class Tail {
   readonly #directory: string;
   readonly #waiting = new Set<Sleeper>();
   #watches = 0;
+  /** Number of those that keep the process alive. */
+  #awaited = 0;
   #kept: LoggedRevision[] = [];
   #keptBytes = 0;
   #newest: Revision = 0;
@@ -83,15 +85,20 @@ export class Tail {
    *
    * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` have been removed.
    */
-  join(after: Revision): () => void {
+  join(after: Revision, background = false): () => void {
     this.#requireOpen();
     reading(() => {
       snapshot(this.#tables, () => requireKnown(this.#tables, after));
       if (this.#watches === 0) this.#begin();
     });
-    this.#watches += 1;
+    const count = (change: number) => {
+      this.#watches += change;
+      if (!background) this.#awaited += change;
+      this.#notices?.hold(this.#awaited > 0);
+    };
+    count(1);
     return () => {
-      this.#watches -= 1;
+      count(-1);
       if (this.#watches === 0) this.#end();
     };
   }

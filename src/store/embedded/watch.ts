@@ -17,12 +17,12 @@ export async function* watchRange(
   tail: Tail,
   clock: Clock,
   range: KeyRange,
-  { after, signal }: WatchOptions,
+  { after, signal, background }: WatchOptions,
 ): AsyncGenerator<WatchBatch, void, undefined> {
   let position = requireInteger("after", after, 0, Number.MAX_SAFE_INTEGER);
   const aborted = () => signal?.aborted === true;
   if (aborted()) return;
-  const leave = tail.join(position);
+  const leave = tail.join(position, background);
   let delivered = position;
   let wake = () => {};
   const forget = signal && onAbort(signal, () => wake());

@@ -139,9 +139,9 @@ export class EtcdStore implements Store, StoreUpkeep {
     return this.#committer.commit(parts);
   }
 
-  watch(range: KeyRange, { after, signal }: WatchOptions): AsyncIterable<WatchBatch> {
-    const start = requireInteger("after", after, 0, Number.MAX_SAFE_INTEGER - 1);
-    return { [Symbol.asyncIterator]: () => this.#watches.watch(range, start, signal) };
+  watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
+    requireInteger("after", options.after, 0, Number.MAX_SAFE_INTEGER - 1);
+    return { [Symbol.asyncIterator]: () => this.#watches.watch(range, options) };
   }
 
   async grant(ttlMs: number): Promise<Lease> {

@@ -90,6 +90,7 @@ export class GrpcTransport implements Transport {
       send: (message) => {
         if (!reply.over) stream.send(framed(message));
       },
+      hold: (held) => stream.hold(held && !reply.over),
       cancel: () => reply.giveUp(new RpcError(RPC_CODE.CANCELLED, "cancelled")),
     };
   }

@@ -22,7 +22,7 @@ const PAUSE_MAX_MS = 500;
  * # Keeping leases alive
  *
  * etcd offers this only as a stream of requests and answers, each about one lease. The stream stays
- * open between calls, on a connection of its own.
+ * open between calls, on a connection of its own, but keeps the process alive only during a call.
  *
  * A call sends one request and waits for the next answer about its lease. If the stream ends or the
  * answer takes longer than one try, the stream is closed and all calls that wait on it fail. Each
@@ -146,6 +146,7 @@ class KeepAliveStream {
     const cancelTimer = limitSilence(clock, { ms: tryMs }, () => {
       this.fail(silence(`no answer within ${tryMs} ms`));
     });
+    this.#duplex.hold(true);
     this.#duplex.send(encodeLeaseKeepAliveRequest({ id: lease }));
     try {
       return await answer.promise;
@@ -172,6 +173,7 @@ class KeepAliveStream {
   #answer({ id, ttl }: LeaseKeepAliveResponse): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
+    this.#duplex.hold(this.#waiting.size > 0);
     for (const answer of waiting ?? []) answer.resolve(ttl);
   }
 }

@@ -49,6 +49,8 @@ export interface DuplexCall<Message> {
 export interface Duplex {
   /** Queues a message; it is dropped if the stream has ended. */
   send(message: Uint8Array): void;
+  /** Sets whether the open stream keeps the process alive, as it does at first. */
+  hold(held: boolean): void;
   cancel(): void;
 }
 

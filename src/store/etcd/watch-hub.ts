@@ -2,7 +2,7 @@ import { backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Random } from "../../base/random.ts";
 import type { KeyRange } from "../range.ts";
-import type { Revision } from "../store.ts";
+import type { Revision, WatchOptions } from "../store.ts";
 import { HistoryLostError, StoreClosedError, type StoreError } from "../store-errors.ts";
 import type { Caller } from "./caller.ts";
 import type { EndpointPool } from "./endpoints.ts";
@@ -55,6 +55,8 @@ export class WatchHub implements SubscriptionOwner {
   readonly #caller: Caller;
   readonly #options: WatchHubOptions;
   readonly #watches = new Set<Subscription>();
+  /** Those that keep the process alive. */
+  readonly #awaited = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
   #stream: WatchStream | undefined;
   /** Set while the next stream waits to be opened; aborting it cancels that. */
@@ -74,7 +76,7 @@ export class WatchHub implements SubscriptionOwner {
     };
   }
 
-  watch(range: KeyRange, after: Revision, signal: AbortSignal | undefined): Subscription {
+  watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
     if (watch.over) return watch;
     if (this.#closed) {
@@ -82,7 +84,9 @@ export class WatchHub implements SubscriptionOwner {
       return watch;
     }
     this.#watches.add(watch);
+    if (!background) this.#awaited.add(watch);
     this.#serve(watch);
+    this.#hold();
     return watch;
   }
 
@@ -93,14 +97,20 @@ export class WatchHub implements SubscriptionOwner {
 
   left(watch: Subscription): void {
     if (!this.#watches.delete(watch)) return;
+    this.#awaited.delete(watch);
     this.#stream?.remove(watch);
     if (this.#watches.size === 0) this.#dropStream();
+    this.#hold();
   }
 
   close(): void {
     this.#closed = true;
     for (const watch of [...this.#watches]) watch.close(new StoreClosedError());
     this.#dropStream();
+  }
+
+  #hold(): void {
+    this.#stream?.hold(this.#awaited.size > 0);
   }
 
   #dropStream(): void {
@@ -126,6 +136,7 @@ export class WatchHub implements SubscriptionOwner {
       listener: this.#listener,
     });
     this.#stream = stream;
+    this.#hold();
     for (const watch of this.#watches) {
       watch.feed.interrupt();
       if (!watch.paused && !isEmptyRange(watch.range)) stream.add(watch);

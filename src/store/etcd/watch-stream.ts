@@ -109,6 +109,11 @@ export class WatchStream {
     // If it is still being created, the server's answer will find it gone and cancel it.
   }
 
+  /** Sets whether the stream keeps the process alive. */
+  hold(held: boolean): void {
+    this.#duplex.hold(held);
+  }
+
   close(): void {
     this.#open = false;
     this.#cancelTimer();

@@ -10,6 +10,7 @@ import {
   numbers,
   withoutPadding,
 } from "./frames.ts";
+import { Holders } from "./holders.ts";
 import { decodeFields } from "./hpack.ts";
 import { Pulse, type PulseOwner } from "./pulse.ts";
 import { type Exchange, Stream, type StreamOwner } from "./stream.ts";
@@ -87,13 +88,14 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   /** Bytes sent since the last mark. */
   #unmarked = 0;
   movedAt: number = Number.NEGATIVE_INFINITY;
-  #held = true;
+  readonly holders: Holders;
 
   /** `connect` opens the socket and passes received bytes to its argument. */
   constructor(clock: Clock, connect: (onBytes: (bytes: Buffer) => void) => Socket) {
     this.#clock = clock;
     this.#pulse = new Pulse(clock, this);
     this.#socket = connect((bytes) => this.#hear(bytes));
+    this.holders = new Holders(this.#socket);
     this.#socket.on("error", (error) => {
       this.#lastError = error;
     });
@@ -132,8 +134,8 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   request(block: Buffer, body: Buffer | undefined, exchange: Exchange): Stream {
     const stream = new Stream(block, body, exchange, this);
     this.#waiting.add(stream);
+    this.holders.set(stream, true);
     this.#admit();
-    this.#hold();
     return stream;
   }
 
@@ -178,7 +180,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#waiting.delete(stream);
     this.#admit();
     this.#endIfLeft();
-    this.#hold();
+    this.holders.set(stream, false);
   }
 
   #admit(): void {
@@ -381,15 +383,6 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     const moves = this.#moves;
     for (const { exchange } of sent) exchange.onFailed({ text, sent: true, moves });
     for (const { exchange } of unsent) exchange.onFailed({ text, sent: false, moves });
-  }
-
-  /** An idle connection does not keep the process alive. */
-  #hold(): void {
-    const held = this.#streams.size > 0 || this.#waiting.size > 0;
-    if (held === this.#held) return;
-    this.#held = held;
-    if (held) this.#socket.ref();
-    else this.#socket.unref();
   }
 }
 

@@ -1,3 +1,4 @@
+import type { Holders } from "./holders.ts";
 import type { Fields } from "./hpack.ts";
 
 /** Receives the answer to a request. */
@@ -33,6 +34,7 @@ export interface StreamOwner {
    * answer. Everything else on the connection may have to wait behind that.
    */
   readonly movedAt: number;
+  readonly holders: Holders;
   /** Sends the unsent data of the stream, as far as flow control allows. */
   pump(stream: Stream): void;
   /** Abandons the stream and tells the server. */
@@ -79,6 +81,11 @@ export class Stream {
   send(bytes: Buffer): void {
     this.unsent.push(bytes);
     this.#owner.pump(this);
+  }
+
+  /** Sets whether the stream keeps the process alive, as it does at first. */
+  hold(held: boolean): void {
+    this.#owner.holders.set(this, held);
   }
 
   /** Cancels the request; its exchange is not called any more. */
