@@ -3,7 +3,7 @@ import { publish } from "../base/events.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { heartbeatOf, watchLive } from "./live-watch.ts";
+import { heartbeatOf, type LiveWatchOptions, watchLive } from "./live-watch.ts";
 
 /**
  * Receives a consistent view of a range: everything at one revision, then every change after it.
@@ -20,7 +20,7 @@ export interface FollowerSink {
  * no change is missed in between. If history is lost, it lists again; with a clock, it also
  * replaces a watch that has died unnoticed (see `live-watch.ts`). The sink never sees the range's
  * heartbeat. Ends when `signal` aborts. Throws what the store throws; calling it again starts with
- * a new list.
+ * a new list. With `background`, it does not keep the process alive.
  */
 export async function follow(
   store: Store,
@@ -28,12 +28,14 @@ export async function follow(
   sink: FollowerSink,
   signal: AbortSignal,
   clock?: Clock,
+  background = false,
 ): Promise<void> {
   while (!signal.aborted) {
     try {
       const { entries, revision } = await listAll(store, range);
       sink.reset(entries, revision);
-      for await (const batch of changes(store, range, revision, signal, clock)) sink.apply(batch);
+      const options = { after: revision, signal, background };
+      for await (const batch of changes(store, range, options, clock)) sink.apply(batch);
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
       publish("etask:watch:relisted", { range: range.start, reason: error.message });
@@ -44,16 +46,15 @@ export async function follow(
 async function* changes(
   store: Store,
   range: KeyRange,
-  after: Revision,
-  signal: AbortSignal,
+  options: Omit<LiveWatchOptions, "clock">,
   clock: Clock | undefined,
 ): AsyncGenerator<WatchBatch, void> {
   if (clock) {
-    yield* watchLive(store, range, { after, signal, clock });
+    yield* watchLive(store, range, { ...options, clock });
     return;
   }
   const heartbeat = heartbeatOf(range);
-  for await (const batch of store.watch(range, { after, signal })) {
+  for await (const batch of store.watch(range, options)) {
     yield { ...batch, events: batch.events.filter(({ key }) => key !== heartbeat) };
   }
 }

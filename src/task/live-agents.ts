@@ -61,14 +61,14 @@ export async function listAwayAgents(store: Store): Promise<readonly OfAgent<Awa
   });
 }
 
-/** Follows the keys of all agents, see {@link follow}. */
+/** Follows the keys of all agents, see {@link follow}. Does not keep the process alive. */
 export function followAgents(
   store: Store,
   sink: FollowerSink,
   signal: AbortSignal,
   clock: Clock,
 ): Promise<void> {
-  return follow(store, AGENTS_RANGE, sink, signal, clock);
+  return follow(store, AGENTS_RANGE, sink, signal, clock, true);
 }
 
 /** Which kind of task waits for this agent, or for any agent with certain labels. */

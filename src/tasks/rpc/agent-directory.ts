@@ -9,7 +9,7 @@
  *
  * While the store is away, the directory stays as it was: an agent that cannot reach the store
  * keeps its lease for a while, and calls under way do not need the store. When the store is closed,
- * the directory ends. Its timers do not keep a process alive.
+ * the directory ends. Its watch and its timers do not keep a process alive.
  */
 import { type CancelTimer, systemClock } from "../../base/clock.ts";
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
