@@ -1,24 +1,23 @@
 import { enqueuerOn, enqueuerOnFirstUse } from "./app-enqueuer.ts";
 import { Agents, Tasks, Workers } from "./app-nouns.ts";
+import { openForSchedules } from "./app-opening.ts";
+import { type AppOptions, type Plan, planOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
-import { DEFAULT_STORE, requireStore, storeOfEnvironment } from "./app-store.ts";
+import { DEFAULT_STORE } from "./app-store.ts";
 import { Backend } from "./backend/backend.ts";
 import { type Clock, systemClock } from "./base/clock.ts";
 import { InvalidOptionsError } from "./base/errors.ts";
-import { consoleLogger, type Logger, logEvents } from "./base/event-log.ts";
+import { logEvents } from "./base/event-log.ts";
 import { publish } from "./base/events.ts";
-import { requireInteger, requireKnownKeys, shown } from "./base/options.ts";
-import { PAYLOAD_BYTES_MAX } from "./base/payload.ts";
 import { type Random, systemRandom } from "./base/random.ts";
 import { within } from "./base/within.ts";
 import { Beat } from "./beat/beat.ts";
-import { type BeatOptions, resolveBeatOptions } from "./beat/beat-options.ts";
+import type { BeatOptions } from "./beat/beat-options.ts";
 import { Broker } from "./broker/broker.ts";
 import { declareLimits } from "./broker/limits/declare-limits.ts";
 import { Limits } from "./broker/limits.ts";
 import { Queues } from "./broker/queues.ts";
-import { declareSchedules, NAMELESS } from "./schedule/declare-schedules.ts";
-import { type DeclaredSchedule, requireDeclared } from "./schedule/define-schedule.ts";
+import { declareSchedules } from "./schedule/declare-schedules.ts";
 import { Schedules } from "./schedule/schedules.ts";
 import { openStore } from "./store/open-store.ts";
 import { openSharedStore } from "./store/shared-store.ts";
@@ -29,77 +28,20 @@ import { requestOf } from "./task/enqueue-request.ts";
 import type { Enqueuer } from "./task/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "./task/handle.ts";
 import { ensureSchema } from "./task/meta.ts";
-import { type Middleware, requireMiddleware } from "./task/middleware.ts";
+import type { Middleware } from "./task/middleware.ts";
 import { requireId, requireTaskName } from "./task/names.ts";
-import { Registry } from "./task/registry.ts";
+import type { Registry } from "./task/registry.ts";
 import type { RegisteredTask } from "./task/task.ts";
 import { Worker } from "./worker/worker.ts";
 import type { WorkerOptions } from "./worker/worker-options.ts";
 import { Workforce } from "./workforce.ts";
 
-export { DEFAULT_STORE };
+export { type AppOptions, DEFAULT_STORE, type Telemetry };
 
-/** Options of {@link createApp}. */
-export interface AppOptions {
-  /**
-   * A store URL, or an open store, which stays open when the app closes. Default: the environment
-   * variable `ETASK_STORE`, or else {@link DEFAULT_STORE}.
-   */
-  readonly store?: string | Store;
-  /**
-   * The app that owns the declared schedules, if several share a store: 1 to 100 letters, digits
-   * and `_ . -`. Programs without a name, such as `etask worker`, join the app that has one.
-   */
-  readonly name?: string;
-  /** Schedules from `defineSchedule(…)`; stored when the app opens. */
-  readonly schedules?: readonly DeclaredSchedule[];
-  /** The tasks of this app. A producer may list only some of them. */
-  readonly tasks?: readonly RegisteredTask[];
-  /**
-   * Whether the Beat may run in worker processes of this app, and its options. Default true;
-   * `false` leaves it to other processes.
-   */
-  readonly beat?: boolean | BeatOptions;
-  /** Maximum size of an input or a result as JSON. Default 256 KiB, at most 1 MiB. */
-  readonly payloadBytesMax?: number;
-  /**
-   * Receives the events of this process, such as failed attempts and tasks that no worker takes;
-   * `false` turns this off. Default: warnings and errors go to the console.
-   */
-  readonly logger?: Logger | false;
-  /** Traces and metrics for your monitoring tools, such as `otel()` from `etask/otel`. */
-  readonly telemetry?: Telemetry;
-  /** Functions that wrap every enqueue and every attempt, outermost first. */
-  readonly middleware?: readonly Middleware[];
-  /** Clock and randomness, for tests. Default: those of the system. */
-  readonly clock?: Clock;
-  readonly random?: Random;
-}
-
-/** The `telemetry` option: the outermost middleware, which may also observe the app. */
-export interface Telemetry extends Middleware {
-  /**
-   * Called once the app is open. The result is disposed of when the app closes, which waits up to
-   * 5 s for it, so that remaining data can be sent.
-   */
-  observe?(app: App): AsyncDisposable;
-}
-
-const OPTIONS = [
-  "store",
-  "name",
-  "tasks",
-  "schedules",
-  "beat",
-  "payloadBytesMax",
-  "logger",
-  "telemetry",
-  "middleware",
-  "clock",
-  "random",
-];
 const OBSERVED_MS_MAX = 5_000;
-const PAYLOAD_BYTES_DEFAULT = 262_144;
+
+/** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */
+type Release = (inUse?: Promise<unknown>) => Promise<void>;
 
 /** The entry point: tasks connected with a store. Close it after use, or use `await using`. */
 export class App implements AsyncDisposable {
@@ -123,7 +65,7 @@ export class App implements AsyncDisposable {
   readonly #world: { clock: Clock; random: Random };
   readonly #payloadBytesMax: number;
   readonly #middleware: readonly Middleware[];
-  readonly #release: () => Promise<void>;
+  readonly #release: Release;
   readonly #unbinds: (() => void)[];
   readonly #beatOptions: BeatOptions | undefined;
   readonly #workforce: Workforce;
@@ -140,8 +82,7 @@ export class App implements AsyncDisposable {
       payloadBytesMax: number;
       beat: BeatOptions | undefined;
       middleware: readonly Middleware[];
-      /** Releases everything that was opened for the app. */
-      release: () => Promise<void>;
+      release: Release;
     },
   ) {
     const { clock, random, payloadBytesMax, middleware } = options;
@@ -232,7 +173,7 @@ export class App implements AsyncDisposable {
       resultBytesMax: this.#payloadBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.backend.attend(id),
-      stopped: () => this.#workforce.remove(worker),
+      stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
     const worker: Worker = new Worker(parts, options);
@@ -267,14 +208,15 @@ export class App implements AsyncDisposable {
     for (const unbind of this.#unbinds) unbind();
     await this.broker.close();
     await this.backend.close();
-    await this.#release();
+    await this.#release(this.#workforce.departures);
   }
 }
 
 /**
  * Opens the store and creates an app on it, as soon as it is awaited or one of its tasks is used.
  * After a failure the next use tries again. So a module can export it without `await`: building or
- * loading the program then needs no store. With `schedules`, it opens at once.
+ * loading the program then needs no store. With `schedules`, it opens at once; without `await` it
+ * then logs a failure, and tries again until the store can be opened.
  *
  * @throws InvalidOptionsError, StoreUrlError, TaskDuplicateError before anything is opened.
  * @throws StoreError when the store cannot be reached or must not be used.
@@ -292,36 +234,10 @@ export function createApp(options: AppOptions = {}): Promise<App> {
     });
     const enqueuer = enqueuerOnFirstUse(open, plan);
     const unbinds = plan.registry.tasks.map((task) => bindComing(task, enqueuer));
-    // Nobody else would store them.
-    if (plan.schedules.length > 0) open().catch(() => {});
-    return promiseOnFirstUse(open);
+    return promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
   } catch (error) {
     return Promise.reject(error);
   }
-}
-
-type Plan = ReturnType<typeof planOf>;
-
-/** The checked options. */
-function planOf(options: AppOptions) {
-  requireKnownKeys("createApp", options, OPTIONS);
-  const { clock = systemClock, random = systemRandom } = options;
-  const { schedules = [], name = NAMELESS, telemetry } = options;
-  requireDeclared(schedules);
-  requireTaskName(name, "name");
-  const registry = new Registry(requireTasks(options.tasks ?? []));
-  const payloadBytesMax = requireInteger(
-    "payloadBytesMax",
-    options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT,
-    1,
-    PAYLOAD_BYTES_MAX,
-  );
-  const beat = beatOf(options.beat);
-  const middleware = middlewareOf(options);
-  const given = requireStore(options.store ?? storeOfEnvironment());
-  const logger = loggerOf(options.logger);
-  const world = { clock, random, payloadBytesMax, beat, middleware };
-  return { ...world, name, schedules, registry, telemetry, given, logger };
 }
 
 async function openApp({ given, registry, schedules, name, ...plan }: Plan): Promise<App> {
@@ -330,7 +246,10 @@ async function openApp({ given, registry, schedules, name, ...plan }: Plan): Pro
   let store: Store | undefined;
   let app: App | undefined;
   let observed: AsyncDisposable | undefined;
-  const release = async () => {
+  const closeStore = async () => {
+    if (typeof given === "string") await store?.close();
+  };
+  const release: Release = async (inUse) => {
     try {
       if (observed)
         await within(Promise.resolve(observed[Symbol.asyncDispose]()), {
@@ -338,8 +257,8 @@ async function openApp({ given, registry, schedules, name, ...plan }: Plan): Pro
           clock,
         });
     } finally {
-      if (typeof given === "string") await store?.close().finally(stopLogging);
-      else stopLogging();
+      if (inUse) inUse.then(closeStore).then(stopLogging, stopLogging);
+      else await closeStore().finally(stopLogging);
     }
   };
   try {
@@ -362,40 +281,4 @@ async function openApp({ given, registry, schedules, name, ...plan }: Plan): Pro
 function openStoreAt(url: string, world: { clock: Clock; random: Random }): Promise<Store> {
   const isOrdinary = world.clock === systemClock && world.random === systemRandom;
   return isOrdinary ? openSharedStore(url) : openStore(url, world);
-}
-
-const TELEMETRY = ["enqueue", "run", "observe"];
-
-/** Telemetry comes first, so that its spans include all other middleware. */
-function middlewareOf({ telemetry, middleware = [] }: AppOptions): readonly Middleware[] {
-  if (!Array.isArray(middleware)) {
-    throw new InvalidOptionsError(`middleware must be a list; got ${shown(middleware)}.`);
-  }
-  const own = middleware.map((each, index) => requireMiddleware(`middleware[${index}]`, each));
-  return telemetry === undefined
-    ? own
-    : [requireMiddleware("telemetry", telemetry, TELEMETRY), ...own];
-}
-
-function loggerOf(given: AppOptions["logger"] = consoleLogger): Logger | false {
-  if (given === false) return false;
-  const levels = ["debug", "info", "warn", "error"] as const;
-  if (levels.some((level) => typeof (given as Logger | null)?.[level] === "function")) return given;
-  throw new InvalidOptionsError(
-    `logger must be false or have methods such as warn and error, as console does; got ` +
-      `${shown(given)}.`,
-  );
-}
-
-/** `undefined` if the app's workers start no Beat. */
-function beatOf(given: AppOptions["beat"] = true): BeatOptions | undefined {
-  if (given === false) return undefined;
-  const options = given === true ? {} : given;
-  resolveBeatOptions(options);
-  return options;
-}
-
-function requireTasks(tasks: unknown): readonly RegisteredTask[] {
-  if (Array.isArray(tasks)) return tasks;
-  throw new InvalidOptionsError(`tasks must be a list of tasks; got ${shown(tasks)}.`);
 }

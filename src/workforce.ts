@@ -21,6 +21,7 @@ export class Workforce {
   readonly #clock: Clock;
   readonly #workers = new Set<Worker>();
   readonly #beats = new Set<Beat>();
+  readonly #departures = new Set<Promise<void>>();
   /** The Beat that started with the workers. */
   #companion: Beat | undefined;
   #forgetSignals: (() => void) | undefined;
@@ -62,9 +63,17 @@ export class Workforce {
     this.#heedSignals();
   }
 
-  /** Forgets a worker that has stopped. */
-  remove(worker: Worker): void {
+  /** Forgets a worker that has stopped, and needs the store until `departure` resolves. */
+  remove(worker: Worker, departure: Promise<void> | undefined): void {
     this.#workers.delete(worker);
+    if (!departure) return;
+    this.#departures.add(departure);
+    void departure.then(() => this.#departures.delete(departure));
+  }
+
+  /** Set while stopped workers keep permits for their handlers; resolves when they are done. */
+  get departures(): Promise<unknown> | undefined {
+    return this.#departures.size > 0 ? Promise.all(this.#departures) : undefined;
   }
 
   /** Stops the Beat that started with the workers, if no worker is left. */

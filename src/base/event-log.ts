@@ -155,6 +155,12 @@ const SAID: {
     "a schedule goes on although the code no longer declares it; if it was renamed or removed there: " +
       `etask schedules remove ${schedule}`,
   ],
+  "etask:schedule:not-stored": ({ retrying }) => [
+    "error",
+    `the app could not be opened to store its schedules; ${
+      retrying ? "trying again until it can" : "fix the error, and start the program again"
+    }`,
+  ],
   "etask:schedule:superseded": [
     "warn",
     "a declared schedule was ignored, because a later one replaced it; to go back, raise its version",

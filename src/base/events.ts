@@ -204,6 +204,8 @@ export interface Events {
   "etask:limit:kind-changed": { limit: string; kind: string; before: string };
   /** The app's code no longer declares a schedule, but the schedule goes on. */
   "etask:schedule:dropped": { schedule: string; app: string };
+  /** An app that nobody awaits could not be opened, so its schedules may not be stored. */
+  "etask:schedule:not-stored": { schedules: readonly string[]; retrying: boolean; error: unknown };
   /** A declared schedule has a lower `version` than the stored one and was ignored. */
   "etask:schedule:superseded": { schedule: string; version: number; storedVersion: number };
   /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */
@@ -297,6 +299,7 @@ const CHANNELS: ReadonlyMap<string, Channel> = new Map(
     "etask:limit:superseded": true,
     "etask:limit:kind-changed": true,
     "etask:schedule:dropped": true,
+    "etask:schedule:not-stored": true,
     "etask:schedule:superseded": true,
     "etask:schedule:zone-unclear": true,
     "etask:agent:registered": true,

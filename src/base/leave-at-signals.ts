@@ -23,6 +23,7 @@ import {
 type Leave = (signal: StopSignalName) => Promise<void>;
 
 const leaving = new Set<Leave>();
+const lastActs = new Set<() => void>();
 const listen = createSignalListeners("leaving");
 let forgetSignals: (() => void) | undefined;
 /** When the signal came that `leaving` is busy with. */
@@ -42,6 +43,23 @@ export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
   return () => {
     if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) forget();
   };
+}
+
+/**
+ * Calls `act` when the process exits, and when a signal is about to end it here. Returns a function
+ * that takes this back.
+ */
+export function beforeProcessEnds(act: () => void): () => void {
+  // Goes first, because the embedded store refuses writes after its own listener.
+  if (lastActs.size === 0) process.prependListener("exit", runLastActs);
+  lastActs.add(act);
+  return () => {
+    if (lastActs.delete(act) && lastActs.size === 0) process.off("exit", runLastActs);
+  };
+}
+
+function runLastActs(): void {
+  for (const act of lastActs) act();
 }
 
 async function onSignal(name: StopSignalName): Promise<void> {
@@ -67,6 +85,7 @@ function forget(): void {
 /** Gives the signal its default effect. */
 function end(name: StopSignalName): void {
   forgetOurs(name);
+  if (!isHeardByOthers(name)) runLastActs();
   process.kill(process.pid, name);
   // The kernel shields process 1 from signals without a listener.
   if (process.pid === 1) process.exit(STOP_SIGNALS[name]);

@@ -21,11 +21,16 @@ import type { Clock } from "../base/clock.ts";
 import { createDeferred } from "../base/deferred.ts";
 import { publish } from "../base/events.ts";
 import type { LoopWorld } from "../base/loop.ts";
-import { pause } from "../base/loop.ts";
 import { startThread } from "../base/thread.ts";
+import { Wakeup } from "../base/wakeup.ts";
 import type { Part } from "../store/part.ts";
 import type { Lease, Store } from "../store/store.ts";
-import { LeaseLostError, StoreRefusedError, StoreUnavailableError } from "../store/store-errors.ts";
+import {
+  LeaseLostError,
+  StoreClosedError,
+  StoreRefusedError,
+  StoreUnavailableError,
+} from "../store/store-errors.ts";
 
 const READY_MS_MAX = 30_000;
 const STOP_MS_MAX = 5_000;
@@ -187,6 +192,7 @@ async function stopThread(thread: Thread, ended: Promise<void>, clock: Clock): P
 /**
  * Renews until `signal` aborts or the lease is gone, which is reported to `onGone`. Never rejects.
  * All pauses are fractions of the lease's time, so that a short lease survives a short outage.
+ * They do not keep the process alive.
  */
 export async function renewLease(
   store: Store,
@@ -203,14 +209,15 @@ export async function renewLease(
       await store.keepAlive(lease.id);
       board.answeredAt = sentAt;
     } catch (error) {
-      // A store that refuses us will not renew the lease either.
-      if (error instanceof LeaseLostError || error instanceof StoreRefusedError) {
+      // A store that refuses us or is closed will not renew the lease either.
+      const isUnusable = error instanceof StoreRefusedError || error instanceof StoreClosedError;
+      if (error instanceof LeaseLostError || isUnusable) {
         onGone();
         return;
       }
       pauseMs = lease.ttlMs / 20;
       if (!signal.aborted) publish("etask:loop:failed", { loop: "lease", error });
     }
-    await pause(world, pauseMs, signal);
+    await new Wakeup().waitFor(pauseMs, world.clock, signal);
   }
 }

@@ -21,7 +21,7 @@
 import type { CancelTimer } from "../base/clock.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { sharedAbort } from "../base/shared-abort.ts";
-import { type Guard, keyAbsent, keyCreatedAt, type Part, put } from "../store/part.ts";
+import { del, type Guard, keyAbsent, keyCreatedAt, type Part, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
@@ -98,6 +98,11 @@ export class Session implements AsyncDisposable {
   /** Commits synchronously while the process exits; see {@link LeaseKeeper.writeNow}. */
   writeNow(part: Part, ms: number): void {
     this.#keeper.writeNow(part, ms);
+  }
+
+  /** Deletes the session's key synchronously while the process exits; takes `ms` at most. */
+  endNow(ms: number): void {
+    this.writeNow({ guards: [this.alive()], writes: [del(this.key)] }, ms);
   }
 
   /**

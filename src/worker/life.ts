@@ -9,8 +9,8 @@
  *
  * The steps after `stop`: take no more tasks; if tasks are running, record in the store that the
  * worker is stopping; wait for them up to `drainMs`; tell the rest to stop and give them back; end
- * the loops; close the session, which shows other workers at once that this one is gone. If the
- * process dies at any step, a rescuer gives its tasks back, and the record says not to blame them.
+ * the loops; close the session (`departure.ts`), which shows other workers that this one is gone.
+ * If the process dies before, a rescuer gives its tasks back, and the record says not to blame them.
  */
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
@@ -19,7 +19,7 @@ import { publish } from "../base/events.ts";
 import { type LoopWorld, runLoop } from "../base/loop.ts";
 import { VERSION } from "../base/version.ts";
 import { Wakeup } from "../base/wakeup.ts";
-import { forgetHandPart, stoppingPart, strayPart } from "../broker/moves/rescue.ts";
+import { stoppingPart, strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
 import { openSession, type Session } from "../coordination/session.ts";
@@ -35,8 +35,9 @@ import type { WorkerRecord } from "../task/member-records.ts";
 import type { Middleware } from "../task/middleware.ts";
 import { encodeRecord } from "../task/records.ts";
 import type { Registry } from "../task/registry.ts";
-import { lentKey, refusedKey, stoppingKey } from "../task/stopping-key.ts";
+import { stoppingKey } from "../task/stopping-key.ts";
 import { workerIdOf } from "../task/worker-name.ts";
+import { Departure } from "./departure.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import { Inbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
@@ -87,6 +88,7 @@ export interface WorkerWorld {
 /** One life of a worker; see {@link beginIncarnation}. */
 export class Incarnation {
   readonly worker: string;
+  readonly departure: Departure;
   readonly #with: WorkerWorld;
   readonly #session: Session;
   readonly #presence: Presence;
@@ -126,6 +128,8 @@ export class Incarnation {
     setMaxListeners(0, giveUp);
     this.#settings = new QueueSettings(options.queues, () => this.#following.assign());
     this.#permits = new PermitView(worker, store, world.world.clock);
+    const own = { worker, session, record, permits: this.#permits };
+    this.departure = new Departure({ store, clock: world.world.clock, ...own });
     this.#inbox = new Inbox(store, world.world, worker, {
       cancelWanted: (id, wish) => this.#executor.cancel(id, wish),
       runs: (id) => this.#executor.runs(id),
@@ -260,6 +264,7 @@ export class Incarnation {
 
   readonly #run: TakerWorld["run"] = (attempt, seat, batch) => {
     const run = this.#executor.run(attempt, seat, batch);
+    this.departure.note(attempt, run);
     if (!attempt.position.idle) return run;
     const ended = this.#with.idleWork.begin();
     const gone = isPreemptible(attempt.ready) ? this.#preemptible.begin() : undefined;
@@ -303,14 +308,7 @@ export class Incarnation {
     await Promise.all([...loops, this.#following.ended()]);
     if (!lost) await this.#inbox.clear().catch(() => {});
     if (!lost) await this.#book?.close().catch(() => {});
-    const hasLeft = await this.#permits.close(lost);
-    await this.#session.close().catch(() => {});
-    // Deleted after the session: before, a refused take still in flight could yet succeed.
-    const done = [
-      ...(this.#taker.wasRefused ? [refusedKey(this.worker)] : []),
-      ...(hasLeft ? [lentKey(this.worker)] : []),
-    ].map((key) => forgetHandPart(key, this.worker));
-    if (done.length > 0) await this.#with.store.commit(done).catch(() => {});
+    await this.departure.leave(this.#taker.wasRefused);
     forgetStrays();
     publish("etask:worker:stopped", { worker: this.worker, released });
   }

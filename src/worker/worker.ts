@@ -31,8 +31,11 @@ export interface WorkerParts {
   readonly resultBytesMax: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;
-  /** Called when the worker has stopped and can be forgotten. */
-  readonly stopped?: () => void;
+  /**
+   * Called when the worker has stopped and can be forgotten. With `departure`, it needs the store
+   * until that resolves.
+   */
+  readonly stopped?: (departure: Promise<void> | undefined) => void;
   /** Called at the end of `run()`, which waits for it: the program may have nothing else to do. */
   readonly ran?: () => Promise<void>;
   /** Called with a task that this worker does not take, to check whether another one does. */
@@ -161,8 +164,8 @@ export class Worker implements AsyncDisposable {
 
   /**
    * Stops the worker: it takes no more tasks, waits for the running ones up to `drain`, gives the
-   * rest back without counting the attempt, and leaves. Idempotent; a stopped worker cannot be
-   * started again.
+   * rest back without counting the attempt, and leaves. Handlers that go on after that keep their
+   * permits until they end. Idempotent; a stopped worker cannot be started again.
    */
   async stop(): Promise<void> {
     this.#stop.abort();
@@ -170,7 +173,7 @@ export class Worker implements AsyncDisposable {
     await this.#lives;
     this.#giveUp.abort();
     await this.#with.isolation.close();
-    this.#parts.stopped?.();
+    this.#parts.stopped?.(this.#current?.departure.pending);
   }
 
   /**

@@ -1,0 +1,88 @@
+/**
+ * The last step of a worker's life: it gives back its permits and closes its session.
+ *
+ * Other workers free the permits of a worker whose session is gone. So while a handler with permits
+ * is still running, because it outlasts the drain or its timeout, the session stays open. The
+ * worker counts as stopped meanwhile, and its record says that it serves no queue and has no slot.
+ * The session closes when the last such handler ends, or the process does. If the process is
+ * killed, the lease expires. None of this keeps the process alive.
+ */
+import { type Clock, isSystemClock } from "../base/clock.ts";
+import { beforeProcessEnds } from "../base/leave-at-signals.ts";
+import { within } from "../base/within.ts";
+import { forgetHandPart } from "../broker/moves/rescue.ts";
+import type { Session } from "../coordination/session.ts";
+import type { Store } from "../store/store.ts";
+import type { Attempt } from "../task/attempt.ts";
+import type { WorkerRecord } from "../task/member-records.ts";
+import { encodeRecord } from "../task/records.ts";
+import { lentKey, refusedKey } from "../task/stopping-key.ts";
+import type { PermitView } from "./take/permit-view.ts";
+
+/** Longest delay of the end of the process, for deleting the session's key. */
+const LAST_WRITE_MS = 500;
+
+/** Dependencies of a {@link Departure}. */
+export interface DepartureWorld {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly worker: string;
+  readonly session: Session;
+  /** The record with which the session was opened. */
+  readonly record: WorkerRecord;
+  readonly permits: Pick<PermitView, "close">;
+}
+
+/** Ends the session of one life of a worker, but not before the handlers that hold permits. */
+export class Departure {
+  readonly #with: DepartureWorld;
+  readonly #permitHolders = new Set<Promise<void>>();
+  #pending: Promise<void> | undefined;
+
+  constructor(world: DepartureWorld) {
+    this.#with = world;
+  }
+
+  /** Set if {@link leave} had to keep the session open; resolves when it is closed. */
+  get pending(): Promise<void> | undefined {
+    return this.#pending;
+  }
+
+  /** Notes an attempt. `run` resolves when its handler has ended. */
+  note({ state, lent }: Attempt, run: Promise<void>): void {
+    if (!lent?.length && !state.permits && !state.kept) return;
+    this.#permitHolders.add(run);
+    void run.then(() => this.#permitHolders.delete(run));
+  }
+
+  /**
+   * Closes the session, or arranges for that without waiting. `wasRefused`: a take was refused in
+   * this life. Never rejects.
+   */
+  async leave(wasRefused: boolean): Promise<void> {
+    const { session, record } = this.#with;
+    if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(wasRefused);
+    this.#pending = this.#outliveHandlers().then(() => this.#close(wasRefused));
+    await session.put(encodeRecord({ ...record, queues: [], concurrency: 0 })).catch(() => {});
+  }
+
+  async #outliveHandlers(): Promise<void> {
+    const { session, clock } = this.#with;
+    const endNow = () => session.endNow(LAST_WRITE_MS);
+    const forget = isSystemClock(clock) ? beforeProcessEnds(endNow) : undefined;
+    await within(Promise.all(this.#permitHolders), { signals: [session.lost] });
+    forget?.();
+  }
+
+  async #close(wasRefused: boolean): Promise<void> {
+    const { store, worker, session, permits } = this.#with;
+    const hasLeft = await permits.close(session.lost.aborted);
+    await session.close().catch(() => {});
+    // Deleted after the session: before, a refused take still in flight could yet succeed.
+    const done = [
+      ...(wasRefused ? [refusedKey(worker)] : []),
+      ...(hasLeft ? [lentKey(worker)] : []),
+    ].map((key) => forgetHandPart(key, worker));
+    if (done.length > 0) await store.commit(done).catch(() => {});
+  }
+}
