@@ -6,7 +6,7 @@
  * and while the store is to blame, the app is opened again after a pause. The pauses do not keep
  * the process alive.
  */
-import type { Plan } from "./app-options.ts";
+import type { AppPlan } from "./app-options.ts";
 import { backoffMs } from "./base/backoff.ts";
 import { isEtaskError } from "./base/errors.ts";
 import { logEvents } from "./base/event-log.ts";
@@ -17,7 +17,7 @@ const PAUSE_FIRST_MS = 250;
 const PAUSE_MAX_MS = 10_000;
 
 /** Calls `open` at once, and returns the function by which the app's promise calls it. */
-export function openForSchedules<App>(open: () => Promise<App>, plan: Plan): () => Promise<App> {
+export function openForSchedules<App>(open: () => Promise<App>, plan: AppPlan): () => Promise<App> {
   let isFirstTurn = true;
   let isAwaited = false;
   plan.clock.nextTurn(() => {
@@ -31,7 +31,7 @@ export function openForSchedules<App>(open: () => Promise<App>, plan: Plan): () 
   };
 }
 
-async function keepOpening(open: () => Promise<unknown>, plan: Plan, first: unknown) {
+async function keepOpening(open: () => Promise<unknown>, plan: AppPlan, first: unknown) {
   const { clock, random } = plan;
   let error = first;
   let reported: string | undefined;
@@ -56,7 +56,7 @@ function mayPass(code: string): boolean {
   return code === "INVALID_OPTIONS" || (code.startsWith("STORE_") && code !== "STORE_CLOSED");
 }
 
-function report({ schedules, logger }: Plan, error: unknown, retrying: boolean): void {
+function report({ schedules, logger }: AppPlan, error: unknown, retrying: boolean): void {
   // Only an open app listens to events.
   const stopLogging = logger ? logEvents(logger) : undefined;
   const names = schedules.map(({ name }) => name);

@@ -77,7 +77,7 @@ const OPTIONS = [
 const PAYLOAD_BYTES_DEFAULT = 262_144;
 
 /** The checked options of an app. */
-export interface Plan {
+export interface AppPlan {
   /** The store or its URL. */
   readonly given: string | Store;
   readonly name: string;
@@ -93,7 +93,7 @@ export interface Plan {
 }
 
 /** Checks the options and fills in the defaults. Opens nothing. */
-export function planOf(options: AppOptions): Plan {
+export function appPlanOf(options: AppOptions): AppPlan {
   requireKnownKeys("createApp", options, OPTIONS);
   const { clock = systemClock, random = systemRandom } = options;
   const { schedules = [], name = NAMELESS, telemetry } = options;

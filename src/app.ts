@@ -1,7 +1,7 @@
 import { enqueuerOn, enqueuerOnFirstUse } from "./app-enqueuer.ts";
 import { Agents, Tasks, Workers } from "./app-nouns.ts";
 import { openForSchedules } from "./app-opening.ts";
-import { type AppOptions, type Plan, planOf, type Telemetry } from "./app-options.ts";
+import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { DEFAULT_STORE } from "./app-store.ts";
 import { Backend } from "./backend/backend.ts";
@@ -226,7 +226,7 @@ export class App implements AsyncDisposable {
  */
 export function createApp(options: AppOptions = {}): Promise<App> {
   try {
-    const plan = planOf(options);
+    const plan = appPlanOf(options);
     const open = onceOpen(async () => {
       const app = await openApp(plan);
       for (const unbind of unbinds) unbind();
@@ -240,7 +240,7 @@ export function createApp(options: AppOptions = {}): Promise<App> {
   }
 }
 
-async function openApp({ given, registry, schedules, name, ...plan }: Plan): Promise<App> {
+async function openApp({ given, registry, schedules, name, ...plan }: AppPlan): Promise<App> {
   const { clock, random, logger, telemetry } = plan;
   const stopLogging = logger ? logEvents(logger) : () => {};
   let store: Store | undefined;

@@ -10,7 +10,7 @@
  * The steps after `stop`: take no more tasks; if tasks are running, record in the store that the
  * worker is stopping; wait for them up to `drainMs`; tell the rest to stop and give them back; end
  * the loops; close the session (`departure.ts`), which shows other workers that this one is gone.
- * If the process dies before, a rescuer gives its tasks back, and the record says not to blame them.
+ * If the process dies first, a rescuer gives its tasks back, and the record says not to blame them.
  */
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
@@ -162,11 +162,16 @@ export class Incarnation {
     this.#endedTrees = new EndedTrees({ store, world: world.world, lookAgain });
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
     this.#rescuer = new Rescuer(store, world.world, worker, this.#roster);
-    this.#taker = new Taker({
+    this.#taker = this.#createTaker(hands);
+  }
+
+  #createTaker(hands: Hands): Taker {
+    const { store, world, slots, room } = this.#with;
+    return new Taker({
       store,
-      world: world.world,
-      worker,
-      session,
+      world,
+      worker: this.worker,
+      session: this.#session,
       slots,
       settings: this.#settings,
       hands,
@@ -176,9 +181,9 @@ export class Incarnation {
       followers: () => this.#following.followers,
       others: () => this.#following.others,
       knows: (entry) => this.#knows(entry),
-      isAlone: () => this.#roster.isAlone(options.queues),
-      enqueuedAt: world.enqueuedAt ?? (() => 0),
-      hasRoom: () => world.room.idle,
+      isAlone: () => this.#roster.isAlone(this.#with.options.queues),
+      enqueuedAt: this.#with.enqueuedAt ?? (() => 0),
+      hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
       canPreempt: () => this.#preemptible.running > 0,
       preempt: (pressure) => this.#preempt(pressure),

@@ -16,6 +16,6 @@ test("the command leaves deprecation warnings and the environment as the user se
     place.etaskWith({ env: { NODE_OPTIONS } }, "worker", "--app", "app.mjs");
   const [plain, quiet] = await Promise.all([load(""), load("--no-deprecation")]);
   expect(plain.stderr).toContain("DeprecationWarning: old code");
-  expect(plain.stdout).toBe(`verbosity: ${process.env.GRPC_VERBOSITY}\n`);
+  expect(plain.stdout).toBe(`verbosity: ${process.env.GRPC_VERBOSITY}`);
   expect(quiet).toMatchObject({ code: 0, stderr: "" });
 });
