@@ -13,30 +13,24 @@
  * If the process dies first, a rescuer gives its tasks back, and the record says not to blame them.
  */
 import { setMaxListeners } from "node:events";
-import { hostname } from "node:os";
 import { aborted } from "../base/aborted.ts";
 import { publish } from "../base/events.ts";
 import { type LoopWorld, runLoop } from "../base/loop.ts";
-import { VERSION } from "../base/version.ts";
 import { Wakeup } from "../base/wakeup.ts";
 import { stoppingPart, strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
-import { openSession, type Session } from "../coordination/session.ts";
+import type { Session } from "../coordination/session.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import type { RoomWatch } from "../host/room/room-watch.ts";
 import { del } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
-import { workerKey } from "../task/keyspace.ts";
-import { KNOWLEDGE } from "../task/may-touch.ts";
 import type { WorkerRecord } from "../task/member-records.ts";
 import type { Middleware } from "../task/middleware.ts";
-import { encodeRecord } from "../task/records.ts";
 import type { Registry } from "../task/registry.ts";
 import { stoppingKey } from "../task/stopping-key.ts";
-import { workerIdOf } from "../task/worker-name.ts";
 import { Departure } from "./departure.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import { Inbox } from "./peers/inbox.ts";
@@ -85,7 +79,7 @@ export interface WorkerWorld {
   readonly giveUp: AbortSignal;
 }
 
-/** One life of a worker; see {@link beginIncarnation}. */
+/** One life of a worker; see `begin-incarnation.ts`. */
 export class Incarnation {
   readonly worker: string;
   readonly departure: Departure;
@@ -382,26 +376,4 @@ export class Incarnation {
     publish("etask:task:kind-unknown", { id, name, worker: this.worker });
     this.#with.neglected?.(id);
   }
-}
-
-/** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
-export async function beginIncarnation(world: WorkerWorld): Promise<Incarnation> {
-  const { store, options, registry, slots, room } = world;
-  const worker = workerIdOf(options.name, world.world.random.hex(8));
-  const record: WorkerRecord = {
-    ...{ host: hostname(), pid: process.pid, queues: options.queues },
-    kinds: registry.names,
-    concurrency: slots.capacity,
-    startedAt: world.world.clock.now(),
-    version: VERSION,
-    ...KNOWLEDGE,
-    ...(options.scale && { scale: options.scale }),
-    ...(room.record && { room: room.record }),
-  };
-  const session = await openSession(store, world.world, {
-    key: workerKey(worker),
-    value: encodeRecord(record),
-    ttlMs: options.leaseTtlMs,
-  });
-  return new Incarnation(world, worker, session, record);
 }
