@@ -55,15 +55,19 @@ function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
 async function* eventsIn(response: Response): AsyncGenerator<string, void> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
+  let data: string[] = [];
   try {
     for (;;) {
       const { done, value } = (await reader?.read()) ?? { done: true, value: undefined };
       if (done) return;
-      const blocks = (rest + value).split("\n\n");
-      rest = blocks.pop() ?? "";
-      for (const block of blocks) {
-        const [, data] = /^data: ?(.*)$/m.exec(block) ?? [];
-        if (data !== undefined) yield data;
+      // Only CR and LF end a line. A CR at the very end may be the first half of a CRLF.
+      const lines = (rest + value).split(/\r\n|\n|\r(?!$)/);
+      rest = lines.pop() ?? "";
+      for (const line of lines) {
+        if (line.startsWith("data:")) data.push(line.replace(/^data: ?/, ""));
+        if (line !== "" || data.length === 0) continue;
+        yield data.join("\n");
+        data = [];
       }
     }
   } finally {

@@ -163,12 +163,30 @@ export class DashboardClient {
     options: FollowOptions = {},
   ): AsyncGenerator<Followed, void> {
     const { signal } = options;
-    const look = looks.map(([name, query]) => `${name}?${textOf(query)}`);
     const init = { headers: { accept: "text/event-stream" }, ...(signal && { signal }) };
-    const connect = () => this.#send("follow", { look }, init);
+    // Servers end streams routinely. The caller is to notice neither repeated answers nor lines.
+    const queries = looks.map(([, query]) => query);
+    const known = new Map<number, string>();
+    const connect = () => {
+      const look = looks.map(([name], index) => `${name}?${textOf(queries[index])}`);
+      return this.#send("follow", { look }, init);
+    };
+    const onLost = (why: Error) => {
+      known.clear();
+      options.onLost?.(why);
+    };
     const isFinal = (error: unknown) => error instanceof DashboardError && !isPassing(error);
-    for await (const data of followEvents(connect, isFinal, options)) {
+    for await (const data of followEvents(connect, isFinal, {
+      ...(signal && { signal }),
+      onLost,
+    })) {
       const { refused, ...said } = JSON.parse(data) as Followed & { refused?: Refusal };
+      const { look, answer } = said;
+      const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);
+      if (known.get(look) === content) continue;
+      known.set(look, content);
+      const last = looks[look]?.[0] === "log" && (answer as LogAnswer | undefined)?.lines.at(-1);
+      if (last) queries[look] = { ...queries[look], after: last.line };
       yield { ...said, ...(refused && { refused: new DashboardError(refused.status, refused) }) };
     }
   }

@@ -90,17 +90,17 @@ export function createDashboard<Own = OwnRequest>(
   const appOf = appOnUse("createDashboard", app);
   const asked = authorize === "local" ? localRights : (authorize as Authorize<unknown>);
   let responder: Responder | undefined;
-  const answer = async (request: Request, own: unknown) => {
+  const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     try {
       const open = await appOf();
       responder ??= new Responder(open, new Viewer(open, systemClock, redact), asked, label);
     } catch (error) {
       return failedAnswer(error);
     }
-    return responder.answer(request, own);
+    return responder.answer(request, own, isWatched);
   };
   return {
-    fetch: answer,
+    fetch: (request, own) => answer(request, own, false),
     node: (request, response, body) => serveNode(answer, request, response, body),
   };
 }

@@ -2,6 +2,10 @@
  * Streams of answers as server-sent events: `data` is the full new answer, sent whenever it has
  * changed. A client that reconnects gets the current answer immediately, so nothing is stored for
  * it.
+ *
+ * A server that closes waits for its responses, so no stream may outlast it for long. The Node
+ * adapter watches its server and cuts the stream. A `fetch` handler cannot see its server, so its
+ * streams are short, and the client reconnects for as long as the server accepts connections.
  */
 import type { Clock } from "../base/clock.ts";
 import { publish } from "../base/events.ts";
@@ -12,24 +16,29 @@ import type { Viewed } from "./viewer.ts";
 /** How often new answers are looked for; the viewer decides how often they are made. */
 const TICK_MS = 300;
 const LIFE_MS = 300_000;
+/** The life of a stream whose server is not watched: half of the 10 s that Docker waits. */
+const SHORT_LIFE_MS = 5_000;
 /** Refused requests are repeated less often, because finding the reason may be expensive. */
 const TICKS_REFUSED = 10;
 /** Proxies close silent connections. */
 const SILENCE_MS_MAX = 15_000;
 
 /** Response headers of a stream. Compression would delay events. */
-export const STREAM_HEADERS: Readonly<Record<string, string>> = {
-  "content-type": "text/event-stream; charset=utf-8",
-  "cache-control": "no-cache, no-transform",
-  "x-accel-buffering": "no",
-};
+export function streamHeaders(isWatched: boolean): Record<string, string> {
+  return {
+    "content-type": "text/event-stream; charset=utf-8",
+    "cache-control": "no-cache, no-transform",
+    "x-accel-buffering": "no",
+    // A closing server would still answer the next request on a connection that was kept alive.
+    ...(!isWatched && { connection: "close" }),
+  };
+}
+
+/** A source of events, which ends when `signal` aborts. */
+type Say = (signal: AbortSignal) => AsyncIterable<string>;
 
 /** Sends the results of `say` as events, until the reader disconnects or there are no more. */
-export function eventStream(
-  say: (signal: AbortSignal) => AsyncIterable<string>,
-  clock: Clock,
-  ended: () => void,
-): ReadableStream<Uint8Array> {
+export function eventStream(say: Say, clock: Clock, ended: () => void): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stop = new AbortController();
   const said = say(stop.signal)[Symbol.asyncIterator]();
@@ -48,7 +57,7 @@ export function eventStream(
           if (stop.signal.aborted) return;
           if (found) next = undefined;
           if (!found?.done) {
-            const text = found ? `data: ${found.value}` : ": nothing new";
+            const text = found ? `data: ${oneLine(found.value)}` : ": nothing new";
             controller.enqueue(encoder.encode(`${text}\n\n`));
             return;
           }
@@ -67,20 +76,45 @@ export function eventStream(
   );
 }
 
+/** Ends a source of events {@link SHORT_LIFE_MS} after its first event, by aborting its signal. */
+export function shortLived(say: Say, clock: Clock): Say {
+  return async function* (signal) {
+    const over = new AbortController();
+    let cancel: (() => void) | undefined;
+    try {
+      for await (const event of say(AbortSignal.any([signal, over.signal]))) {
+        cancel ??= clock.after(SHORT_LIFE_MS, () => over.abort());
+        yield event;
+      }
+    } finally {
+      cancel?.();
+    }
+  };
+}
+
+/** Escapes the characters that JSON allows in a text, but some clients take for a line break. */
+function oneLine(json: string): string {
+  return json.replace(
+    /[\u0085\u2028\u2029]/g,
+    (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
+
 /**
  * The answer to each of `looks`, and again whenever it changes: `{ look, answer }` with the index
- * of the look, or `{ look, refused }`. Ends after some minutes, so that permissions are checked
- * again when the client reconnects.
+ * of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so that
+ * permissions are checked again when the client reconnects.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],
   clock: Clock,
   signal: AbortSignal,
+  isWatched: boolean,
 ): AsyncGenerator<string, void> {
   const known: string[] = [];
   const sent: string[] = [];
   const rests = looks.map(() => 0);
-  const endsAt = clock.monotonic() + LIFE_MS;
+  const endsAt = clock.monotonic() + (isWatched ? LIFE_MS : SHORT_LIFE_MS);
   while (!signal.aborted && clock.monotonic() < endsAt) {
     const asked = looks.map((look, n) => {
       const rest = rests[n] ?? 0;

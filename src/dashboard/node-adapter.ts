@@ -1,8 +1,10 @@
 /** Connects servers that use Node's requests and responses with a `fetch` handler. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
+import type { Server } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import { cutAtClose } from "./close-watch.ts";
 
 type Message = IncomingMessage | Http2ServerRequest;
 type Reply = ServerResponse | Http2ServerResponse;
@@ -19,8 +21,11 @@ interface Additions {
   readonly body?: unknown;
 }
 
-/** Answers a request; `own` is the same request as the server gave it to us. */
-export type AnswerTo = (request: Request, own: unknown) => Promise<Response>;
+/**
+ * Answers a request; `own` is the same request as the server gave it to us. `isWatched`: a stream
+ * of events is cut when the server closes, so it need not end by itself.
+ */
+export type AnswerTo = (request: Request, own: unknown, isWatched: boolean) => Promise<Response>;
 
 /**
  * Answers a request of Node's own server. `parsed` is its body if a framework has already read it
@@ -50,7 +55,14 @@ export async function serveNode(
     await send(Response.json(body, { status: 400 }), reply);
     return;
   }
-  await send(await answer(request, own), reply);
+  // A server that is handed its connections, or has begun to close, does not listen.
+  const { server } = innerMessage(own).socket as { readonly server?: Server };
+  const watched = server?.listening ? server : undefined;
+  const answered = await answer(request, own, watched !== undefined);
+  const isStream = answered.headers.get("content-type")?.startsWith("text/event-stream");
+  const forget = watched && isStream ? cutAtClose(watched, reply) : undefined;
+  await send(answered, reply);
+  forget?.();
 }
 
 /** The request of Node's own server in that of a framework. */
@@ -97,6 +109,8 @@ function bodyOf(parsed: unknown): string | Uint8Array {
 async function send(answer: Response, response: ServerResponse): Promise<void> {
   const cookies = answer.headers.getSetCookie();
   const headers = Object.fromEntries(answer.headers);
+  // HTTP/2 has no such header, and Node warns about it.
+  if ("stream" in response) delete headers.connection;
   const head = { ...headers, ...(cookies[0] && { "set-cookie": cookies }) };
   response.writeHead(answer.status, head);
   if (!answer.body) {

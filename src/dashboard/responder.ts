@@ -19,7 +19,7 @@ import { OTHER_DEEDS } from "./acts/others.ts";
 import { readAct } from "./acts/request.ts";
 import { TASK_DEEDS } from "./acts/tasks.ts";
 import { readAsset, readPage } from "./assets.ts";
-import { eventStream, liveAnswers, STREAM_HEADERS } from "./live.ts";
+import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import type { Look, Viewed, Viewer } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
@@ -44,25 +44,25 @@ export class Responder {
     this.#label = label;
   }
 
-  /** Never rejects. `own` is the request as the server knows it. */
-  async answer(request: Request, own: unknown): Promise<Response> {
+  /** Never rejects. The parameters are those of `AnswerTo`. */
+  async answer(request: Request, own: unknown, isWatched: boolean): Promise<Response> {
     try {
       const granted = await this.#authorize(request, own);
       if (granted instanceof Response) return granted;
-      return await this.#route(request, visitorOf(granted));
+      return await this.#route(request, visitorOf(granted), isWatched);
     } catch (error) {
       return failedAnswer(error);
     }
   }
 
-  async #route(request: Request, visitor: Visitor): Promise<Response> {
+  async #route(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     const [, folder, name = ""] = /\/(api|assets)\/([^/]+)$/.exec(pathname) ?? [];
     if (folder === "assets") return asset(name);
     if (folder !== "api") return page();
     if (name === "act") return json(JSON.stringify(await this.#act(request, visitor)));
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
-    if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor);
+    if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor, isWatched);
     return json(
       (await this.#viewer.look(lookOf(name, searchParams, visitor), request.signal)).text,
     );
@@ -71,7 +71,7 @@ export class Responder {
   /**
    * Streams everything that a page shows over one connection, because browsers limit their number.
    */
-  #follow(asked: readonly string[], visitor: Visitor): Response {
+  #follow(asked: readonly string[], visitor: Visitor, isWatched: boolean): Response {
     if (asked.length === 0 || asked.length > LOOKS_MAX) {
       throw new InvalidOptionsError(
         `look must be given 1 to ${LOOKS_MAX} times, such as look=overview; got ${asked.length}.`,
@@ -94,8 +94,12 @@ export class Responder {
     const ended = () => {
       this.#streams -= 1;
     };
-    const body = eventStream((signal) => liveAnswers(looks, clock, signal), clock, ended);
-    return new Response(body, { headers: STREAM_HEADERS });
+    const body = eventStream(
+      (signal) => liveAnswers(looks, clock, signal, isWatched),
+      clock,
+      ended,
+    );
+    return new Response(body, { headers: streamHeaders(isWatched) });
   }
 
   async #session(visitor: Visitor): Promise<DashboardSession> {

@@ -22,7 +22,7 @@ import { TaskNotFoundError } from "../task/failure.ts";
 import { requireId } from "../task/names.ts";
 import { isFinal } from "../task/state.ts";
 import { readAsset } from "./assets.ts";
-import { eventStream, STREAM_HEADERS } from "./live.ts";
+import { eventStream, shortLived, streamHeaders } from "./live.ts";
 import { type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";
 
 /** Options of {@link createTaskFeed}. */
@@ -82,7 +82,7 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
     );
   }
   let streams = 0;
-  const answerTo = async (request: Request): Promise<Response> => {
+  const answerTo = async (request: Request, isWatched: boolean): Promise<Response> => {
     if (new URL(request.url).pathname.endsWith(`/${SCRIPT}`)) return script();
     const [token = "", ...others] = bearerOf(request.headers).split(" ", TOKENS_MAX);
     const grant = grantIn(token, secret);
@@ -102,10 +102,11 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
       const all = [token, ...others].map((each) => grantIn(each, secret));
       return merged(all.map((each, of) => partOf(each, of, follow, check)));
     };
-    return new Response(eventStream(say, clock, ended), { headers: STREAM_HEADERS });
+    const body = eventStream(isWatched ? say : shortLived(say, clock), clock, ended);
+    return new Response(body, { headers: streamHeaders(isWatched) });
   };
-  const answer = (request: Request) =>
-    answerTo(request).catch((error: unknown) => {
+  const answer = (request: Request, _own: unknown, isWatched: boolean) =>
+    answerTo(request, isWatched).catch((error: unknown) => {
       publish("etask:loop:failed", { loop: "task feed", error });
       return refused({ status: 503, message: "The tasks cannot be read now. Try again later." });
     });
@@ -116,7 +117,7 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
       const result = requireBoolean("result", given.result ?? false);
       return signed({ id: requireId(id), until: clock.now() + ms, result }, secret);
     },
-    fetch: answer,
+    fetch: (request) => answer(request, undefined, false),
     node: (message, response) => serveNode(answer, message, response),
   };
 }
@@ -155,7 +156,12 @@ async function* partOf(
 
 /** The values of all, as they come. */
 async function* merged(all: readonly AsyncGenerator<string, void>[]): AsyncGenerator<string, void> {
-  const nextOf = async (each: AsyncGenerator<string, void>) => ({ each, next: await each.next() });
+  const nextOf = (each: AsyncGenerator<string, void>) => {
+    const coming = each.next().then((next) => ({ each, next }));
+    // It may fail while the reader is busy, and is only awaited afterwards.
+    coming.catch(() => {});
+    return coming;
+  };
   const waiting = new Map(all.map((each) => [each, nextOf(each)]));
   while (waiting.size > 0) {
     const { each, next } = await Promise.race(waiting.values());
