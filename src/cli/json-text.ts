@@ -35,14 +35,25 @@ const FAULTS: Readonly<Record<string, string>> = {
  */
 export function decodeText(what: string, bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
-  if (encoding !== "utf-8" || isUtf8(bytes)) return new TextDecoder(encoding).decode(bytes);
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch (cause) {
+    if (encoding === "utf-8") throw notUtf8(what, bytes);
+    throw new InvalidOptionsError(
+      `${what} begins as UTF-16, but is cut off or continues in another encoding. Save it as UTF-8.`,
+      { cause },
+    );
+  }
+}
+
+function notUtf8(what: string, bytes: Uint8Array): InvalidOptionsError {
   let [line, start] = [1, 0];
   for (;;) {
     const end = bytes.indexOf(0x0a, start);
     const part = bytes.subarray(start, end === -1 ? undefined : end);
     if (end === -1 || !isUtf8(part)) {
       const column = new TextDecoder().decode(part).indexOf("\ufffd") + 1;
-      throw new InvalidOptionsError(
+      return new InvalidOptionsError(
         `${what} must be UTF-8 or UTF-16; line ${line}, column ${column} is neither. ` +
           "Save it as UTF-8.",
       );
@@ -52,7 +63,7 @@ export function decodeText(what: string, bytes: Uint8Array): string {
 }
 
 /**
- * Detects UTF-16 by its byte-order mark, or by the zero byte in the first character of any JSON.
+ * Detects UTF-16 by its byte-order mark, or by the zero byte in a first character of ASCII.
  */
 function encodingOf([first, second]: Uint8Array): string {
   if ((first === 0xff && second === 0xfe) || second === 0) return "utf-16le";

@@ -1,0 +1,80 @@
+/**
+ * Reads the files of `--env-file`.
+ *
+ * The format is that of Node and dotenv. Their parsers are not used, because they skip what they
+ * cannot read, and a worker that misses `ETASK_STORE` serves another store. Messages name lines and
+ * variables but never values, which are often secrets.
+ */
+import { readFile } from "node:fs/promises";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { decodeText } from "./json-text.ts";
+
+/** The content of an env file. */
+export interface EnvFile {
+  readonly variables: ReadonlyMap<string, string>;
+  /** Values that other programs read differently. */
+  readonly warnings: readonly string[];
+}
+
+const BLANKS_AND_COMMENTS = /(?:\s+|#[^\n]*)*/y;
+const NAME = /(?:export[ \t]+)?([\p{L}\p{N}_.-]+)(?:[^\S\n]*=|:[ \t])([^\S\n]*)/uy;
+const QUOTED = /("[^"]*"|'[^']*'|`[^`]*`)[^\S\n]*(?=#|\n|$)/y;
+const UNQUOTED = /(?!["'`])([^#\n]*)/y;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the whole file can be read. */
+export async function readEnvFile(path: string): Promise<EnvFile> {
+  const what = `The file ${path} of --env-file`;
+  const bytes = await readFile(path).catch((cause: NodeJS.ErrnoException) => {
+    const why = cause.code === "ENOENT" ? "does not exist" : `cannot be read (${cause.message})`;
+    throw new InvalidOptionsError(`${what} ${why}.`, { cause });
+  });
+  return parseEnvFile(what, decodeText(what, bytes));
+}
+
+/**
+ * Parses lines of `NAME=value`. The last line with a name wins.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the first line that cannot be read.
+ */
+export function parseEnvFile(what: string, given: string): EnvFile {
+  const text = given.replace(/\r\n?/g, "\n");
+  const variables = new Map<string, string>();
+  const warnings: string[] = [];
+  let at = 0;
+  const take = (pattern: RegExp): readonly (string | undefined)[] => {
+    pattern.lastIndex = at;
+    const [all = "", ...groups] = pattern.exec(text) ?? [];
+    at += all.length;
+    return groups;
+  };
+  const refusal = (why: string, offset = at) =>
+    new InvalidOptionsError(`${what}, line ${text.slice(0, offset).split("\n").length}: ${why}`);
+  if (text.includes("\0")) {
+    throw refusal("it mixes encodings. Save it as UTF-8.", text.indexOf("\0"));
+  }
+  for (take(BLANKS_AND_COMMENTS); at < text.length; take(BLANKS_AND_COMMENTS)) {
+    const [name, gap] = take(NAME);
+    if (name === undefined) throw refusal("expected NAME=value, or a comment that begins with #.");
+    const raw = take(QUOTED)[0] ?? take(UNQUOTED)[0];
+    if (raw === undefined) {
+      throw refusal(
+        `the value of ${name} must end with the quote that opens it, and cannot contain that quote.`,
+      );
+    }
+    variables.set(name, unquoted(raw));
+    if (text[at] === "#" && /[^\s"'`]$/.test(`=${gap}${raw}`)) {
+      warnings.push(`${what}: the value of ${name} ends at its #. Quote it to keep the rest.`);
+    }
+    if (!raw.startsWith("'") && /\$\{?[A-Za-z_]/.test(raw)) {
+      warnings.push(
+        `${what}: the $ in ${name} is not expanded. Write the value out, or use single quotes.`,
+      );
+    }
+  }
+  return { variables, warnings };
+}
+
+function unquoted(raw: string): string {
+  if (raw.startsWith('"')) return raw.slice(1, -1).replaceAll("\\n", "\n");
+  return /^['`]/.test(raw) ? raw.slice(1, -1) : raw.trim();
+}
