@@ -1,5 +1,6 @@
+import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { makePlace, PROCESSES_MS } from "./command.ts";
@@ -51,4 +52,22 @@ test("enqueue --wait: says that nobody works on the task, and how to start a wor
   const waits = place.start("enqueue", "disk.scan", "--wait");
   const said = await waits.line("stderr", (line) => line.includes("nobody works"));
   expect(said).toContain(`no worker runs on ${place.store}. Start one: npx etask worker`);
+});
+
+test("embedded store: Git ignores it, also one from before, but never files of the user", async () => {
+  await using place = await makePlace();
+  const git = (...args: string[]) =>
+    execFileSync("git", args, { cwd: place.directory, encoding: "utf8", stdio: "pipe" });
+  const untracked = async () => {
+    await place.etask("enqueue", "disk.scan");
+    return git("ls-files", "--others", "--exclude-standard");
+  };
+  const ignoreFile = join(place.directory, "store/.gitignore");
+  git("init");
+  expect(await untracked()).toBe("");
+  await rm(ignoreFile);
+  expect(await untracked()).toBe("");
+  await rm(ignoreFile);
+  await writeFile(join(place.directory, "store/notes.md"), "");
+  expect(await untracked()).toContain("store/notes.md");
 });

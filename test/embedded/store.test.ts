@@ -61,6 +61,7 @@ describe("embedded store, opening", () => {
     assert.equal(second.url, "embedded:./x");
     assert.equal((await second.get("a"))?.modRevision, at);
     assert.deepEqual((await readdir(directory)).sort(), [
+      ".gitignore",
       "etask.gate",
       "etask.gate-lock",
       "etask.mdb",

@@ -7,7 +7,9 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  rmSync,
   statSync,
+  writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Random } from "../../base/random.ts";
@@ -37,6 +39,9 @@ const FORMAT_NAME = "etask embedded store";
 /** Present in the root of every new ext4 volume. */
 const VOLUME_FOLDER = "lost+found";
 
+const IGNORE_FILE = ".gitignore";
+const STORE_FILES = [DATA_FILE, LOCK_FILE, GATE_FILE, GATE_LOCK_FILE, NOTICE_FILE];
+
 /**
  * Opens the store's tables in a directory, creating both if they are missing.
  *
@@ -55,6 +60,7 @@ export function openDirectory(directory: string, random: Random): Tables {
     const tables = refusing(directory, () => openTables(file));
     snapshot(tables, () => requireWhole(tables));
     requireFormat(directory, tables, random);
+    keepOutOfGit(directory);
     if (made) [directory, dirname(directory)].forEach(syncDirectory);
     return tables;
   } catch (error) {
@@ -68,9 +74,7 @@ function prepareDirectory(directory: string): boolean {
   return refusing(directory, () => {
     makeDirectory(directory);
     const files = readdirSync(directory);
-    const ours = [DATA_FILE, LOCK_FILE, GATE_FILE, GATE_LOCK_FILE, NOTICE_FILE];
-    const known = [...ours, VOLUME_FOLDER];
-    const foreign = files.find((file) => !known.includes(file) && !file.startsWith(ROOM_FILE));
+    const foreign = files.find(isForeign);
     if (foreign !== undefined && !files.includes(DATA_FILE)) {
       throw new StoreRefusedError(
         `${directory} holds other files (${foreign}) and no etask store. ` +
@@ -78,11 +82,32 @@ function prepareDirectory(directory: string): boolean {
       );
     }
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
-    for (const file of files.filter((file) => ours.includes(file))) {
+    for (const file of files.filter((file) => STORE_FILES.includes(file))) {
       accessSync(join(directory, file), constants.R_OK | constants.W_OK);
     }
     return !files.includes(DATA_FILE);
   });
+}
+
+function isForeign(file: string): boolean {
+  const known = [...STORE_FILES, IGNORE_FILE, VOLUME_FOLDER];
+  return !known.includes(file) && !file.startsWith(ROOM_FILE);
+}
+
+/**
+ * Hides the store from Git, unless the directory also holds files of the user. Comes after the data
+ * file, without which earlier versions refuse a directory that has a `.gitignore`.
+ */
+function keepOutOfGit(directory: string): void {
+  const files = readdirSync(directory);
+  if (files.includes(IGNORE_FILE) || files.some(isForeign)) return;
+  const path = join(directory, IGNORE_FILE);
+  try {
+    writeFileSync(path, "# Created by etask.\n*\n");
+  } catch {
+    // A store on a full disk must still open. The next opening tries again.
+    rmSync(path, { force: true });
+  }
 }
 
 /**
