@@ -1,7 +1,11 @@
 /** Which store an app uses. */
+
+import { existsSync, realpathSync } from "node:fs";
+import { dirname, isAbsolute, resolve, sep } from "node:path";
 import { InvalidOptionsError } from "./base/errors.ts";
 import { shown } from "./base/options.ts";
-import { projectStoreUrl } from "./store/project-store.ts";
+import { shellWord } from "./base/shell-word.ts";
+import { projectRoot, projectStoreUrl } from "./store/project-store.ts";
 import type { Store } from "./store/store.ts";
 import { parseStoreUrl, StoreUrlError } from "./store/store-url.ts";
 
@@ -18,6 +22,52 @@ function defaultStore(): string {
     // The working directory was deleted. A program that names its store needs no default.
     return "embedded:./.etask";
   }
+}
+
+/**
+ * The default store of a command that loads `module`: {@link DEFAULT_STORE}, unless the working
+ * directory has neither a project nor a store, as under a supervisor. Then it is the module's.
+ */
+export function defaultStoreFor(module: string): string {
+  const own = directoryOf(DEFAULT_STORE);
+  if (existsSync(own) || projectRoot(dirname(own)) !== undefined) return DEFAULT_STORE;
+  return storeOfModule(module) ?? DEFAULT_STORE;
+}
+
+/**
+ * A warning if the store at `url` was found from the working directory, and a process that starts
+ * in the project of `module` would use another one.
+ */
+export function otherStoreWarning(url: string, module: string): string | undefined {
+  const location = parseStoreUrl(url);
+  if (location.driver !== "embedded") return undefined;
+  const isDefault = url === DEFAULT_STORE;
+  if (!isDefault && isAbsolute(location.directory)) return undefined;
+  const modules = storeOfModule(module);
+  if (modules === undefined) return undefined;
+  const used = resolve(location.directory);
+  const found = directoryOf(modules);
+  const other = isDefault ? found : resolve(dirname(found), location.directory);
+  // A package.json below this project, as in a build's output, does not make another project.
+  const isOtherProject = isDefault && !other.startsWith(dirname(used) + sep);
+  if (other === used || !(isOtherProject || existsSync(other))) return undefined;
+  return (
+    `Using the store ${used} of the working directory, but the project of ${module} uses ` +
+    `${other}. Name the right one: ETASK_STORE=${shellWord(`embedded:${other}`)}`
+  );
+}
+
+/** `undefined` if the module is missing, or has neither a project nor a store around it. */
+function storeOfModule(module: string): string | undefined {
+  if (!existsSync(module)) return undefined;
+  // An installed package belongs to the project that installed it.
+  const [folder = ""] = `${dirname(realpathSync(module))}${sep}`.split(`${sep}node_modules${sep}`);
+  const url = projectStoreUrl(folder);
+  return projectRoot(folder) !== undefined || existsSync(directoryOf(url)) ? url : undefined;
+}
+
+function directoryOf(embeddedUrl: string): string {
+  return embeddedUrl.slice("embedded:".length);
 }
 
 /** @throws StoreUrlError (`STORE_URL`) naming the variable. */

@@ -2,6 +2,7 @@ import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { Option } from "commander";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { expandHome } from "../base/home-path.ts";
 import { shown } from "../base/options.ts";
 import { wholeNumber } from "../base/whole-number.ts";
 import type { AtOption, IfRevision } from "../index.ts";
@@ -22,7 +23,7 @@ export function atOption(): Option {
 
 /** `--at` of commands that read; see {@link atOf}. */
 export function pastOption(): Option {
-  return new Option("--at <time>", "the state at a time: 5m ago, a date, or a revision");
+  return new Option("--at <moment>", "the state at a time: 5m ago, a date, or a revision");
 }
 
 /** Converts `--at` to the option of the API. */
@@ -116,7 +117,7 @@ async function adviceFor(given: string): Promise<string | undefined> {
 
 async function readFile(path: string): Promise<Uint8Array> {
   try {
-    await using file = await open(resolve(path));
+    await using file = await open(resolve(expandHome(path)));
     return await readAll(path, file.createReadStream({ autoClose: false }));
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;

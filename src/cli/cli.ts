@@ -1,5 +1,6 @@
 import { readdirSync } from "node:fs";
-import { type App, type AppOptions, createApp, DEFAULT_STORE } from "../app.ts";
+import { type App, type AppOptions, createApp } from "../app.ts";
+import { DEFAULT_STORE, defaultStoreFor, otherStoreWarning } from "../app-store.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Logger } from "../base/event-log.ts";
@@ -25,14 +26,21 @@ export interface GlobalOptions {
   readonly store?: string;
 }
 
+/** The options that decide which store a command uses. */
+export interface StoreChoice extends GlobalOptions {
+  /** The app module. */
+  readonly app?: string;
+}
+
 /**
  * The URL of the store that the command uses.
  *
  * @throws StoreUrlError (`STORE_URL`) when it is malformed.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for `memory:`, which would end with the command.
  */
-export function storeUrlOf({ env }: Cli, { store }: GlobalOptions): string {
-  const url = store ?? (env.ETASK_STORE || DEFAULT_STORE);
+export function storeUrlOf({ env }: Cli, { store, app }: StoreChoice): string {
+  const url =
+    store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
   if (parseStoreUrl(url).driver !== "memory") return url;
   throw new InvalidOptionsError(
     "memory: is a store within one process and would end with this command; " +
@@ -40,8 +48,14 @@ export function storeUrlOf({ env }: Cli, { store }: GlobalOptions): string {
   );
 }
 
+/** A warning if the project of `--app` uses another store than the one at `url`. */
+export function storeWarningOf(url: string, { store, app }: StoreChoice): string | undefined {
+  // A path in `--store` is relative to the working directory, like any other argument.
+  return store === undefined && app !== undefined ? otherStoreWarning(url, app) : undefined;
+}
+
 /** The store that a command opens, and whether it only reads. */
-export interface StoreUse extends GlobalOptions {
+export interface StoreUse extends StoreChoice {
   /** The command only reads: a missing store counts as empty and is not created. */
   readonly reads?: boolean;
 }
@@ -51,7 +65,7 @@ export function isMissing(url: string): boolean {
   const location = parseStoreUrl(url);
   if (location.driver !== "embedded") return false;
   try {
-    return readdirSync(location.directory).length === 0;
+    return readdirSync(location.directory).every((file) => file === ".gitignore");
   } catch (error) {
     // Any other problem with the directory is reported when the store is opened.
     return (error as NodeJS.ErrnoException).code === "ENOENT";
@@ -65,6 +79,8 @@ export async function withStore<T>(
   use: (store: Store) => Promise<T>,
 ): Promise<T> {
   const url = storeUrlOf(cli, options);
+  const warning = storeWarningOf(url, options);
+  if (warning !== undefined) cli.output.note(warning);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
   const store = await openStore(options.reads && isMissing(url) ? "memory:" : url, {
     inline: true,

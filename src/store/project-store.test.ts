@@ -56,3 +56,9 @@ test("project store: a file with that name and an invalid package.json do no har
   writeFileSync(join(home, "shop/package.json"), "{");
   expect(storeFrom("shop/src")).toBe("shop/.etask");
 });
+
+test("project store: a workspace is found although its package.json has a byte-order mark", () => {
+  storeFrom("mono/api", "mono/api/package.json");
+  writeFileSync(join(home, "mono/package.json"), '\ufeff{ "workspaces": ["api"] }\r\n');
+  expect(storeFrom("mono/api")).toBe("mono/.etask");
+});

@@ -19,6 +19,11 @@ export function projectStoreUrl(folder: string): string {
   return `embedded:${found ?? join(root ?? resolve(folder), DIRECTORY)}`;
 }
 
+/** The root of the project around `folder`; `undefined` if there is no `package.json` above it. */
+export function projectRoot(folder: string): string | undefined {
+  return rootOf(upwards(resolve(folder)));
+}
+
 function upwards(from: string): readonly string[] {
   const above = dirname(from);
   return above === from ? [from] : [from, ...upwards(above)];
@@ -34,7 +39,9 @@ function rootOf(folders: readonly string[]): string | undefined {
 function isWorkspace(folder: string): boolean {
   if (existsSync(join(folder, "pnpm-workspace.yaml"))) return true;
   try {
-    const manifest: unknown = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+    // Like npm, the decoder drops a byte-order mark.
+    const text = new TextDecoder().decode(readFileSync(join(folder, "package.json")));
+    const manifest: unknown = JSON.parse(text);
     return manifest !== null && typeof manifest === "object" && "workspaces" in manifest;
   } catch {
     return false;

@@ -1,3 +1,4 @@
+import { homedir } from "node:os";
 import { describe, expect, test } from "vitest";
 import { parseStoreUrl, redactStoreUrl, type StoreUrlError } from "./store-url.ts";
 
@@ -14,6 +15,8 @@ const LONGEST = "n".repeat(128);
 
 const good: readonly (readonly [url: string, location: object])[] = [
   ["memory:", { driver: "memory" }],
+  ["embedded:~/q", { driver: "embedded", directory: `${homedir()}/q` }],
+  ["embedded:./~/q", { driver: "embedded", directory: "./~/q" }],
   ["embedded:./.etask", { driver: "embedded", directory: "./.etask" }],
   ["embedded:/var/lib/etask", { driver: "embedded", directory: "/var/lib/etask" }],
   ["embedded:///var/lib/etask", { driver: "embedded", directory: "///var/lib/etask" }],
@@ -46,6 +49,8 @@ const good: readonly (readonly [url: string, location: object])[] = [
   ["etcd://u%3A:p%40%2F%25@h", { ...ETCD, username: "u:", password: "p@/%" }],
   ["etcd://u:p:q@h", { ...ETCD, username: "u", password: "p:q" }],
   ["etcd://u:%C3%A9@h", { ...ETCD, username: "u", password: "é" }],
+  ["etcds://h?ca=~/ca.pem", { ...ETCD, tls: { ...TLS, ca: `${homedir()}/ca.pem` } }],
+  ["etcd://h?quota=1.5GiB", { ...ETCD, quotaBytes: 1.5 * 1024 ** 3 }],
   ["etcd://h?quota=1000", { ...ETCD, quotaBytes: 1_000 }],
   ["etcd://h?quota=256MiB", { ...ETCD, quotaBytes: 256 * 1024 ** 2 }],
   ["etcds://h/?quota=8GiB", { ...ETCD, tls: TLS, quotaBytes: 8 * 1024 ** 3 }],
@@ -76,6 +81,11 @@ const bad: readonly (readonly [url: unknown, why: string])[] = [
   ["embedded:", "embedded: needs a directory"],
   ["embedded://data/x", "embedded:data/x is one in the current directory, embedded:/data/x one in"],
   ["embedded:a\0b", "embedded: needs a directory"],
+  ["embedded:~anna/q", "only ~/ is expanded"],
+  ["embedded:$HOME/q", "only ~/ is expanded"],
+  ["embedded:%APPDATA%\\q", "only ~/ is expanded"],
+  ["embedded:./q\r", "begins or ends with white space"],
+  ["embedded: /q", "begins or ends with white space"],
   ["http://h:2379", 'begins with "http:"'],
   ["redis://u:secret@h", 'begins with "redis:"'],
   ["ETCD://h", 'begins with "ETCD:"'],

@@ -1,5 +1,9 @@
+import { existsSync } from "node:fs";
 import { isIPv6 } from "node:net";
+import { resolve } from "node:path";
+import { byteSize, typedSize } from "../base/byte-size.ts";
 import { EtaskError } from "../base/errors.ts";
+import { expandHome } from "../base/home-path.ts";
 import { shown } from "../base/options.ts";
 import { NAMESPACE_LENGTH_MAX } from "./limits.ts";
 
@@ -49,8 +53,6 @@ const NOT_ENCODED =
   "user and password must be percent-encoded, with %40 for @, %2F for / and so on";
 const TLS_PARAMETERS = ["ca", "cert", "key", "serverName"];
 const PARAMETERS = [...TLS_PARAMETERS, "quota"];
-const SIZE = /^(\d{1,15})(KiB|MiB|GiB)?$/;
-const UNITS = ["KiB", "MiB", "GiB"];
 
 /**
  * @throws StoreUrlError (`STORE_URL`) saying what is wrong and which forms are allowed.
@@ -64,9 +66,7 @@ export function parseStoreUrl(url: string): StoreLocation {
       if (rest === "") return { driver: "memory" };
       throw malformed("nothing may follow memory:");
     case "embedded:":
-      if (/^\/\/[^/]/.test(rest)) throw malformed(twoSlashes(rest.slice(2)));
-      if (rest !== "" && !rest.includes("\0")) return { driver: "embedded", directory: rest };
-      throw malformed("embedded: needs a directory, as in embedded:./.etask");
+      return { driver: "embedded", directory: directoryOf(rest) };
     case "etcd:":
     case "etcds:":
       return parseEtcdUrl(scheme, rest);
@@ -77,12 +77,35 @@ export function parseStoreUrl(url: string): StoreLocation {
   }
 }
 
-/** The URL is ambiguous, and a store in the wrong place would silently be an empty one. */
-function twoSlashes(path: string): string {
-  return (
-    `after embedded: comes a directory, without //: embedded:${path} is one in the current ` +
-    `directory, embedded:/${path} one in the root of the file system`
-  );
+/** Refuses what is ambiguous, because a store in the wrong place would silently be an empty one. */
+function directoryOf(path: string): string {
+  if (path === "" || path.includes("\0")) {
+    throw malformed("embedded: needs a directory, as in embedded:./.etask");
+  }
+  if (/^\/\/[^/]/.test(path)) {
+    throw malformed(
+      `after embedded: comes a directory, without //: embedded:${path.slice(2)} is one in the ` +
+        `current directory, embedded:${path.slice(1)} one in the root of the file system`,
+    );
+  }
+  if (path !== path.trim()) {
+    throw malformed(
+      `the directory ${shown(path)} begins or ends with white space; remove it, or put ./ before ` +
+        "and / after the name",
+    );
+  }
+  const expanded = expandHome(path);
+  const literally = `for a folder of that name, write embedded:./${path}`;
+  if (/^(~|\$[{A-Za-z_]|%\w+%)/.test(expanded)) {
+    throw malformed(`only ~/ is expanded in ${shown(path)}; write the path out or, ${literally}`);
+  }
+  // Earlier versions did not expand the tilde, and their tasks must not be left behind unnoticed.
+  if (expanded !== path && existsSync(path)) {
+    throw malformed(
+      `${path} means ${expanded}, but ${resolve(path)} exists, too; move it there or, ${literally}`,
+    );
+  }
+  return expanded;
 }
 
 /** The URL for display and logs: without user and password, also if it is malformed. */
@@ -131,7 +154,7 @@ function etcdLocation([, scheme, userInfo, hosts, path, query]: RegExpExecArray)
   if (scheme === "etcd" && TLS_PARAMETERS.some((name) => parameters.has(name))) {
     throw malformed("parameters for TLS need the scheme etcds:");
   }
-  const file = (name: string) => parameters.get(name) ?? undefined;
+  const file = (name: string) => expandHome(parameters.get(name) ?? "") || undefined;
   if ((file("cert") === undefined) !== (file("key") === undefined)) {
     throw malformed("cert and key must be given together");
   }
@@ -142,7 +165,12 @@ function etcdLocation([, scheme, userInfo, hosts, path, query]: RegExpExecArray)
     ...credentials(userInfo),
     tls:
       scheme === "etcds"
-        ? { ca: file("ca"), cert: file("cert"), key: file("key"), serverName: file("serverName") }
+        ? {
+            ca: file("ca"),
+            cert: file("cert"),
+            key: file("key"),
+            serverName: parameters.get("serverName") ?? undefined,
+          }
         : undefined,
     quotaBytes: quotaOf(parameters.get("quota")),
   };
@@ -150,10 +178,13 @@ function etcdLocation([, scheme, userInfo, hosts, path, query]: RegExpExecArray)
 
 function quotaOf(text: string | null): number | undefined {
   if (text === null) return undefined;
-  const [, digits, unit = ""] = SIZE.exec(text) ?? [];
-  const bytes = Number(digits) * 1024 ** (UNITS.indexOf(unit) + 1);
-  if (bytes > 0 && Number.isSafeInteger(bytes)) return bytes;
-  throw malformed(`quota must be a number of bytes, or one of KiB, MiB or GiB; got ${shown(text)}`);
+  try {
+    return byteSize("quota", typedSize(text), 1, Number.MAX_SAFE_INTEGER);
+  } catch {
+    throw malformed(
+      `quota must be a number of bytes, or one of KiB, MiB or GiB; got ${shown(text)}`,
+    );
+  }
 }
 
 function endpoint(text: string): { host: string; port: number } {

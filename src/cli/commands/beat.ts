@@ -4,7 +4,7 @@ import { aborted } from "../../base/aborted.ts";
 import type { BeatOptions } from "../../index.ts";
 import { loadApp } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";
-import { type Cli, type GlobalOptions, storeUrlOf } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeUrlOf, storeWarningOf } from "../cli.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -54,10 +54,12 @@ export function addBeat(program: Command, cli: Cli): void {
 
 async function runBeat(cli: Cli, options: Options): Promise<void> {
   const store = storeUrlOf(cli, options);
+  const warning = storeWarningOf(store, options);
   const beatOptions = beatOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   const module = options.app === undefined ? {} : await loadApp(options.app);
   const { log, logger } = await startLog(cli.output, options.logLevel);
+  if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
   await using app = await createApp({ store, ...module, beat: beatOptions, logger });
   const beat = app.createBeat();

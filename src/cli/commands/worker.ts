@@ -1,10 +1,10 @@
 import { type Command, Option } from "commander";
-import { createApp } from "../../app.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
+import { createApp, DEFAULT_STORE } from "../../app.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { loadApp } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
-import { type Cli, type GlobalOptions, storeUrlOf } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeUrlOf, storeWarningOf } from "../cli.ts";
+import { readEnvFile } from "../env-file.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -84,12 +84,16 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
     await watchFiles(cli, envFile, drain === undefined ? ["--drain", "0"] : []);
     return;
   }
-  for (const file of envFile) loadVariables(file);
+  for (const file of envFile) await loadVariables(cli, file);
   const store = storeUrlOf(cli, options);
+  const warning = storeWarningOf(store, options);
+  // An app that the module creates without naming a store gets the worker's default, too.
+  if (options.store === undefined && store !== DEFAULT_STORE) process.env.ETASK_STORE = store;
   const workerOptions = workerOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   const module = await loadApp(options.app);
   const { log, logger } = await startLog(cli.output, options.logLevel);
+  if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
   await using app = await createApp({ store, ...module, beat: options.beat, logger });
   const worker = app.createWorker(workerOptions);
@@ -98,14 +102,10 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when the file cannot be read. */
-function loadVariables(file: string): void {
-  try {
-    process.loadEnvFile(file);
-  } catch (error) {
-    const why =
-      (error as NodeJS.ErrnoException).code === "ENOENT" ? "does not exist" : String(error);
-    throw new InvalidOptionsError(`The file ${file} of --env-file ${why}.`, { cause: error });
-  }
+async function loadVariables({ output }: Cli, file: string): Promise<void> {
+  const { variables, warnings } = await readEnvFile(file);
+  for (const warning of warnings) output.note(warning);
+  for (const [name, value] of variables) process.env[name] ??= value;
 }
 
 function workerOptionsOf({
