@@ -1,9 +1,15 @@
 import type { App } from "./app.ts";
-import { DEFAULT_STORE, requireStore, storeOfEnvironment } from "./app-store.ts";
+import {
+  DEFAULT_STORE,
+  programStoreWarning,
+  requireStore,
+  storeOfEnvironment,
+} from "./app-store.ts";
+import { type ByteSize, wholeBytes } from "./base/byte-size.ts";
 import { type Clock, systemClock } from "./base/clock.ts";
 import { InvalidOptionsError } from "./base/errors.ts";
 import { consoleLogger, type Logger } from "./base/event-log.ts";
-import { requireInteger, requireKnownKeys, shown } from "./base/options.ts";
+import { requireKnownKeys, shown } from "./base/options.ts";
 import { PAYLOAD_BYTES_MAX } from "./base/payload.ts";
 import { type Random, systemRandom } from "./base/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "./beat/beat-options.ts";
@@ -37,7 +43,7 @@ export interface AppOptions {
    */
   readonly beat?: boolean | BeatOptions;
   /** Maximum size of an input or a result as JSON. Default 256 KiB, at most 1 MiB. */
-  readonly payloadBytesMax?: number;
+  readonly payloadBytesMax?: ByteSize;
   /**
    * Receives the events of this process, such as failed attempts and tasks that no worker takes;
    * `false` turns this off. Default: warnings and errors go to the console.
@@ -100,7 +106,7 @@ export function appPlanOf(options: AppOptions): AppPlan {
   requireDeclared(schedules);
   requireTaskName(name, "name");
   const registry = new Registry(requireTasks(options.tasks ?? []));
-  const payloadBytesMax = requireInteger(
+  const payloadBytesMax = wholeBytes(
     "payloadBytesMax",
     options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT,
     1,
@@ -110,6 +116,8 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const middleware = middlewareOf(options);
   const given = requireStore(options.store ?? storeOfEnvironment());
   const logger = loggerOf(options.logger);
+  const warning = options.store === undefined ? programStoreWarning() : undefined;
+  if (warning !== undefined && logger) logger.warn?.(warning, {});
   const world = { clock, random, payloadBytesMax, beat, middleware };
   return { ...world, name, schedules, registry, telemetry, given, logger };
 }

@@ -57,6 +57,15 @@ export function otherStoreWarning(url: string, module: string): string | undefin
   );
 }
 
+/** {@link otherStoreWarning} for the script that Node was started with, unless a package has it. */
+export function programStoreWarning(): string | undefined {
+  const [, script = ""] = process.argv;
+  if (!existsSync(script) || realpathSync(script).includes(`${sep}node_modules${sep}`)) {
+    return undefined;
+  }
+  return otherStoreWarning(storeOfEnvironment(), script);
+}
+
 /** `undefined` if the module is missing, or has neither a project nor a store around it. */
 function storeOfModule(module: string): string | undefined {
   if (!existsSync(module)) return undefined;

@@ -116,7 +116,13 @@ export {
   batched,
 } from "./task/batch.ts";
 export type { BatchLimits, BatchOptions } from "./task/batch-limits.ts";
-export type { ClaimOptions, DebounceOptions, KeyOf, ThrottleOptions } from "./task/claim.ts";
+export type {
+  ClaimOptions,
+  DebounceOptions,
+  KeyOf,
+  ThrottleOptions,
+  UniqueOptions,
+} from "./task/claim.ts";
 export type { TaskContext } from "./task/context.ts";
 export type {
   CancelOptions,

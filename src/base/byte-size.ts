@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "./errors.ts";
-import { shown } from "./options.ts";
+import { requireInteger, shown } from "./options.ts";
 
 /** Bytes, or a number with a unit: `"64KiB"`, `"256MiB"`, `"1.5GiB"`. */
 export type ByteSize = number | string;
@@ -24,6 +24,11 @@ export function byteSize(option: string, given: ByteSize, min: number, max: numb
       `such as "64KiB", "256MiB" or "1.5GiB"; got ${shown(given)}.` +
       (typeof given === "string" ? adviceFor(given.trim()) : ""),
   );
+}
+
+/** {@link byteSize} for options that count exact bytes: a number must be a whole one. */
+export function wholeBytes(option: string, given: ByteSize, min: number, max: number): number {
+  return (typeof given === "string" ? byteSize : requireInteger)(option, given, min, max);
 }
 
 function parseSize(text: string): number | undefined {

@@ -17,10 +17,11 @@ import { addTasks } from "./commands/tasks.ts";
 import { addWorker } from "./commands/worker.ts";
 import { addWorkers } from "./commands/workers.ts";
 import { EXIT, reportFailure } from "./failure.ts";
+import { impliedUnits } from "./implied-units.ts";
 import { usageOf } from "./usage.ts";
 
 const EXAMPLES = `
-Durations are milliseconds or text such as 250ms, 30s, 5m, 2h.
+Durations are milliseconds or text such as 250ms, 30s, 5min, 1h30m, "3 days".
 
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the store cannot be used.
 
@@ -41,6 +42,9 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
       command = next;
     });
   }
+  program.hook("preAction", (_, action) => {
+    for (const note of impliedUnits(action)) cli.output.note(note);
+  });
   try {
     await program.parseAsync(spelledOut(program, args), { from: "user" });
     return cli.exitCode;

@@ -11,7 +11,7 @@
  */
 import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys, requireOneOf, shown } from "../base/options.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/options.ts";
 import { del, type Write } from "../store/part.ts";
 import { CLAIM_KINDS, type ClaimKind, claimKey } from "./claim-keys.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "./key-text.ts";
@@ -23,15 +23,15 @@ import type { SpecRecord } from "./records.ts";
  */
 export type KeyOf<In> = string | ((input: In) => string | undefined);
 
-/** One running task per key, and at most one more that starts after it. */
-export interface OnceMoreOptions<In = never> {
+/** One task per key; the long form of `unique: key`. */
+export interface UniqueOptions<In = never> {
   /** Calls with the same task name and key share a task. */
   readonly key: KeyOf<In>;
   /**
    * A call that comes while the task runs creates one more, which starts when the first has ended,
-   * with the input of the last call.
+   * with the input of the last call. Default false.
    */
-  readonly again: true;
+  readonly again?: boolean;
 }
 
 /** At most one task in a period. */
@@ -63,7 +63,7 @@ export interface ClaimOptions<In = never> {
    * While a task with this key waits or runs, `delay()` returns its handle and creates none. With
    * `again`, calls while it runs create one more task, which starts after it.
    */
-  readonly unique?: KeyOf<In> | OnceMoreOptions<In>;
+  readonly unique?: KeyOf<In> | UniqueOptions<In>;
   /** For a period after a task was created, `delay()` returns its handle and creates none. */
   readonly throttle?: ThrottleOptions<In>;
   /** While the task of an earlier call waits, `delay()` postpones it and creates none. */
@@ -169,9 +169,8 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
   switch (kind) {
     case "unique": {
       if (typeof unique !== "object") return { kind, key: unique };
-      const { key, again } = known("unique", unique, ["key", "again"]);
-      if (again === true) return { ...ONCE_MORE, key };
-      throw new InvalidOptionsError(`unique.again must be true; got ${shown(again)}.`);
+      const { key, again = false } = known("unique", unique, ["key", "again"]);
+      return requireBoolean("unique.again", again) ? { ...ONCE_MORE, key } : { kind, key };
     }
     case "throttle": {
       const { key, per } = known("throttle", throttle, ["key", "per"]);

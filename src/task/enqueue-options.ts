@@ -6,8 +6,8 @@ import {
   type ClaimOptions,
   checkClaims,
   type DebounceOptions,
-  type OnceMoreOptions,
   type ThrottleOptions,
+  type UniqueOptions,
 } from "./claim.ts";
 import { requireTaskHeaders, type TaskHeaders } from "./headers.ts";
 import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
@@ -101,7 +101,7 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   readonly at?: Instant;
   /** The task expires if it has not started by then. Must be in the future and after `at`. */
   readonly expiresAt?: Instant;
-  readonly unique?: string | (OnceMoreOptions & { readonly key: string });
+  readonly unique?: string | (UniqueOptions & { readonly key: string });
   readonly throttle?: ThrottleOptions & { readonly key: string };
   readonly debounce?: DebounceOptions & { readonly key: string };
   /** Replaces the definition's limits; `false` means none. */

@@ -41,7 +41,7 @@ export interface LimitOptions<In = never> {
   readonly running?: number;
   /** Most tasks that have started and not ended; one that sleeps or waits for a retry counts. */
   readonly unfinished?: number;
-  /** Most starts within a period, such as `"100/min"`; each attempt counts. From 100 ms to 1 day. */
+  /** Most starts within a period, as in `"100/min"`; each attempt counts. From 100 ms to 1 day. */
   readonly starts?: string;
   /**
    * Tasks per turn: keys take turns, and each starts this many in a row. Does not limit how many

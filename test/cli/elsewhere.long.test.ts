@@ -1,8 +1,10 @@
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test, vi } from "vitest";
+import { ROOT } from "../../scripts/setup.mjs";
 import { APP, makePlace, type Place, PROCESSES_MS } from "./command.ts";
 
 vi.setConfig({ testTimeout: PROCESSES_MS });
@@ -71,4 +73,16 @@ test("worker: its JSON log escapes what a terminal would obey", async () => {
   const store = `embedded:${place.directory}/a\u009b2J\u2028b`;
   const worker = place.start("worker", "--app", APP, "--store", store);
   expect(await worker.line("stdout", isStart)).toContain("a\\u009b2J\\u2028b");
+});
+
+test("program: warns if it is started outside its project, and only then", async () => {
+  await using place = await makePlace();
+  const { shop, home } = await makeShop(place);
+  const script = join(shop, "program.mjs");
+  const etask = JSON.stringify(pathToFileURL(join(ROOT, "dist/index.js")));
+  await writeFile(script, `import { createApp } from ${etask}; await (await createApp()).close();`);
+  const said = (cwd: string) =>
+    spawnSync(process.execPath, [script], { cwd, env: {}, encoding: "utf8" }).stderr;
+  expect(said(shop)).toBe("");
+  expect(said(home)).toContain(`ETASK_STORE=embedded:${shop}/.etask`);
 });

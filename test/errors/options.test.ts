@@ -143,7 +143,12 @@ describe("numbers", () => {
     expect(await app.broker.workers()).toMatchObject([{ concurrency }]);
   });
 
-  test.each([0, -1, 1.5, 1_048_577, "1"])("payloadBytesMax %o is refused", async (value) => {
+  test.each(["1", "2MiB"])("payloadBytesMax %o is refused", async (payloadBytesMax) => {
+    const open = () => createApp({ store: "memory:", payloadBytesMax });
+    await expectInvalid(undefined, open, "payloadBytesMax must be from 1 B to 1 MiB");
+  });
+
+  test.each([0, -1, 1.5, 1_048_577])("payloadBytesMax %o is refused", async (value) => {
     const payloadBytesMax = unchecked(value);
     const words = ["payloadBytesMax must be a whole number from 1 to 1048576"];
     await expectInvalid(
@@ -199,12 +204,12 @@ describe("durations", () => {
   const malformed = [
     "",
     "5",
-    "5 minutes",
+    "5 months",
     "5x",
     "m",
     "-5m",
     "1e3ms",
-    "5m 3s",
+    "5m 3",
     "٥m",
     {},
     [],

@@ -75,8 +75,8 @@ test("unique: what has failed is not put over what was called for later", async 
 });
 
 test("unique: what is to run once more must say so rightly", () => {
-  const unique = { key: "a", again: false } as never;
+  const unique = { key: "a", again: "yes" } as never;
   expect(() => defineTask({ name: "n", unique, run: () => 1 })).toThrow(
-    "unique.again must be true; got false.",
+    'unique.again must be true or false; got "yes".',
   );
 });

@@ -1,3 +1,4 @@
+import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
 import type { Duration } from "../../base/duration.ts";
 import { requireInteger, requireKnownKeys, requireOneOf } from "../../base/options.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
@@ -32,7 +33,7 @@ export interface QueueOptions {
     /** 0 to 10 million. */
     readonly count?: number | null;
     /** 0 to 1 TiB. */
-    readonly bytes?: number | null;
+    readonly bytes?: ByteSize | null;
   } | null;
 }
 
@@ -114,7 +115,7 @@ function resolveKeep(keep: NonNullable<QueueOptions["keep"]>) {
   requireKnownKeys("keep", keep, ["count", "bytes"]);
   return {
     count: resolved(keep.count, (count) => requireInteger("keep.count", count, 0, COUNT_MAX)),
-    bytes: resolved(keep.bytes, (bytes) => requireInteger("keep.bytes", bytes, 0, BYTES_MAX)),
+    bytes: resolved(keep.bytes, (bytes) => wholeBytes("keep.bytes", bytes, 0, BYTES_MAX)),
   };
 }
 

@@ -1,4 +1,5 @@
 import { type Command, Option } from "commander";
+import { typedSize } from "../../base/byte-size.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { QueueOptions, StoredRetryOptions } from "../../index.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
@@ -60,7 +61,7 @@ export function addQueuesSet(queues: Command, cli: Cli): void {
     )
     .option("--concurrency <n>", "at most this many of its tasks at once per worker")
     .option("--keep-count <n>", "how many ended tasks are kept, whatever their age")
-    .option("--keep-bytes <n>", "how many bytes of ended tasks are kept")
+    .option("--keep-bytes <size>", "how many bytes of ended tasks are kept, as in 64MiB")
     .addHelpText("after", EXAMPLES)
     .action((queue: string, _options, command: Command) =>
       set(cli, queue, command.optsWithGlobals<SetArguments>()),
@@ -82,7 +83,7 @@ function queueOptionsOf(given: SetArguments): QueueOptions {
   const retention = retentionOf(given);
   const keep = {
     ...(keepCount !== undefined && { count: numberOrNull("--keep-count", keepCount) }),
-    ...(keepBytes !== undefined && { bytes: numberOrNull("--keep-bytes", keepBytes) }),
+    ...(keepBytes !== undefined && { bytes: keepBytes === NONE ? null : typedSize(keepBytes) }),
   };
   return {
     ...(retry !== undefined && { retry }),

@@ -1,4 +1,5 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
@@ -38,7 +39,7 @@ export interface CommandLimits {
   /** CPU time; the process gets SIGXCPU after that. From 1 to 31,536,000. */
   readonly cpuSeconds?: number;
   /** Writable memory, from 1 MiB. Linux only; elsewhere the attempt fails for good. */
-  readonly memoryBytes?: number;
+  readonly memoryBytes?: ByteSize;
   /** From 16 to 1,048,576. */
   readonly openFiles?: number;
 }
@@ -86,7 +87,7 @@ export interface CommandTaskOptions<Parsed, In>
    * How many bytes to keep of the end of each stream. Default 256 KiB, or 16 KiB without `result`;
    * at most 16 MiB.
    */
-  readonly outputBytesMax?: number;
+  readonly outputBytesMax?: ByteSize;
   /**
    * How the program reports progress: a pattern whose first group is the percentage, or lines of
    * JSON on standard output, `{ "progress": 42, "detail": … }`, which then appear neither in the
@@ -151,12 +152,7 @@ export function resolveCommandOptions<Parsed, In>(
     cwd: cwd === undefined ? undefined : requireArgument("cwd", cwd),
     env: resolveEnvironment(env),
     result,
-    outputBytesMax: requireInteger(
-      "outputBytesMax",
-      outputBytesMax ?? bytesDefault,
-      1,
-      BYTES_LIMIT,
-    ),
+    outputBytesMax: wholeBytes("outputBytesMax", outputBytesMax ?? bytesDefault, 1, BYTES_LIMIT),
     progress: resolveProgress(progress),
     exitCodes: resolveExitCodes(exitCodes),
     killGraceMs: durationMs("killGrace", killGrace ?? "5s", 0, 600_000),
@@ -268,7 +264,10 @@ function resolveLimits(given: CommandLimits): ProcessLimits {
       : requireInteger(`limits.${option}`, given[option], min, max);
   return {
     cpuSeconds: limit("cpuSeconds", 1, YEAR_SECONDS),
-    memoryBytes: limit("memoryBytes", 1_048_576, 2 ** 50),
+    memoryBytes:
+      given.memoryBytes === undefined
+        ? undefined
+        : wholeBytes("limits.memoryBytes", given.memoryBytes, 1_048_576, 2 ** 50),
     openFiles: limit("openFiles", 16, 1_048_576),
   };
 }

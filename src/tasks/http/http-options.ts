@@ -1,5 +1,6 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import {
@@ -53,7 +54,7 @@ export interface HttpTaskOptions<Parsed, Out, In>
   /** Most redirects that are followed. Default 5, at most 20. */
   readonly redirects?: number;
   /** Largest response body. Default 1 MiB, at most 16 MiB. */
-  readonly responseBytesMax?: number;
+  readonly responseBytesMax?: ByteSize;
   /**
    * Longest silence of the server, before and during its answer. Default 5 minutes, at most a day.
    * The option `timeout` limits the whole attempt.
@@ -141,7 +142,7 @@ export function resolveHttpOptions<Parsed, Out, In>(
     guard: createAddressGuard(typeof allowPrivate === "boolean" ? [] : allowPrivate),
     allowAll: allowPrivate === true,
     redirects: requireInteger("redirects", redirects ?? 5, 0, REDIRECTS_LIMIT),
-    responseBytesMax: requireInteger(
+    responseBytesMax: wholeBytes(
       "responseBytesMax",
       responseBytesMax ?? RESPONSE_BYTES_DEFAULT,
       1,

@@ -1,0 +1,42 @@
+import type { Command } from "commander";
+import { isDay } from "../base/date.ts";
+import { durationMs, durationText, typedDuration } from "../base/duration.ts";
+
+/** Flags that take a duration. */
+const DURATION = /<duration>$|^--catch-up /;
+/** Flags that take a time in the past: how long ago it was, or a date. */
+const SINCE_OR_UNTIL = /^--(since|until) /;
+/** A decimal point that reads as a thousands separator in many countries. */
+const DOTTED = /^[1-9]\d{0,2}\.\d{3}\s*(ms|s|m|h|d)$/;
+
+/**
+ * Says how the command reads each value that leaves something out: a duration without a unit, or a
+ * date without a time and a zone.
+ */
+export function impliedUnits(command: Command): readonly string[] {
+  return command.options.flatMap((option) => {
+    const value: unknown = command.getOptionValue(option.attributeName());
+    if (typeof value !== "string") return [];
+    const meaning = meaningOf(option.flags, value.trim());
+    return meaning === undefined ? [] : [`${option.long} ${value.trim()} means ${meaning}`];
+  });
+}
+
+function meaningOf(flags: string, text: string): string | undefined {
+  const isPast = SINCE_OR_UNTIL.test(flags);
+  if (isDay(text) && (isPast || flags === "--at <moment>")) {
+    return `${text}T00:00:00Z, the start of that day in UTC.`;
+  }
+  if (!isPast && !DURATION.test(flags)) return undefined;
+  const ago = isPast ? " ago" : "";
+  if (DOTTED.test(text)) {
+    const ms = durationMs(flags, text, 0, Number.MAX_SAFE_INTEGER);
+    return `${durationText(ms)}${ago}: the dot is a decimal point.`;
+  }
+  const ms = typedDuration(text);
+  if (typeof ms !== "number" || ms === 0) return undefined;
+  return (
+    `${durationText(ms)}${ago}: a number without a unit is milliseconds. ` +
+    `For seconds, write ${ms}s.`
+  );
+}
