@@ -1,4 +1,17 @@
-/** Quotes a text as one word of a shell command that people may copy. */
+import { printable } from "./printable.ts";
+
+/**
+ * Quotes a text as one word of a shell command that people may copy. Control characters become
+ * escapes in `$'…'`, so that the word is the same after it was printed.
+ */
 export function shellWord(text: string): string {
-  return /^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  if (/^[\w./:@%+=,-]+$/.test(text)) return text;
+  if (printable(text) === text) return `'${text.replaceAll("'", "'\\''")}'`;
+  return `$'${Array.from(text, escaped).join("")}'`;
+}
+
+function escaped(character: string): string {
+  if (printable(character) === character) return character.replace(/['\\]/, "\\$&");
+  const bytes = new TextEncoder().encode(character);
+  return Array.from(bytes, (byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
 }

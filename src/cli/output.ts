@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { printable } from "../base/printable.ts";
+import { printable, printableJson } from "../base/printable.ts";
 
 /** The part of a stream that the output needs, such as `process.stdout`. */
 export interface CommandOutputStream {
@@ -29,7 +29,8 @@ const STYLES = {
  * The output of all commands. Results go to stdout, as text or as one JSON value per line; notes
  * and errors go to stderr in the same format.
  *
- * Text from tasks is shown without control characters, so that it cannot control the terminal.
+ * Lines, tables, notes and errors are written without control characters, so that users' text
+ * cannot control the terminal, and callers need not know which text is the users'.
  * Colours are used only on a terminal, and not with `NO_COLOR` (https://no-color.org).
  */
 export class Output {
@@ -57,7 +58,7 @@ export class Output {
     this.#json = true;
   }
 
-  /** Writes text that has its own line breaks, such as help. */
+  /** Writes etask's own text as it is, such as help. */
   text(text: string): void {
     this.#world.stdout.write(text);
   }
@@ -67,8 +68,13 @@ export class Output {
     this.#world.stderr.write(text);
   }
 
-  /** Writes a line of text. */
+  /** Writes text as one line. */
   line(text: string): void {
+    this.paintedLine(printable(text));
+  }
+
+  /** Writes a line that has colours. Each part must come from {@link paint} or be `printable`. */
+  paintedLine(text: string): void {
     this.#world.stdout.write(`${text}\n`);
   }
 
@@ -86,7 +92,7 @@ export class Output {
     for (const [index, row] of all.entries()) {
       const cells = row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
       const text = cells.join("  ").trimEnd();
-      this.line(index === 0 ? this.paint("faint", text) : text);
+      this.paintedLine(index === 0 ? this.paint("faint", text) : text);
     }
   }
 
@@ -105,8 +111,8 @@ export class Output {
     const paint = (colour: Colour, text: string) => paintOn(this.#world, "stderr", colour, text);
     this.#complain(`${paint("bad", "etask:")} ${printable(message)}`);
     const said = [hint, code && `(${code})`].filter((text) => text !== undefined).join(" ");
-    if (said !== "") this.#complain(paint("faint", `hint: ${printable(said)}`));
-    if (stack !== undefined) this.#complain(stack);
+    if (said !== "") this.#complain(paint("faint", `hint: ${said}`));
+    if (stack !== undefined) this.#complain(stack.split("\n").map(printable).join("\n"));
   }
 
   /** Colours text if stdout shows colours. */
@@ -146,16 +152,12 @@ function paintOn(
   text: string,
 ): string {
   const plain = streams[stream].isTTY !== true || env.NO_COLOR || env.TERM === "dumb";
-  if (plain) return text;
+  if (plain) return printable(text);
   // Not `styleText`: some versions check the process's own stream instead of ours.
   const [on, off] = inspect.colors[STYLES[colour]] ?? [0, 0];
-  return `\u001b[${on}m${text}\u001b[${off}m`;
+  return `\u001b[${on}m${printable(text)}\u001b[${off}m`;
 }
 
-/** Also escapes the control characters from U+007F on, which JSON allows but terminals obey. */
 function jsonLine(value: unknown): string {
-  return (JSON.stringify(value) ?? "null").replace(
-    /[\p{Cc}\p{Zl}\p{Zp}]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  return printableJson(JSON.stringify(value) ?? "null");
 }

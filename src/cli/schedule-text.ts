@@ -2,7 +2,6 @@
 
 import { byWhom } from "../base/by-whom.ts";
 import { durationText } from "../base/duration.ts";
-import { printable } from "../base/printable.ts";
 import type { ScheduleView } from "../index.ts";
 import type { Output } from "./output.ts";
 import { hostText } from "./task-text.ts";
@@ -24,10 +23,10 @@ export function saySchedule(output: Output, schedule: ScheduleView): void {
     output.record(schedule);
     return;
   }
-  for (const [name, text] of linesOf(schedule)) output.line(`${name.padEnd(12)}${printable(text)}`);
+  for (const [name, text] of linesOf(schedule)) output.line(`${name.padEnd(12)}${text}`);
   for (const { tick, id, state, triggered } of schedule.runs) {
     const how = triggered ? ", triggered" : "";
-    output.line(printable(`${"run".padEnd(12)}${timeText(tick)}  ${state}${how}  ${id}`));
+    output.line(`${"run".padEnd(12)}${timeText(tick)}  ${state}${how}  ${id}`);
   }
 }
 

@@ -2,7 +2,6 @@
 
 import { byWhom } from "../base/by-whom.ts";
 import { ageText, durationText } from "../base/duration.ts";
-import { printable } from "../base/printable.ts";
 import type { AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
@@ -73,7 +72,7 @@ export function shortened(text: string, lengthMax: number): string {
 export function sayTask(output: Output, task: TaskView, now: number): void {
   say(output, { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) });
   say(output, fateOf(task));
-  for (const attempt of task.attempts) output.line(printable(attemptText(attempt)));
+  for (const attempt of task.attempts) output.line(attemptText(attempt));
   say(output, orderOf(task));
 }
 
@@ -83,7 +82,7 @@ type Facts = Readonly<Record<string, string | readonly string[] | undefined>>;
 function say(output: Output, facts: Facts): void {
   for (const [name, text = []] of Object.entries(facts)) {
     for (const [index, line] of [text].flat().entries()) {
-      output.line(`${(index === 0 ? name : "").padEnd(11)}${printable(line)}`);
+      output.line(`${(index === 0 ? name : "").padEnd(11)}${line}`);
     }
   }
 }

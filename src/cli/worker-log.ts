@@ -1,6 +1,8 @@
 /** The log of `etask worker` and `etask beat`; `base/event-log.ts` defines its messages. */
+
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
 import { type LogLevel as Level, type Logger, logText, withoutSaid } from "../base/event-log.ts";
+import { printableJson } from "../base/printable.ts";
 import type { Colour, Output } from "./output.ts";
 
 /** Log levels; `silent` turns the log off. */
@@ -30,7 +32,7 @@ function jsonLines(): DestinationStream {
   const destination = pino.destination({ fd: 1, sync: true });
   // Work continues if the log cannot be written, for example because the disk is full.
   destination.on("error", () => {});
-  return destination;
+  return { write: (line) => destination.write(`${printableJson(line.trimEnd())}\n`) };
 }
 
 /** The logger by which an app writes its events to `log`. */
@@ -44,7 +46,7 @@ export function loggerOf(log: Pino): Logger {
 }
 
 function prettyLines(output: Output): DestinationStream {
-  return { write: (line) => output.line(prettyLine(line, output)) };
+  return { write: (line) => output.paintedLine(prettyLine(line, output)) };
 }
 
 /** `12:30:05.123 INFO  worker started  worker=5f… queues=default` */

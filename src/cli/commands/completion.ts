@@ -73,6 +73,6 @@ export function addCompletion(program: Command, { output }: Cli): void {
     .action((name: string, typed: readonly string[]) => {
       const shell = SHELLS[name] as Shell;
       if (typed.length === 0) output.text(shell.script.trimStart());
-      else for (const each of completionsFor(program, typed)) output.line(shell.line(each));
+      else for (const each of completionsFor(program, typed)) output.text(`${shell.line(each)}\n`);
     });
 }

@@ -93,7 +93,8 @@ async function serve(cli: Cli, options: Options): Promise<void> {
     const address = `http://${addressText({ host, port: taken })}/`;
     const url = token === undefined ? address : `${address}#token=${token}`;
     if (cli.output.json) cli.output.record({ url });
-    else cli.output.line(`The dashboard is at ${url}\nCtrl-C ends it.`);
+    else
+      for (const line of [`The dashboard is at ${url}`, "Ctrl-C ends it."]) cli.output.line(line);
     await aborted(stop.signal);
     server.close();
     server.closeAllConnections();

@@ -118,7 +118,7 @@ function say({ output }: Cli, finding: Finding): void {
   }
   const { level, check, message, advice } = finding;
   const label = output.paint(COLOURS[level], level.padEnd(7));
-  output.line(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
+  output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
   if (advice !== undefined)
-    output.line(`${" ".repeat(11 + WIDTH)}${output.paint("faint", advice)}`);
+    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", advice)}`);
 }

@@ -1,6 +1,5 @@
 import { relative } from "node:path";
 import { type Command, Option } from "commander";
-import { printable } from "../../base/printable.ts";
 import type { Cli, GlobalOptions } from "../cli.ts";
 import { initProject } from "../init-project.ts";
 
@@ -41,10 +40,11 @@ async function init({ output }: Cli, where = ".", { ts, js }: InitOptions): Prom
   }
   const { folder, files, next } = report;
   for (const [path, fate] of Object.entries(files)) {
-    output.line(printable(`${(fate === "kept" ? "left alone" : fate).padEnd(10)}  ${path}`));
+    output.line(`${(fate === "kept" ? "left alone" : fate).padEnd(10)}  ${path}`);
   }
   const place = relative("", folder);
-  output.line(printable(`Next${place === "" ? "" : `, in ${place}`}:`));
+  output.line(`Next${place === "" ? "" : `, in ${place}`}:`);
   for (const command of next.slice(0, -1)) output.line(`  ${command}`);
-  output.line(`and in another terminal there:\n  ${next.at(-1)}`);
+  output.line("and in another terminal there:");
+  output.line(`  ${next.at(-1)}`);
 }

@@ -2,7 +2,6 @@ import type { Command } from "commander";
 import { byWhom } from "../../base/by-whom.ts";
 import { ageText } from "../../base/duration.ts";
 import { firstFew } from "../../base/first-few.ts";
-import { printable } from "../../base/printable.ts";
 import { numberText } from "../../broker/limits/limit-view.ts";
 import type { LimitDetail, LimitKind, LimitPauseView, LimitView } from "../../index.ts";
 import { atOf, pageOf, pastOption } from "../arguments.ts";
@@ -98,7 +97,7 @@ async function get(cli: Cli, name: string, given: GetArguments): Promise<void> {
     ...(whole ? [["tasks", tasksText(whole.tasks, whole.used)] as const] : []),
     ["revision", String(view.revision)],
   ];
-  for (const [label, text] of lines) output.line(`${label.padEnd(10)}${printable(text)}`);
+  for (const [label, text] of lines) output.line(`${label.padEnd(10)}${text}`);
   const rows = keyRows(view, now);
   if (rows.length > 0) {
     output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], rows);

@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { byWhom } from "../../base/by-whom.ts";
 import { ageText } from "../../base/duration.ts";
-import { printable } from "../../base/printable.ts";
 import type { QueueView } from "../../index.ts";
 import { atOf, pastOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
@@ -79,7 +78,7 @@ async function get(cli: Cli, queue: string, options: ReadArguments): Promise<voi
 }
 
 function say({ output }: Cli, name: string, text: string): void {
-  output.line(`${name.padEnd(13)}${printable(text)}`);
+  output.line(`${name.padEnd(13)}${text}`);
 }
 
 function linesOf(view: QueueView, now: number): [string, string][] {

@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { printable } from "../../base/printable.ts";
 import type { LogLine } from "../../index.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { wholeNumber } from "../arguments.ts";
@@ -65,5 +64,5 @@ async function showLog(
 }
 
 function lineText({ at, attempt, text }: LogLine): string {
-  return printable(`${at.toISOString()} #${attempt} ${text}`);
+  return `${at.toISOString()} #${attempt} ${text}`;
 }

@@ -75,8 +75,8 @@ async function sayTree(cli: Cli, id: string, given: TreeArguments): Promise<void
   );
   if (!tree) throw new TaskNotFoundError(id);
   if (output.json) return output.record(tree);
-  output.line(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
-  for (const line of stepLines(output, tree, clock.now())) output.line(line);
+  output.paintedLine(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
+  for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
   if (tree.partial) output.note("There are too many tasks to show, and some are missing.");
 }
 

@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { printable } from "../../base/printable.ts";
 import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
 import { currentRevision } from "../../task/current-revision.ts";
@@ -70,5 +69,5 @@ async function untilThere(cli: Cli, global: GlobalOptions, stop: AbortSignal): P
 function changeText({ revision, id, kind, task }: TaskChange): string {
   const progress = task?.progress ? ` ${task.progress.percent}%` : "";
   const what = task ? `${task.name}  ${task.state}${progress}` : "";
-  return printable(`${revision}  ${kind.padEnd(8)}  ${id}  ${what}`.trimEnd());
+  return `${revision}  ${kind.padEnd(8)}  ${id}  ${what}`.trimEnd();
 }

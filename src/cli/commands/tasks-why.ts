@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { printable } from "../../base/printable.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId } from "../../task/names.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
@@ -30,7 +29,7 @@ async function sayWhy(cli: Cli, id: string, global: GlobalOptions): Promise<void
   if (why.reasons[0].code === "unknown") throw new TaskNotFoundError(id);
   if (output.json) return output.record(why);
   for (const { text, remedy } of why.reasons) {
-    output.line(printable(`${text}.`));
+    output.line(`${text}.`);
     if (remedy !== undefined) output.line(`  ${remedy}`);
   }
 }
