@@ -8,7 +8,7 @@
 import { isUtf8 } from "node:buffer";
 import { type ParseError, parse, printParseErrorCode } from "jsonc-parser";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { replaceLargeNumbers } from "../base/large-numbers.ts";
+import { lineAndColumn, requireExactNumbers } from "../base/exact-numbers.ts";
 import { shown } from "../base/options.ts";
 
 const FAULTS: Readonly<Record<string, string>> = {
@@ -84,15 +84,7 @@ export function parseJson(what: string, text: string): unknown {
       cause: error,
     });
   }
-  replaceLargeNumbers(text, (digits, offset) => {
-    // JavaScript prints this number with the same digits, so it is read back unchanged.
-    if (String(Number(digits)) === digits) return digits;
-    throw new InvalidOptionsError(
-      `${what} has a number that would be changed at ${placeOf(text, offset)}: ` +
-        `${digits.slice(0, 40)} is beyond what JavaScript can hold; write it as text: ` +
-        `"${digits.slice(0, 40)}".`,
-    );
-  });
+  requireExactNumbers(what, text);
   return value;
 }
 
@@ -104,15 +96,10 @@ function faultIn(text: string): string | undefined {
   const before = text.slice(0, first.offset);
   const comma = /,\s*$/.exec(before);
   if (comma && /^[}\]]/.test(text.slice(first.offset))) {
-    return `${placeOf(text, comma.index)}: a comma with nothing after it`;
+    return `${lineAndColumn(text, comma.index)}: a comma with nothing after it`;
   }
   const code = printParseErrorCode(first.error);
   const symbol = shown(text.slice(first.offset, first.offset + first.length));
   const fault = FAULTS[code] ?? `${symbol} is not JSON; names and text need double quotes`;
-  return `${placeOf(text, first.offset)}: ${fault}`;
-}
-
-function placeOf(text: string, offset: number): string {
-  const lines = text.slice(0, offset).split("\n");
-  return `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
+  return `${lineAndColumn(text, first.offset)}: ${fault}`;
 }
