@@ -72,6 +72,7 @@ export async function build() {
       await cp(join(ROOT, work, path), join(ROOT, modules, path), { recursive: true });
     }
     await writeDoors(work);
+    await writeTraced(work);
     await chmod(join(ROOT, work, PROGRAM), 0o755).catch(ignoreMissing);
     await stamp(join(ROOT, work), startedAt);
     await replace(modules, MODULES);
@@ -198,6 +199,33 @@ async function writeDoors(work) {
     const types = '// @ts-ignore Node can require it.\nexport * from "./index.js";\n';
     await writeFile(path.replace(/\.cjs$/, ".d.cts"), types);
   }
+}
+
+/**
+ * Lists the files that etask finds at run time, for tools that deploy only what a program is seen
+ * to load, as Next does with `output: "standalone"`. The list is never run. Such tools resolve
+ * "#traced" of package.json to it; bundlers, which must leave these files alone, to an empty file.
+ */
+async function writeTraced(work) {
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: source text, which tracers evaluate
+  const native = "@lmdb/lmdb-${os.platform()}-${os.arch()}";
+  const libraries = ["", ".glibc", ".musl"].map((libc) => `${native}/node.napi${libc}.node`);
+  const lines = [
+    "// Never run: tells file tracers, such as that of Next, what etask loads at run time.",
+    ...["fs", "os", "path"].map((name) => `const ${name} = require("node:${name}");`),
+    ...ENTRIES.map((path) => `require("./${path}");`),
+    'require("lmdb");',
+    // Turbopack copies the folder; the tracer of `next build --webpack` needs the files by name.
+    `try { fs.readdirSync(path.dirname(require.resolve(\`${native}\`))); } catch {}`,
+    ...[native, ...libraries].map((name) => `try { require(\`${name}\`); } catch {}`),
+    `fs.readdirSync(path.join(__dirname, "${PAGE}"));`,
+    'fs.readFileSync(path.join(__dirname, "base/package-folder.d.ts"));',
+  ];
+  await writeFile(join(ROOT, work, "traced.cjs"), `${lines.join("\n")}\n`);
+  await writeFile(join(ROOT, work, "untraced.cjs"), "");
+  const index = join(ROOT, work, "index.js");
+  const text = await readFile(index, "utf8");
+  await writeFile(index, text.replace(/^\/\/# sourceMappingURL/m, '() => import("#traced");\n$&'));
 }
 
 /** Dated back to the start, so that changes made during the build do not count as built. */

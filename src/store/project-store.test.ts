@@ -32,6 +32,11 @@ test("project store: the nearest existing one is used", () => {
   expect(storeFrom("shop")).toBe("shop/.etask");
 });
 
+test("project store: Next's standalone server uses that of the project that built it", () => {
+  const made = ["shop/package.json", "shop/.next/standalone/package.json"];
+  expect(storeFrom("shop/.next/standalone", ...made)).toBe("shop/.etask");
+});
+
 test("project store: one above the project belongs to another project", () => {
   expect(storeFrom("shop/src", "shop/package.json", ".etask/")).toBe("shop/.etask");
 });

@@ -30,7 +30,10 @@ function upwards(from: string): readonly string[] {
 }
 
 function rootOf(folders: readonly string[]): string | undefined {
-  const project = folders.findIndex((folder) => existsSync(join(folder, "package.json")));
+  // Next's standalone server runs beside a copy of package.json, which the next build deletes.
+  const isProject = (folder: string) =>
+    !folder.split(/[\\/]/).includes(".next") && existsSync(join(folder, "package.json"));
+  const project = folders.findIndex(isProject);
   if (project === -1) return undefined;
   return folders.slice(project).find(isWorkspace) ?? folders[project];
 }
