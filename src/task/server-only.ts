@@ -1,25 +1,52 @@
 /**
  * Lets tasks of a Next project be loaded outside of it. Next itself gives a meaning to `import
- * "server-only"`; elsewhere that package is missing, or throws because nobody says that this is a
- * server. A worker is one, so the import does nothing there.
+ * "server-only"`; elsewhere that package is missing, or throws because it cannot tell that this is
+ * a server. A worker is one, so the import does nothing there.
  */
-import Module, { register } from "node:module";
+import Module from "node:module";
 
 const NAME = "server-only";
-const HOOKS = `export const resolve = (name, context, next) =>
-  name === "${NAME}" ? { url: "data:text/javascript,", shortCircuit: true } : next(name, context);`;
+/** A built-in module, because `import` and `require` can both load it without side effects. */
+const STAND_IN = "path";
+const RESOLVED = { url: `node:${STAND_IN}`, shortCircuit: true };
 
-/** The function of Node by which `require` finds files, as compilers change it, too. */
-interface Requiring {
+type Resolve = (name: string, context: unknown) => unknown;
+
+/** The parts of `node:module` that the types of Node 20 lack. */
+interface Loader {
+  /** Hooks for both `import` and `require`, from Node 22.15 on. */
+  registerHooks?(hooks: { resolve(name: string, context: unknown, next: Resolve): unknown }): void;
+  /** How `require` finds files; compilers replace it, too. */
   _resolveFilename(name: string, ...more: unknown[]): string;
 }
 
-/** Call it once, after the compiler was registered. */
+let allowed = false;
+
+/** Whether the module at a `file:` URL belongs to a project that has Next installed. */
+export function isInNextProject(url: string): boolean {
+  try {
+    Module.createRequire(url).resolve("next/package.json");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Call it after the compiler was registered. Idempotent. */
 export function allowServerOnly(): void {
-  register(`data:text/javascript,${encodeURIComponent(HOOKS)}`);
-  const requiring = Module as unknown as Requiring;
-  const resolve = requiring._resolveFilename;
-  // A module of Node that does nothing when it is loaded.
-  requiring._resolveFilename = (name, ...more) =>
-    resolve.call(requiring, name === NAME ? "path" : name, ...more);
+  if (allowed) return;
+  allowed = true;
+  const loader = Module as unknown as Loader;
+  if (loader.registerHooks) {
+    loader.registerHooks({
+      resolve: (name, context, next) => (name === NAME ? RESOLVED : next(name, context)),
+    });
+    return;
+  }
+  const hooks = `export const resolve = (name, context, next) =>
+    name === "${NAME}" ? ${JSON.stringify(RESOLVED)} : next(name, context);`;
+  Module.register(`data:text/javascript,${encodeURIComponent(hooks)}`);
+  const resolve = loader._resolveFilename;
+  loader._resolveFilename = (name, ...more) =>
+    resolve.call(loader, name === NAME ? STAND_IN : name, ...more);
 }

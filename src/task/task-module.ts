@@ -11,7 +11,7 @@ import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type * as Cjs from "tsx/cjs/api";
 import type * as Esm from "tsx/esm/api";
-import { allowServerOnly } from "./server-only.ts";
+import { allowServerOnly, isInNextProject } from "./server-only.ts";
 import type { RegisteredTask } from "./task.ts";
 
 const TYPESCRIPT = [".ts", ".mts", ".cts", ".tsx"];
@@ -24,6 +24,8 @@ function isTypeScript(url: string): boolean {
 /** Loads the module at a `file:` URL. @throws what the module throws. */
 export async function importModule(url: string): Promise<Record<string, unknown>> {
   if (isTypeScript(url)) await compileTypeScript();
+  // Hooks slow down the loading of every module, so plain JavaScript gets them only where needed.
+  if (isTypeScript(url) || isInNextProject(url)) allowServerOnly();
   return exportsOf(await import(/* webpackIgnore: true */ url));
 }
 
@@ -42,7 +44,6 @@ function compileTypeScript(): Promise<void> {
     const load = (name: string) => import(/* webpackIgnore: true */ name);
     const compilers: (typeof Esm | typeof Cjs)[] = await Promise.all(COMPILERS.map(load));
     for (const { register } of compilers) register();
-    allowServerOnly();
   })();
   return compiling;
 }
