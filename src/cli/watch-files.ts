@@ -1,27 +1,30 @@
 /** `--watch`: starts the command again whenever a file that it has loaded changes. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { type FSWatcher, watch } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { statSync } from "node:fs";
+import { isAbsolute, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Wakeup } from "../base/wakeup.ts";
+import type { Clock } from "../base/clock.ts";
 import type { Cli } from "./cli.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 
-/** Editors write a file in several steps. */
-const PAUSE_MS = 100;
+const POLL_MS = 200;
 
-/** What Node tells its parent of loaded modules if this variable is set, as under `--watch`. */
-const REPORTING = { WATCH_REPORT_DEPENDENCIES: "1" };
-interface Loaded {
-  readonly "watch:require"?: readonly (string | null)[];
-  readonly "watch:import"?: readonly (string | null)[];
+const VARIABLES = {
+  // Makes Node report loaded modules to the parent process, as under `node --watch`.
+  WATCH_REPORT_DEPENDENCIES: "1",
+  ETASK_WATCHED: "1",
+};
+
+/** Whether {@link watchFiles} started this command, so that its code is the newest there is. */
+export function isWatched({ env }: Cli): boolean {
+  return env.ETASK_WATCHED === VARIABLES.ETASK_WATCHED;
 }
 
 /**
- * Runs this command in a process of its own, and again after each change, until a signal stops it.
- * So no module is loaded twice in one process, and a broken one is tried again when it was mended.
- * Not by `node --watch`, which loses files that editors replace.
+ * Runs this command in a child process, and again after each change, until a signal stops it. So no
+ * module is loaded twice in one process, and a broken one is tried again once it is fixed. Does not
+ * use `node --watch`, which loses files that editors replace.
  */
 export async function watchFiles(
   cli: Cli,
@@ -29,50 +32,91 @@ export async function watchFiles(
   more: readonly string[],
 ): Promise<void> {
   const args = [...process.argv.slice(1).filter((each) => each !== "--watch"), ...more];
-  const watched = new WatchedFiles();
-  for (const file of files) watched.add(resolve(file));
+  const watched = new WatchedFiles(cli.clock);
   using stop = catchStopSignals(cli.clock);
   while (!stop.signal.aborted) {
-    const env = { ...process.env, ...REPORTING };
+    const startedAt = cli.clock.now();
+    for (const file of files) watched.add(resolve(file), startedAt);
+    const env = { ...process.env, ...VARIABLES };
     const stdio = ["inherit", "inherit", "inherit", "ipc"] as const;
     const child = spawn(process.execPath, args, { env, stdio: [...stdio] });
     const ended = once(child, "exit");
-    child.on("message", (loaded: Loaded) => {
-      for (const file of loaded["watch:require"] ?? []) watched.add(file);
-      for (const url of loaded["watch:import"] ?? []) {
-        if (url?.startsWith("file:")) watched.add(fileURLToPath(url));
+    child.on("message", (message) => {
+      for (const file of reportedFiles(message)) watched.add(file, startedAt);
+    });
+    child.once("exit", () => {
+      if (!child.killed && !stop.signal.aborted) {
+        cli.output.note("The worker has ended. It starts again when a file changes.");
       }
     });
-    child.once("exit", (code) => {
-      if (code) cli.output.note("It starts again when a file changes.");
-    });
-    await watched.changed.wait(stop.signal);
-    await cli.clock.sleep(PAUSE_MS, stop.signal).catch(() => {});
-    if (child.exitCode === null && child.signalCode === null) child.kill("SIGTERM");
+    await watched.changed(stop.signal);
+    child.kill("SIGTERM");
     await ended;
   }
-  watched.close();
 }
 
-/** Files of the program, without those of packages. */
-class WatchedFiles {
-  readonly changed: Wakeup = new Wakeup();
-  readonly #files = new Set<string>();
-  /** By folder: a watch of a file would end when an editor replaces it. */
-  readonly #watches = new Map<string, FSWatcher>();
+/**
+ * The program's own files in a message from Node. Either list may hold paths, URLs and names of
+ * built-in modules, depending on the version of Node. The program may send other messages, too.
+ */
+function reportedFiles(message: unknown): readonly string[] {
+  const report: Record<string, unknown> = Object(message);
+  return [report["watch:require"], report["watch:import"]]
+    .flat()
+    .filter((name) => typeof name === "string")
+    .map((name) => (name.startsWith("file:") ? fileURLToPath(name) : name))
+    .filter((path) => isAbsolute(path) && !path.includes("/node_modules/"));
+}
 
-  add(file: string | null): void {
-    if (file === null || file.includes("/node_modules/")) return;
-    const folder = dirname(file);
-    this.#files.add(file);
-    if (this.#watches.has(folder)) return;
-    const noted = (_event: string, name: string | null) => {
-      if (name !== null && this.#files.has(join(folder, name))) this.changed.ring();
-    };
-    this.#watches.set(folder, watch(folder, noted));
+/**
+ * Paths that are polled for changes; they need not exist. `fs.watch` would follow an inode, and so
+ * go silent once an editor replaces the file or a build recreates its folder.
+ */
+class WatchedFiles {
+  readonly #clock: Clock;
+  /** Each path's last status change; `undefined` while it does not exist. */
+  readonly #changedAt = new Map<string, number | undefined>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
-  close(): void {
-    for (const each of this.#watches.values()) each.close();
+  /** Watches a path. Reports arrive late, so any change after `since` counts. */
+  add(path: string, since: number): void {
+    if (this.#changedAt.has(path)) return;
+    const at = changedAt(path);
+    this.#changedAt.set(path, at === undefined ? undefined : Math.min(at, since));
+  }
+
+  /** Resolves when files have changed and then stayed the same for one poll, or `signal` aborts. */
+  async changed(signal: AbortSignal): Promise<void> {
+    const poll = () =>
+      this.#clock.sleep(POLL_MS, signal).then(
+        () => this.#refresh(),
+        () => false,
+      );
+    while (!signal.aborted && !(await poll()));
+    while (await poll());
+  }
+
+  /** Whether any file has changed since the last call. */
+  #refresh(): boolean {
+    let changed = false;
+    for (const [path, before] of this.#changedAt) {
+      const at = changedAt(path);
+      changed ||= at !== before;
+      this.#changedAt.set(path, at);
+    }
+    return changed;
+  }
+}
+
+/** Uses `ctime`, because tools that copy or restore a file may keep its `mtime`. */
+function changedAt(path: string): number | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false })?.ctimeMs;
+  } catch {
+    // The worker reports a file that it cannot read.
+    return undefined;
   }
 }
