@@ -56,7 +56,11 @@ export interface AppOptions {
   /** Clock and randomness, for tests. Default: those of the system. */
   readonly clock?: Clock;
   readonly random?: Random;
+  /** @internal */ readonly [WATCHED]?: boolean;
 }
+
+/** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
+export const WATCHED: unique symbol = Symbol("watched");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -96,6 +100,7 @@ export interface AppPlan {
   readonly middleware: readonly Middleware[];
   readonly clock: Clock;
   readonly random: Random;
+  readonly watched: boolean;
 }
 
 /** Checks the options and fills in the defaults. Opens nothing. */
@@ -113,13 +118,14 @@ export function appPlanOf(options: AppOptions): AppPlan {
     PAYLOAD_BYTES_MAX,
   );
   const beat = beatOf(options.beat);
+  const watched = options[WATCHED] === true;
   const middleware = middlewareOf(options);
   const given = requireStore(options.store ?? storeOfEnvironment());
   const logger = loggerOf(options.logger);
   const warning = options.store === undefined ? programStoreWarning() : undefined;
   if (warning !== undefined && logger) logger.warn?.(warning, {});
   const world = { clock, random, payloadBytesMax, beat, middleware };
-  return { ...world, name, schedules, registry, telemetry, given, logger };
+  return { ...world, name, schedules, registry, telemetry, given, logger, watched };
 }
 
 const TELEMETRY = ["enqueue", "run", "observe"];

@@ -264,10 +264,10 @@ async function openApp({ given, registry, schedules, name, ...plan }: AppPlan): 
   try {
     store = typeof given === "string" ? await openStoreAt(given, { clock, random }) : given;
     await ensureSchema(store, clock);
-    await declareLimits(store, registry.tasks);
+    await declareLimits(store, registry.tasks, plan.watched);
     if (schedules.length > 0) {
       const find = (task: string) => registry.find(task);
-      await declareSchedules(store, { clock, random }, name, schedules, find);
+      await declareSchedules(store, { clock, random }, name, schedules, find, plan.watched);
     }
     app = new App(store, registry, { ...plan, release });
     observed = telemetry?.observe?.(app);

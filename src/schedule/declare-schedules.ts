@@ -13,6 +13,8 @@
  *   purpose;
  * - with a lower `version` than the stored one is an old version as well.
  *
+ * A worker under `--watch` is never an old version, so its definition always replaces.
+ *
  * A schedule belongs to an app, which may be several programs: a web server that gives the app's
  * name, and `etask worker`, which loads the same module without a name. So a program without a name
  * belongs to the app that has one, as long as both declare the same task. Two apps with names, or
@@ -56,7 +58,8 @@ interface Declaration {
 
 /**
  * Stores the schedules that an app declares, unless newer ones are stored. `find` returns a task of
- * the app by name.
+ * the app by name. `isNewest` says that this code is known to be the newest, even if it returns to
+ * an earlier definition or version.
  *
  * @throws InvalidScheduleError, InvalidOptionsError, InvalidInputError before anything is written.
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when a name is declared twice, belongs to
@@ -68,12 +71,13 @@ export async function declareSchedules(
   app: string,
   schedules: readonly DeclaredSchedule[],
   find: (task: string) => RegisteredTask | undefined = () => undefined,
+  isNewest = false,
 ): Promise<void> {
   const declarations = await resolveAll(app, requireDeclared(schedules), find);
   await Promise.all(
     declarations.map(async (each) => requireOwn(each, await readSchedule(store, each.name))),
   );
-  await Promise.all(declarations.map((each) => declare(store, world, each)));
+  await Promise.all(declarations.map((each) => declare(store, world, each, isNewest)));
   if (declarations.length === 0) return;
   const names = new Set(declarations.map(({ name }) => name));
   await noteDropped(store, world.clock.now(), ({ name, record: { declared, definition } }) => {
@@ -102,7 +106,12 @@ async function resolveAll(
   return declarations;
 }
 
-async function declare(store: Store, world: LoopWorld, declaration: Declaration): Promise<void> {
+async function declare(
+  store: Store,
+  world: LoopWorld,
+  declaration: Declaration,
+  isNewest: boolean,
+): Promise<void> {
   const now = world.clock.now();
   reportAbbreviation(declaration.name, declaration.definition.rhythm);
   let by: DeclaredRecord | undefined;
@@ -110,7 +119,7 @@ async function declare(store: Store, world: LoopWorld, declaration: Declaration)
     by = undefined;
     if (!stored) return created(declaration, now);
     const declared = requireOwn(declaration, stored);
-    if (isSuperseded(declaration, declared)) {
+    if (!isNewest && isSuperseded(declaration, declared)) {
       by = declared;
       return undefined;
     }

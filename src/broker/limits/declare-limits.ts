@@ -4,7 +4,7 @@
  * A stored limit keeps the digest of its declaration and the digests of those that it replaced.
  * Code with a new number replaces the stored one. Code whose number was replaced before is an old
  * version that restarts, and changes nothing. A number set by hand holds until the code declares
- * another one.
+ * another one. A worker under `--watch` is never an old version, so its number always replaces.
  *
  * The same holds for what a limit counts. Tasks that were enqueued with the earlier kind follow the
  * stored one as far as possible (`PermitBook.inForce`). All take their permits from one pool, so
@@ -21,12 +21,17 @@ import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts"
 const SUPERSEDED_MAX = 20;
 
 /**
- * Stores the limits of an app's tasks, unless newer ones are stored.
+ * Stores the limits of an app's tasks, unless newer ones are stored. `isNewest` says that this code
+ * is known to be the newest, even if it returns to an earlier number.
  *
  * @throws LimitConflictError (`LIMIT_CONFLICT`) when two tasks use one name for different limits;
  *   nothing is written then.
  */
-export async function declareLimits(store: Store, tasks: readonly RegisteredTask[]): Promise<void> {
+export async function declareLimits(
+  store: Store,
+  tasks: readonly RegisteredTask[],
+  isNewest = false,
+): Promise<void> {
   const limits = new Map<string, DeclaredLimit & { readonly task: string }>();
   for (const task of tasks) {
     for (const limit of declaredLimits(task.name, task.limit)) {
@@ -35,11 +40,15 @@ export async function declareLimits(store: Store, tasks: readonly RegisteredTask
       limits.set(limit.name, { ...other, ...limit, task: task.name });
     }
   }
-  await Promise.all([...limits.values()].map((limit) => declareLimit(store, limit)));
+  await Promise.all([...limits.values()].map((limit) => declareLimit(store, limit, isNewest)));
 }
 
 /** Stores one limit, unless a newer one is stored. */
-export async function declareLimit(store: Store, limit: DeclaredLimit): Promise<void> {
+export async function declareLimit(
+  store: Store,
+  limit: DeclaredLimit,
+  isNewest = false,
+): Promise<void> {
   const { name, kind, count, perMs, keyed } = limit;
   const number = { count, ...(perMs !== undefined && { perMs }) };
   const hash = digestOf({ kind, ...number });
@@ -53,12 +62,13 @@ export async function declareLimit(store: Store, limit: DeclaredLimit): Promise<
     const { declared, count: _before, perMs: _too, keys, ...rest } = marked;
     const { hash: stored, superseded = [] } = declared ?? {};
     if (stored === hash) return marked;
-    if (superseded.includes(hash)) {
+    if (!isNewest && superseded.includes(hash)) {
       inForce = before;
       return marked;
     }
     replaced = before;
-    const others = stored === undefined ? [] : [...superseded, stored].slice(-SUPERSEDED_MAX);
+    const earlier = stored === undefined ? [] : [...superseded, stored];
+    const others = earlier.filter((each) => each !== hash).slice(-SUPERSEDED_MAX);
     const next = { ...rest, kind, ...number, declared: { hash, superseded: others } };
     // Numbers that were set for single keys do not fit another kind.
     return keys && before.kind === kind ? { ...next, keys } : next;

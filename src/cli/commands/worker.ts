@@ -1,5 +1,6 @@
 import { type Command, Option } from "commander";
 import { createApp, DEFAULT_STORE } from "../../app.ts";
+import { WATCHED } from "../../app-options.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { loadApp } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
@@ -8,7 +9,7 @@ import { readEnvFile } from "../env-file.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
-import { watchFiles } from "../watch-files.ts";
+import { isWatched, watchFiles } from "../watch-files.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
 
 interface Options extends GlobalOptions {
@@ -81,7 +82,7 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
   const { envFile = [], watch, drain } = options;
   if (watch) {
     // Whoever has changed a task wants to see the new one run.
-    await watchFiles(cli, envFile, drain === undefined ? ["--drain", "0"] : []);
+    await watchFiles(cli, [options.app, ...envFile], drain === undefined ? ["--drain", "0"] : []);
     return;
   }
   for (const file of envFile) await loadVariables(cli, file);
@@ -95,7 +96,8 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
   const { log, logger } = await startLog(cli.output, options.logLevel);
   if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
-  await using app = await createApp({ store, ...module, beat: options.beat, logger });
+  const settings = { beat: options.beat, logger, [WATCHED]: isWatched(cli) };
+  await using app = await createApp({ store, ...module, ...settings });
   const worker = app.createWorker(workerOptions);
   await using _http = await serveHttp(app, address, log);
   await worker.run({ signal: stop.signal });
