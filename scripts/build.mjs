@@ -215,7 +215,10 @@ async function writeTraced(work) {
     ...["fs", "os", "path"].map((name) => `const ${name} = require("node:${name}");`),
     ...ENTRIES.map((path) => `require("./${path}");`),
     'require("lmdb");',
-    // Turbopack copies the folder; the tracer of `next build --webpack` needs the files by name.
+    // LMDB's dictionary and native library, each in two ways: Turbopack evaluates
+    // `require.resolve`, but the tracer of `next build --webpack` needs the files by name.
+    'fs.readFileSync(path.join(path.dirname(require.resolve("lmdb")), "../dict/dict.txt"));',
+    'fs.readFileSync(path.join(__dirname, "../../lmdb/dict/dict.txt"));',
     `try { fs.readdirSync(path.dirname(require.resolve(\`${native}\`))); } catch {}`,
     ...[native, ...libraries].map((name) => `try { require(\`${name}\`); } catch {}`),
     `fs.readdirSync(path.join(__dirname, "${PAGE}"));`,
