@@ -11,14 +11,20 @@ const FOLDER = ".cache/frameworks";
 /** For a test that may have to install them first. */
 export const INSTALL_MS_MAX = 600_000;
 
+/** Generators, servers and the packed etask. */
+export interface Frameworks {
+  /** Where they are installed. The dependencies of etask are the repository's, above it. */
+  readonly folder: string;
+  /** etask as `npm pack` writes it. */
+  readonly tarball: string;
+}
+
 /**
- * The folder where the frameworks are installed, and etask as its package has it. Installs them
- * when they are missing or older than the lock file. What etask depends on is in the repository's
- * own folder of packages, above this one.
+ * Packs etask, and installs the other packages when they are missing or older than the lock file.
  *
  * @throws Refusal when npm fails.
  */
-export async function installFrameworks(): Promise<string> {
+export async function installFrameworks(): Promise<Frameworks> {
   const folder = join(ROOT, FOLDER);
   const installed = modifiedMs(`${FOLDER}/node_modules/.package-lock.json`);
   if (installed < modifiedMs(`${PACKAGES}/package-lock.json`)) {
@@ -34,5 +40,7 @@ export async function installFrameworks(): Promise<string> {
   await using packed = await pack();
   const args = ["-xzf", packed.tarball, "--strip-components=1", "-C", etask];
   if ((await run("tar", args)) !== 0) throw new Refusal(`tar could not unpack ${packed.tarball}.`);
-  return folder;
+  const tarball = join(folder, "etask.tgz");
+  await cp(packed.tarball, tarball);
+  return { folder, tarball };
 }

@@ -1,9 +1,18 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { type Running, start } from "../docs/terminal.ts";
 
 /** Servers and workers take long to start on a busy machine. */
-const POLLING = { timeout: 90_000 };
+export const POLLING = { timeout: 90_000 };
+
+/** Commands that a generated project has installed itself, by their paths in `node_modules`. */
+const INSTALLED: Readonly<Record<string, string>> = {
+  etask: "etask/dist/cli/main.js",
+  nest: "@nestjs/cli/bin/nest.js",
+  next: "next/dist/bin/next",
+  vitest: "vitest/vitest.mjs",
+};
 
 /** Programs that a reader started in one folder, each in a terminal of its own. */
 export class Terminals implements AsyncDisposable {
@@ -42,7 +51,7 @@ export class Terminals implements AsyncDisposable {
   async answers(url: string): Promise<void> {
     const status = () =>
       fetch(`${url}/tasks/unknown`).then(
-        (answer) => answer.status,
+        (answer) => (answer.status === 404 ? 404 : `${answer.status}\n${this.text}`),
         (error) => `${error}\n${this.text}`,
       );
     await expect.poll(status, POLLING).toBe(404);
@@ -54,10 +63,10 @@ export class Terminals implements AsyncDisposable {
     return Promise.all(this.#programs.map(({ ended }) => ended));
   }
 
-  /** As `npx` would, but for what {@link start} knows already. */
+  /** As `npx` would: the project's own command, or else one that {@link start} knows. */
   #begin([name = "", ...args]: readonly string[]): Running {
-    const installed = join(this.#folder, "..", "node_modules", ".bin", name);
-    const program = name === "next" ? installed : name;
+    const installed = join(this.#folder, "node_modules", INSTALLED[name] ?? "none");
+    const program = existsSync(installed) ? installed : name;
     return start([program, ...args], this.#folder, this.#env);
   }
 

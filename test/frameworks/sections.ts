@@ -46,6 +46,11 @@ function nameOf({ text, line }: Block, lines: readonly string[]): string {
 /** Writes files into a folder that had others before. */
 export async function writeFiles(folder: string, files: Section["files"]): Promise<void> {
   await rm(folder, { recursive: true, force: true });
+  await addFiles(folder, files);
+}
+
+/** Writes files into a folder, beside those that it has. */
+export async function addFiles(folder: string, files: Section["files"]): Promise<void> {
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
     await writeFile(join(folder, path), text);
