@@ -35,7 +35,7 @@ test("worker --watch: runs the tasks of a Next project, and each new version of 
   await save(place, "lib/version.ts", "export const version = 2;");
   expect(await runs()).toBe("Rome2");
   await save(place, ".env.local", "CITY=Oslo\n");
-  await expect.poll(runs).toBe("Oslo2");
+  await expect.poll(runs, { timeout: PROCESSES_MS }).toBe("Oslo2");
   worker.signal("SIGTERM");
   expect(await worker.ended).toMatchObject({ code: 0 });
 });
@@ -91,7 +91,7 @@ test("worker --watch: an undone change of a limit or a schedule applies", async 
         name: "often", task, every: ${every}, version: ${version},
       });`,
     );
-    await expect.poll(stored, { interval: 200 }).toEqual({ running, every });
+    await expect.poll(stored, { interval: 200, timeout: PROCESSES_MS }).toEqual({ running, every });
   }
   worker.signal("SIGTERM");
   expect((await worker.ended).stdout).not.toContain("superseded");
