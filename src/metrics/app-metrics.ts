@@ -26,7 +26,7 @@ export class AppMetrics implements Disposable {
     const { ownWorkers: workers } = this.#app;
     const [slots, busy] = [
       workers.reduce((sum, { concurrency }) => sum + concurrency, 0),
-      workers.reduce((sum, { running }) => sum + running, 0),
+      workers.reduce((sum, { active }) => sum + active, 0),
     ];
     const names = [...new Set(workers.map(({ name }) => name))];
     const store = await this.#gauges.read(ANSWER_MS_MAX);

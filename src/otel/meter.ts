@@ -15,7 +15,7 @@ import { systemClock } from "../base/clock.ts";
 import { listen } from "../base/events.ts";
 import { VERSION } from "../base/version.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
-import type { Measured } from "../metrics/measured.ts";
+import { type Measured, single } from "../metrics/measured.ts";
 import { METRICS, type MetricName, type MetricSpec } from "../metrics/names.ts";
 import { TIME_BUCKETS_S } from "../task/statistics.ts";
 
@@ -33,6 +33,11 @@ interface Observed {
   readonly told: Gauges;
   stop: () => void;
 }
+
+/** The gauges of a process whose apps are all closed. */
+const WITHOUT_APP = (
+  ["etask_worker_slots", "etask_worker_busy", "etask_beat_leading"] as const
+).map((name) => single(name, 0));
 
 /** Reports metrics until it is disposed of. Nothing is measured while no SDK is registered. */
 export function observeApp(app: App, provider: MeterProvider): Disposable {
@@ -73,13 +78,13 @@ function feed(meter: Meter, app: App, told: Gauges): () => void {
 /**
  * Reports counters and gauges whenever the meter asks. An SDK keeps exporting the last value for
  * ever, also for a queue that is gone, or for a store that another process reports by now. So
- * series that were `told` before but are no longer measured are set to 0, which changes neither a
- * sum nor a maximum.
+ * series that were `told` before but are no longer measured are set to NaN, which no comparison
+ * matches and a maximum ignores. 0 would be a claim, such as that the store accepts no tasks.
  */
 function tellGauges(
   meter: Meter,
   told: Gauges,
-  read: () => Promise<readonly Measured[]> = () => Promise.resolve([]),
+  read: () => Promise<readonly Measured[]> = () => Promise.resolve(WITHOUT_APP),
 ): () => void {
   const instruments = new Map<MetricName, Observable>();
   for (const [name, { type, help }] of Object.entries(METRICS) as [MetricName, MetricSpec][]) {
@@ -104,7 +109,7 @@ function tellGauges(
       }
     }
     for (const [key, { name, attributes }] of gone) {
-      result.observe(instruments.get(name) as Observable, 0, attributes);
+      result.observe(instruments.get(name) as Observable, Number.NaN, attributes);
       told.delete(key);
     }
   };

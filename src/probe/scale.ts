@@ -1,6 +1,11 @@
 import type { App } from "../app.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/duration.ts";
-import { type Startable, startableNow, startableSoon } from "../broker/queues/startable.ts";
+import {
+  runningInSlots,
+  type Startable,
+  startableNow,
+  startableSoon,
+} from "../broker/queues/startable.ts";
 
 /** The amount of work in a queue, for autoscalers. */
 export interface Scale {
@@ -8,7 +13,8 @@ export interface Scale {
   /**
    * Tasks for which workers are needed: running ones and, unless the queue is paused, those that
    * are waiting or soon due. Idle tasks are not counted, because they run when there is room
-   * anyway, nor are tasks that wait for a limit, because more workers would not help them.
+   * anyway, nor are tasks that wait for a limit or for their steps, because more workers would not
+   * help them.
    */
   readonly tasks: number;
   /** Whether `tasks` is exact; if false, there were too many to count, and it is a lower bound. */
@@ -40,9 +46,10 @@ export async function readScale(
   const soon =
     withinMs === undefined ? NONE : await startableSoon(app.store, queue, now + withinMs);
   const wanted = paused ? NONE : await startableNow(app.store, view, now);
+  const working = await runningInSlots(app.store, view);
   return {
     queue,
-    tasks: running + wanted.count + (paused ? 0 : soon.count),
+    tasks: working + wanted.count + (paused ? 0 : soon.count),
     tasksExact: runningExact && wanted.exact && soon.exact,
     ...{ waiting, running, soon: soon.count, slots },
   };

@@ -22,6 +22,7 @@ const GUARDS: Guards<MemberKinds> = {
   scale: fitting(COMMON, { min: "number", max: "number" }),
   room: fitting(COMMON, ROOM),
   hanging: COMMON.number,
+  awake: (value) => typeof value === "object" && Object.values(value ?? {}).every(COMMON.number),
   obstacle: fitting(COMMON, OBSTACLE),
 };
 

@@ -45,6 +45,8 @@ export interface MemberKinds extends Kinds {
   readonly room: RoomRecord;
   /** A number; `undefined` clears the previous one. */
   readonly hanging: number | undefined;
+  /** Numbers by queue; `undefined` clears the previous ones. */
+  readonly awake: Readonly<Record<string, number>> | undefined;
 }
 
 /** The checked members of {@link WorkerRecord}. */
@@ -57,6 +59,8 @@ export const WORKER = {
   concurrency: "number",
   /** Slots among these that are occupied by handlers that go on after their attempts have ended. */
   hanging: "hanging?",
+  /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
+  awake: "awake?",
   /** Absent: nothing keeps it from starting tasks, or no slot is free. */
   obstacle: "obstacle?",
   startedAt: "number",

@@ -147,6 +147,7 @@ export class Incarnation {
       wishOf: (id) => this.#inbox.wishOf(id),
       next: () => this.#taker.next,
     });
+    this.#executor.awake.report = (awake) => this.#presence.change({ awake });
     this.#roster = new Roster(worker, {
       changed: () => this.#following.assign(),
       vanished: (other, known) => this.#rescuer.vanished(other, known),

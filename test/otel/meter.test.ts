@@ -100,7 +100,10 @@ test("meter: what the store holds is told no more by who leads no more, nor afte
   const value = encodeRecord({ id: "other", host: hostname(), pid: process.pid, at: Date.now() });
   await store.commit([{ guards: [], writes: [put(LEADER_KEY, value)] }]);
   await expect.poll(() => told("etask_beat_leading"), soon).toBe("0");
-  expect(await told("etask_queue_waiting")).toBe("0");
+  // 0 would say that the queue is empty, and the store full.
+  expect(await told("etask_queue_waiting")).toBe("NaN");
+  expect(await told("etask_store_accepting")).toBe("NaN");
   await app.close();
+  expect(await told("etask_worker_slots")).toBe("0");
   expect(await told("etask_tasks_enqueued_total")).toBe("1");
 });

@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
+import { AppMetrics } from "../../src/metrics/app-metrics.ts";
 import { Answers } from "../../src/probe/answers.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { Store } from "../../src/store/store.ts";
+import { defineSignal } from "../../src/task/steps.ts";
+import { defineTask } from "../../src/task/task.ts";
 import { HangingStore } from "../support/hanging-store.ts";
 import { holdStore } from "../support/held-store.ts";
 import { defineHeldTask } from "../support/tasks.ts";
@@ -93,6 +96,36 @@ test("probe: scale counts what workers are needed for", async () => {
   await app.queues.pause("mail");
   expect(await scale("queue=mail")).toEqual({ ...mail, tasks: 2 });
   for (const { end } of calls) end.resolve(undefined);
+});
+
+test("probe: scale does not count handlers that wait for steps without a slot", async () => {
+  await using world = createWorld();
+  const go = defineSignal("go");
+  const order = defineTask({
+    name: "order",
+    run: async (_: number, ctx) => {
+      await ctx.waitFor(go);
+      await world.clock.sleep(600_000, ctx.signal);
+    },
+  });
+  const app = await world.app([order]);
+  using answers = new Answers(app, world.clock);
+  using metrics = new AppMetrics(app, world.clock);
+  const needs = async () => {
+    await world.clock.advance(15_000);
+    const answer = await ask(world, answers, "/scale?queue=default");
+    const { tasks, running } = JSON.parse(answer.slice(4));
+    const busy = (await world.drive(metrics.read())).find(({ name }) => name.endsWith("_busy"));
+    return { tasks, running, busy: [...(busy?.series ?? [])][0]?.value };
+  };
+  await app.createWorker({ concurrency: 4, awake: "1m", drain: 0 }).start();
+  const handles = await order.delayMany([...Array(20).keys()]);
+  expect(await needs()).toEqual({ tasks: 0, running: 20, busy: 0 });
+  for (const handle of handles.slice(0, 3)) await handle.signal(go);
+  expect(await needs()).toEqual({ tasks: 3, running: 20, busy: 3 });
+  // The others have fallen asleep.
+  await world.clock.advance(30_000);
+  expect(await needs()).toEqual({ tasks: 3, running: 3, busy: 3 });
 });
 
 test("probe: what is asked for wrongly is said, and a store that is away is no empty queue", async () => {

@@ -6,6 +6,7 @@ import { decodeDue, decodeReady } from "../../task/decode.ts";
 import { openLimits } from "../../task/index-entries.ts";
 import { dueRange } from "../../task/keyspace.ts";
 import { linesRange } from "../../task/limit-keys.ts";
+import { readWorkers } from "../../task/live-workers.ts";
 import { idlePrefix, parseReadyKey, shardsOf } from "../../task/ready-keys.ts";
 import { readOr, readTask } from "../../task/task-reader.ts";
 import { viewOf } from "../../task/view.ts";
@@ -101,4 +102,17 @@ async function startableIn(store: Store, queue: string, now: number): Promise<St
 function lengthOf(store: Store, { range, heads, long }: LineSeen): Promise<number> | number {
   if (long) return countIn(store, { start: range.start, end: idlePrefix(range.start) });
   return heads.filter(({ key }) => !parseReadyKey(key)?.idle).length;
+}
+
+/**
+ * The running tasks of a queue without those that wait for steps, which need no slot. Workers
+ * report these every few seconds, so it is an estimate while their number changes.
+ */
+export async function runningInSlots(
+  store: Store,
+  { queue, running }: Pick<QueueView, "queue" | "running">,
+): Promise<number> {
+  const reported = (await readWorkers(store)).flatMap(({ awake = {} }) => Object.entries(awake));
+  const awake = reported.reduce((sum, [name, count]) => (name === queue ? sum + count : sum), 0);
+  return Math.max(0, running - awake);
 }

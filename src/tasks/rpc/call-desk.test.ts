@@ -1,4 +1,6 @@
 import { EventEmitter } from "node:events";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import type { ServiceError } from "@grpc/grpc-js";
 import { expect, test } from "vitest";
 import { IdleRoom } from "../../host/room/idle-room.ts";
@@ -7,7 +9,7 @@ import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clo
 import type { AgentMethod } from "./agent-method.ts";
 import { CallDesk, type CallDeskOptions } from "./call-desk.ts";
 import type { CallStream } from "./outbox.ts";
-import { type CallEvent, type CallRequest, CODE_TRAILER } from "./protocol.ts";
+import { type CallEvent, type CallRequest, CODE_TRAILER, encodeValue } from "./protocol.ts";
 
 /** A stream whose other side accepts everything, and the events that it got. */
 function createStream(fence: number, facts = {}) {
@@ -123,4 +125,49 @@ test("desk: a handler that throws because it was told to stop reports that the a
   desk.abortAll("stopping");
   await desk.idle();
   expect(told).toEqual(["accepted", "AGENT_GONE"]);
+});
+
+test("desk: an ended call keeps no input, and still knows its own request", async () => {
+  const clock = createVirtualClock();
+  let calls = 0;
+  const desk = deskOf(() => {
+    calls += 1;
+  }, clock);
+  const call = async (task: string, text: string) => {
+    const input = encodeValue(text.repeat(100_000));
+    const { stream } = createStream(1, { task, keep: true, input });
+    desk.admit(stream);
+    await desk.idle();
+    return new WeakRef(input.buffer);
+  };
+  const inputs = [await call("a", "x"), await call("a", "x"), await call("b", "x")];
+  expect(calls).toBe(2);
+  await call("a", "y");
+  expect(calls).toBe(3);
+  // A reference is kept until the turn that made it is over.
+  await new Promise(setImmediate);
+  setFlagsFromString("--expose-gc");
+  runInNewContext("gc")();
+  expect(inputs.map((each) => each.deref())).toEqual([undefined, undefined, undefined]);
+});
+
+test("desk: failures and progress count towards the size of ended calls", async () => {
+  const clock = createVirtualClock();
+  let calls = 0;
+  const error = new Error("x".repeat(4_000));
+  const desk = deskOf((_input, call) => {
+    calls += 1;
+    call.progress(1, "x".repeat(16_000));
+    throw error;
+  }, clock);
+  const call = async (task: string) => {
+    desk.admit(createStream(1, { task, keep: true }).stream);
+    await desk.idle();
+  };
+  // More than 32 MiB together.
+  for (let n = 0; n < 1_700; n += 1) await call(`${n}`);
+  await call("1699");
+  expect(calls).toBe(1_700);
+  await call("0");
+  expect(calls).toBe(1_701);
 });

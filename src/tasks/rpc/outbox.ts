@@ -58,6 +58,11 @@ export class Outbox {
     return this.#end;
   }
 
+  /** Approximate size of all that it keeps. */
+  get bytes(): number {
+    return this.#bytes + bytesIn(this.#progress) + bytesIn(this.#end);
+  }
+
   /** Whether the result was sent to any caller. */
   get sent(): boolean {
     return this.#sent;
@@ -175,6 +180,13 @@ export class Outbox {
     this.#leftOut = 0;
     return text;
   }
+}
+
+function bytesIn(message: CallEvent | undefined): number {
+  if (message === undefined) return 0;
+  if (message.event === "result") return message.result.output.byteLength;
+  if (message.event === "progress") return message.progress.detail.byteLength;
+  return Buffer.byteLength(JSON.stringify(message));
 }
 
 /** A character has up to three bytes in UTF-8. */

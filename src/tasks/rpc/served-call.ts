@@ -7,6 +7,7 @@
  * It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the store
  * says that the task is over; while the store does not answer, it continues.
  */
+import { createHash } from "node:crypto";
 import { createDeferred } from "../../base/deferred.ts";
 import { requireKnownKeys } from "../../base/options.ts";
 import { outside } from "../../base/outside.ts";
@@ -55,7 +56,7 @@ export class ServedCall {
     this.#listen(stream);
   }
 
-  /** The request of the newest attempt. */
+  /** The request of the newest attempt; after the end of a kept call, with a digest as input. */
   get request(): CallRequest {
     return this.#request;
   }
@@ -70,11 +71,10 @@ export class ServedCall {
     return this.#done.promise;
   }
 
-  /** Approximate size of its result; `undefined` if there is none. */
+  /** Approximate size of what it keeps after its end; `undefined` if it has no outcome. */
   get bytes(): number | undefined {
-    const { last } = this.#outbox;
-    if (last === undefined) return undefined;
-    return last.event === "result" ? last.result.output.byteLength : 1_000;
+    if (this.#outbox.last === undefined) return undefined;
+    return this.#outbox.bytes + JSON.stringify(this.#request.headers).length;
   }
 
   /** Whether the call continues when its caller is gone. */
@@ -87,7 +87,7 @@ export class ServedCall {
     const { method, input, edition, outcomes, fence } = this.#request;
     if (!this.isKept || request.keep !== true || this.signal.aborted) return false;
     if (request.method !== method || request.edition !== edition) return false;
-    if (!request.input.equals(input)) return false;
+    if (!(this.#isOver ? digestOf(request.input) : request.input).equals(input)) return false;
     const { last, sent } = this.#outbox;
     // If an outcome was recorded since, a caller may have acted on this result already.
     if (!last || fence === request.fence || outcomes === request.outcomes) return true;
@@ -96,7 +96,7 @@ export class ServedCall {
 
   /** Gives the call to another attempt, or to the same one on another connection. */
   takeOver(stream: CallStream): void {
-    this.#request = stream.request;
+    this.#request = { ...stream.request, input: this.#request.input };
     this.#caller?.abort();
     this.#outbox.dismiss(STALE);
     this.#listen(stream);
@@ -141,6 +141,8 @@ export class ServedCall {
   }
 
   #over(): void {
+    // An ended call only has to recognize its input, which may be large.
+    if (this.isKept) this.#request = { ...this.#request, input: digestOf(this.#request.input) };
     this.#isOver = true;
     this.#caller?.abort();
     this.#done.resolve();
@@ -219,6 +221,10 @@ export class ServedCall {
       },
     };
   }
+}
+
+function digestOf(input: Buffer): Buffer {
+  return createHash("sha256").update(input).digest();
 }
 
 const RESULT_RULES = { what: "result", bytesMax: PAYLOAD_BYTES_MAX };

@@ -17,7 +17,7 @@ const PAUSE_MS = 3_000;
 
 /** The members of a worker's record that may change. */
 export type PresenceChange = Partial<
-  Pick<WorkerRecord, "concurrency" | "room" | "hanging" | "obstacle">
+  Pick<WorkerRecord, "concurrency" | "room" | "hanging" | "obstacle" | "awake">
 >;
 
 /** Writes the changes to one worker's record. */

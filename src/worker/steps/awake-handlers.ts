@@ -1,27 +1,33 @@
 /**
  * The handlers of one worker that wait for steps and stay awake.
  *
- * Each keeps its memory, so there is a limit to their number and to the heap of the process. Above
- * it, the one that has waited longest falls asleep.
+ * Each keeps its memory, so there is a limit to their number and to the memory of the process.
+ * Above it, the one that has waited longest falls asleep. If memory is short, so does the newest:
+ * it may hold much more than the oldest has freed.
  */
 import { getHeapStatistics } from "node:v8";
 
 /** Most handlers awake for each slot of the worker. */
 const PER_SLOT = 100;
-/** The share of the heap above which no further handler stays awake. */
+/** The share of the heap's limit above which no further handler stays awake. */
 const HEAP_SHARE_MAX = 0.6;
 
 /** A handler that waits for steps. */
 export interface AwakeHandler {
+  /** The queue from which its task was taken. */
+  readonly queue: string;
   /** Lets its task fall asleep now. */
   tire(): void;
 }
 
 /** Keeps count of the handlers that are awake. */
 export class AwakeHandlers {
+  /** Called with their numbers by queue whenever these change; `undefined` if there are none. */
+  report: (awake: Readonly<Record<string, number>> | undefined) => void = () => {};
   readonly #slots: { readonly capacity: number };
   /** In the order in which they began to wait. */
   readonly #waiting = new Set<AwakeHandler>();
+  readonly #byQueue = new Map<string, number>();
   #isEnding = false;
 
   constructor(slots: { readonly capacity: number }) {
@@ -33,17 +39,20 @@ export class AwakeHandlers {
     return this.#isEnding;
   }
 
-  /** Notes that a handler waits. Returns a function to call when it goes on. */
+  /** Notes that a handler waits. Returns a function to call once, when it goes on. */
   begin(waiting: AwakeHandler): () => void {
     this.#waiting.add(waiting);
-    const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();
-    const isFull = this.#waiting.size > PER_SLOT * this.#slots.capacity;
-    if (isFull || used > limit * HEAP_SHARE_MAX) {
+    this.#count(waiting.queue, 1);
+    const isShort = isMemoryShort();
+    if (isShort || this.#waiting.size > PER_SLOT * this.#slots.capacity) {
       const [longest = waiting] = this.#waiting;
-      this.#waiting.delete(longest);
-      longest.tire();
+      this.#tire(longest);
     }
-    return () => this.#waiting.delete(waiting);
+    if (isShort) this.#tire(waiting);
+    return () => {
+      this.#waiting.delete(waiting);
+      this.#count(waiting.queue, -1);
+    };
   }
 
   /** The worker stops. */
@@ -51,4 +60,21 @@ export class AwakeHandlers {
     this.#isEnding = true;
     for (const each of this.#waiting) each.tire();
   }
+
+  #tire(handler: AwakeHandler): void {
+    if (this.#waiting.delete(handler)) handler.tire();
+  }
+
+  #count(queue: string, change: number): void {
+    const count = (this.#byQueue.get(queue) ?? 0) + change;
+    if (count > 0) this.#byQueue.set(queue, count);
+    else this.#byQueue.delete(queue);
+    this.report(this.#byQueue.size > 0 ? Object.fromEntries(this.#byQueue) : undefined);
+  }
+}
+
+/** The bytes of Buffers are outside the heap, but handlers hold them just the same. */
+function isMemoryShort(): boolean {
+  const { heap_size_limit, used_heap_size, external_memory } = getHeapStatistics();
+  return used_heap_size + external_memory > heap_size_limit * HEAP_SHARE_MAX;
 }

@@ -62,7 +62,7 @@ export class HandlerRest {
       this.#isTired = true;
       this.#ring();
     };
-    const leave = this.#with.awake.begin({ tire });
+    const leave = this.#with.awake.begin({ queue: this.#host.attempt.position.queue, tire });
     const end = () => {
       leave();
       this.#end = undefined;
