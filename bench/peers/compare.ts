@@ -51,6 +51,7 @@ async function measure(comparison: Comparison): Promise<void> {
     only: { type: "string" },
     scenarios: { type: "string" },
     rounds: { type: "string" },
+    "side-rounds": { type: "string" },
     dry: { type: "boolean", default: false },
     docs: { type: "boolean", default: false },
   });
@@ -59,7 +60,13 @@ async function measure(comparison: Comparison): Promise<void> {
   const scenarios = chosen("scenarios", values.scenarios ?? usual, comparison.scenarios);
   const preset = values.quick ? comparison.quick : comparison.full;
   const rounds = values.rounds === undefined ? undefined : number("rounds", 1, ROUNDS_MAX);
-  const sizes = rounds === undefined ? preset : { ...preset, rounds, sideRounds: rounds };
+  const sideRounds =
+    values["side-rounds"] === undefined ? rounds : number("side-rounds", 1, ROUNDS_MAX);
+  const sizes = {
+    ...preset,
+    rounds: rounds ?? preset.rounds,
+    sideRounds: sideRounds ?? preset.sideRounds,
+  };
   const expected = expectedMs({ contenders, scenarios, sizes }) / 60_000;
   say(`At most ${Math.min(expected, sizes.minutesMax).toFixed(0)} minutes.`);
   if (values.dry) return;

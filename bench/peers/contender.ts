@@ -6,6 +6,8 @@ export interface Servers extends AsyncDisposable {
   readonly connection: Connection;
   /** The processes whose costs are the server's, each with all its descendants. */
   readonly pids: readonly number[];
+  /** Does the background maintenance that a long-running server would have done by now. */
+  maintain?(): Promise<void>;
 }
 
 /** How to start a program that produces or works; it speaks `protocol.ts`. */

@@ -84,6 +84,12 @@ export class Stage implements AsyncDisposable {
     const producer = await this.producer();
     const queue = await this.queue("warm");
     await producer.ask("enqueue", { queue, bytes, inFlight: 100, ...WARM_UP }, SLACK_MS);
+    await this.settle();
+  }
+
+  /** Gives the servers the state of ones that have held this data for a while. */
+  async settle(): Promise<void> {
+    await this.#servers.maintain?.();
   }
 
   /**
@@ -105,6 +111,7 @@ export class Stage implements AsyncDisposable {
   async drain(drain: Drain): Promise<Figures & { readonly replies: readonly WorkReply[] }> {
     const { queue, count, forMs, limit, concurrency = this.contender.concurrency } = drain;
     const workers = await this.workers(drain.workers);
+    await this.settle();
     const work = { queue, concurrency, ...(limit && { limit }) };
     await Promise.all(workers.map((worker) => worker.ask("work", work, START_MS_MAX)));
     await this.finished(workers, count * DRAIN_WARM.share, DRAIN_WARM.forMs);

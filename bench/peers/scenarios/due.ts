@@ -26,6 +26,7 @@ export const due: Scenario = {
         const work = { queue, concurrency: stage.contender.concurrency };
         await Promise.all(workers.map((worker) => worker.ask("work", work, SLACK_MS)));
         for (let time = 1; time <= times; time += 1) {
+          await stage.settle();
           const dueAt = Date.now() + AHEAD_MS;
           const load = { queue, count, bytes: BYTES, forMs: AHEAD_MS, dueAt, at: dueAt };
           await producer.ask("bulk", load, SLACK_MS);

@@ -70,8 +70,10 @@ async function runFlow(stage: Stage, name: "light" | "steady"): Promise<Figures>
   await Promise.all(workers.map((worker) => worker.ask("work", { queue, concurrency }, SLACK_MS)));
   const saturation = new Saturation(stage, producer, workers, queue);
   await saturation.run(WARM_UP.forMs);
+  await stage.settle();
   const rate = name === "light" ? LIGHT : SHARE * (await saturation.run(stage.sizes.capacityMs));
   await saturation.subside();
+  await stage.settle();
   const load = { queue, rate, bytes: BYTES, ...stage.sizes.flow };
   let flown: Figures = {};
   const costs = await stage.measure([...new Set([producer, ...workers])], async () => {

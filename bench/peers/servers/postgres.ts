@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { chown, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { chown, link, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -8,6 +8,12 @@ import type { Servers } from "../contender.ts";
 import { findProgram, startServer, type User, unprivileged, versionsIn } from "./server-process.ts";
 
 const run = promisify(execFile);
+
+const WAL_FILE_BYTES = 16 * 1024 ** 2;
+/** As many as `min_wal_size` keeps. */
+const WAL_FILES = 64;
+const SPARE_WAL = "spare-wal";
+const MAINTAIN_MS_MAX = 60_000;
 
 /**
  * What a careful operator sets on a machine with some memory: everything durable, checkpoints rare
@@ -33,8 +39,9 @@ export const POSTGRES_SETTINGS: Readonly<Record<string, string>> = {
 
 /** What to do when there is no PostgreSQL; `undefined` when there is. */
 export async function missingPostgres(): Promise<string | undefined> {
-  const found = (await programOf("postgres")) && (await programOf("initdb"));
-  if (!found) return "postgres and initdb are not there; apt-get install postgresql";
+  for (const name of ["postgres", "initdb", "psql"]) {
+    if (!(await programOf(name))) return `${name} is not installed; apt-get install postgresql`;
+  }
   return undefined;
 }
 
@@ -62,6 +69,7 @@ export async function startPostgres(): Promise<Servers> {
   const directory = await ownDirectory(user);
   const data = join(directory, "data");
   await run("cp", ["-a", await template, data]);
+  await linkSpareWal(await template, data);
   const port = await freePort();
   const server = await startServer({
     file: (await programOf("postgres")) ?? "postgres",
@@ -72,9 +80,16 @@ export async function startPostgres(): Promise<Servers> {
     // The last line of this file says so, as pg_ctl knows it.
     isReady: async () => /\nready *\n$/.test(await readFile(join(data, "postmaster.pid"), "utf8")),
   });
+  const url = `postgres://bench@127.0.0.1:${port}/postgres`;
   return {
-    connection: { url: `postgres://bench@127.0.0.1:${port}/postgres` },
+    connection: { url },
     pids: [server.pid],
+    // Autovacuum would do this within a minute, but a scenario is over in seconds. Without
+    // statistics the planner can choose a plan for fetching jobs that is several times slower.
+    async maintain() {
+      const psql = (await programOf("psql")) ?? "psql";
+      await run(psql, ["-X", "-c", "VACUUM (ANALYZE)", url], { timeout: MAINTAIN_MS_MAX });
+    },
     async [Symbol.asyncDispose]() {
       // Immediate shutdown: nobody wants its data.
       await server.stop("SIGQUIT");
@@ -99,7 +114,33 @@ async function makeTemplate(user: User | undefined): Promise<string> {
   await run(initdb, args, { ...user, cwd: directory, timeout: 120_000 });
   const settings = Object.entries(POSTGRES_SETTINGS).map(([name, value]) => `${name} = '${value}'`);
   await writeFile(join(data, "postgresql.auto.conf"), `${settings.join("\n")}\n`);
+  await makeSpareWal(data, user);
   return data;
+}
+
+/**
+ * A server that has run for a while reuses its WAL files, while a new one must create each and fill
+ * it with zeros as commits wait. So this writes the files that follow the cluster's first one.
+ */
+async function makeSpareWal(data: string, user: User | undefined): Promise<void> {
+  const names = await readdir(join(data, "pg_wal"));
+  const first = BigInt(`0x${names.find((name) => /^[0-9A-F]{24}$/.test(name))}`);
+  const spare = join(data, "..", SPARE_WAL);
+  await mkdir(spare);
+  const zeros = Buffer.alloc(WAL_FILE_BYTES);
+  for (let next = first + 1n; next <= first + BigInt(WAL_FILES); next += 1n) {
+    const file = join(spare, next.toString(16).toUpperCase().padStart(24, "0"));
+    await writeFile(file, zeros, { mode: 0o600 });
+    if (user) await chown(file, user.uid, user.gid);
+  }
+}
+
+/** Clusters can share these files: they run one at a time, and none recovers from its WAL. */
+async function linkSpareWal(template: string, data: string): Promise<void> {
+  const spare = join(template, "..", SPARE_WAL);
+  for (const name of await readdir(spare)) {
+    await link(join(spare, name), join(data, "pg_wal", name));
+  }
 }
 
 async function ownDirectory(user: User | undefined): Promise<string> {

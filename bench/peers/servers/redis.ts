@@ -2,18 +2,24 @@ import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { freePort } from "../../../scripts/etcd.mjs";
 import type { Servers } from "../contender.ts";
 import { findProgram, startServer } from "./server-process.ts";
+
+const REWRITE_MS_MAX = 60_000;
+const POLL_MS = 50;
 
 /** `always`: every write is on disk before it is answered; `none`: nothing is ever on disk. */
 export type RedisDurability = "always" | "none";
 
 /** What to do when there is no redis-server; `undefined` when there is. */
 export async function missingRedis(): Promise<string | undefined> {
-  if (await findProgram("redis-server")) return undefined;
-  return "redis-server is not in PATH; apt-get install redis-server";
+  for (const name of ["redis-server", "redis-cli"]) {
+    if (!(await findProgram(name))) return `${name} is not in PATH; apt-get install redis-server`;
+  }
+  return undefined;
 }
 
 /** The version of redis-server. */
@@ -37,10 +43,22 @@ export async function startRedis(durability: RedisDurability): Promise<Servers> 
   return {
     connection: { host: "127.0.0.1", port },
     pids: [server.pid],
+    maintain: () => rewriteEnded(port),
     async [Symbol.asyncDispose]() {
       // Nobody wants its data: it must not save them first.
       await server.stop("SIGKILL");
       await rm(directory, { recursive: true, force: true });
     },
   };
+}
+
+/** Waits for a rewrite of the append-only file, which filling a new server sets off. */
+async function rewriteEnded(port: number): Promise<void> {
+  const args = ["-h", "127.0.0.1", "-p", String(port), "info", "persistence"];
+  const signal = AbortSignal.timeout(REWRITE_MS_MAX);
+  for (;;) {
+    const { stdout } = await promisify(execFile)("redis-cli", args, { signal });
+    if (!/^aof_rewrite_(in_progress|scheduled):1/m.test(stdout)) return;
+    await sleep(POLL_MS, undefined, { signal });
+  }
 }
