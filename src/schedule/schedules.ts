@@ -259,6 +259,10 @@ export class Schedules {
       const stored = known ?? (await readSchedule(this.#store, name));
       known = undefined;
       if (!stored) throw new ScheduleNotFoundError(name);
+      // After a lost answer, the task may be gone already, but the schedule lists its run.
+      if (stored.record.runs.some(({ id }) => id === run.id)) {
+        return this.#app.handle({ id: run.id, revision: stored.revision, created: true });
+      }
       const part = runPart(stored, withRun(stored.record, run), run, { sequence, now }, headers);
       const [result] = await this.#store.commit([part]);
       const changed = result?.reads[1]?.modRevision !== stored.revision;

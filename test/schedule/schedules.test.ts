@@ -1,8 +1,16 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
+import type { Part } from "../../src/store/part.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
+import { createResolvingStore } from "../../src/store/resolving-store.ts";
+import type { Store } from "../../src/store/store.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
+import { parseTaskKey } from "../../src/task/keyspace.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
+import { writtenKeys } from "../support/troubled-store.ts";
+import { createWorld } from "../support/world.ts";
 
 const START = Date.UTC(2030, 0, 1);
 
@@ -324,4 +332,24 @@ test("schedules: of two that create at once one succeeds, and changes at once al
   expect(both.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
   await Promise.all(Array.from({ length: 20 }, () => app.schedules.trigger("s")));
   expect((await app.schedules.get("s"))?.fired).toBe(20);
+});
+
+test("schedules: a trigger whose answer was lost runs once, even if its task is gone", async () => {
+  await using world = createWorld();
+  const other = await world.app([], { beat: false });
+  await other.schedules.create("nightly", { task: "report", every: "1h" });
+  const created: string[] = [];
+  class LosesAnswer extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const results = await this.below.commit(parts);
+      const id = parseTaskKey(writtenKeys(parts).find((key) => key.endsWith("#spec")) ?? "")?.id;
+      if (id === undefined || !results[0]?.applied || created.push(id) > 1) return results;
+      await other.tasks.remove(id);
+      throw new StoreUnavailableError("No answer.", "unknown");
+    }
+  }
+  const decorate = (store: Store) => createResolvingStore(new LosesAnswer(store), world);
+  const app = await world.app([], { beat: false, decorate });
+  const handle = await world.drive(app.schedules.trigger("nightly"));
+  expect(created).toEqual([handle.id]);
 });
