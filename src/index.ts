@@ -29,7 +29,7 @@ export type { LogFacts, Logger, LogLevel } from "./base/event-log.ts";
 export { PackageBundledError } from "./base/package-folder.ts";
 export { NotJsonError, PayloadTooLargeError } from "./base/payload.ts";
 export type { Random } from "./base/random.ts";
-export type { Events } from "./base/retired-events.ts";
+export type { AllEvents as Events } from "./base/retired-events.ts";
 export { Beat } from "./beat/beat.ts";
 export type { BeatOptions } from "./beat/beat-options.ts";
 export { Broker } from "./broker/broker.ts";

@@ -112,16 +112,14 @@ export class Waiters {
     if (this.#closing.signal.aborted) throw new StoreClosedError();
     const waiter: Waiter = { ...createDeferred<LastState>(), openAt: openAt ?? 0, left: false };
     const forget = signal && onAbort(signal, waiter.reject);
-    // In memory an endless wait is in vain once the process has nothing else to do.
-    const holds = signal !== undefined || this.#isShared;
-    if (holds) holdProcess();
+    if (this.#holdsProcess(signal)) holdProcess();
     this.#enter(id, waiter);
     try {
       this.#cover(id, waiter, openAt).catch(waiter.reject);
       return await waiter.promise;
     } finally {
       forget?.();
-      if (holds) releaseProcess();
+      if (this.#holdsProcess(signal)) releaseProcess();
       waiter.left = true;
       waiter.reading?.abort();
       this.#leave(id, waiter);
@@ -135,6 +133,11 @@ export class Waiters {
     this.#rejectAll(new StoreClosedError());
     this.#watch?.stop.abort();
     await Promise.all(this.#loops);
+  }
+
+  /** In memory an endless wait is in vain once the process has nothing else to do. */
+  #holdsProcess(signal: AbortSignal | undefined): boolean {
+    return signal !== undefined || this.#isShared;
   }
 
   /** Whether other processes can end a task. */

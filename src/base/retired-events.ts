@@ -1,10 +1,10 @@
-import type { Events as Published } from "./events.ts";
+import type { Events } from "./events.ts";
 
 /**
  * Every event by the name of its `node:diagnostics_channel`. Those listed here are no longer
  * published; their types remain so that subscribers still compile.
  */
-export interface Events extends Published {
+export interface AllEvents extends Events {
   /** @deprecated etask no longer moves stored times. Run `etask doctor`. */
   "etask:task:realigned": { id: string; aheadMs: number };
   /** @deprecated etask no longer moves stored times. Run `etask doctor`. */

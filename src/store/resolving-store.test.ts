@@ -120,9 +120,8 @@ test.each<Fate>([
   const { resolving, memory } = setup([fate]);
   const results = await resolving.commit([claim("k", "mine")]);
   const entry = await memory.get("k");
-  expect(results).toEqual([
-    { applied: true, revision: entry?.modRevision, reads: [], resent: true },
-  ]);
+  const resent = fate === "not sent" ? undefined : true;
+  expect(results).toEqual([{ applied: true, revision: entry?.modRevision, reads: [], resent }]);
   expect(entry?.version).toBe(1);
 });
 

@@ -9,7 +9,7 @@ test("dashboard: the page holds nothing of anybody, and may do nothing but what 
   );
   const text = await page.text();
   const names = [...text.matchAll(/\}(assets\/[\w.-]+)["`]/g)].map(([, name]) => name);
-  expect(names).toHaveLength(3);
+  expect(names).toHaveLength(4);
   for (const name of names) expect((await fetch(`${served.url}${name}`)).status).toBe(200);
   expect((await fetch(`${served.url}assets/..%2findex.js`)).status).toBe(404);
   expect((await fetch(`${served.url}api/overview`)).status).toBe(403);

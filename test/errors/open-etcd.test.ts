@@ -1,6 +1,7 @@
+import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
-import { type AddressInfo, createServer, type Server } from "node:net";
+import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -66,10 +67,24 @@ async function addUser(server: EtcdServer, name: string, permission: string, pre
   await server.ctl("user", "grant-role", name, name);
 }
 
+/** A port that refuses connections. A connection holds it, so no other test's server can get it. */
+async function closedPort(): Promise<Disposable & { readonly port: number }> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  await once(client, "connect");
+  const close = () => {
+    client.destroy();
+    server.close();
+  };
+  return { port: client.localPort as number, [Symbol.dispose]: close };
+}
+
 describe.concurrent("an etcd that cannot be reached", () => {
   test("on closed ports, with TLS and without", async () => {
-    const [one, two] = [await freePort(), await freePort()];
-    const servers = `127.0.0.1:${one},127.0.0.1:${two}`;
+    using one = await closedPort();
+    using two = await closedPort();
+    const servers = `127.0.0.1:${one.port},127.0.0.1:${two.port}`;
     const words = ["No etcd server answered within 10000 ms", servers.replace(",", ", ")];
     await Promise.all([
       expectRefused(`etcd://u:${SECRET}@${servers}/ns`, "STORE_UNAVAILABLE", ...words),

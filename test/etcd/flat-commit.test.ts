@@ -103,7 +103,7 @@ describe.each(ETCD_LINES)("flat commits on etcd %s", (line) => {
     await expect.poll(() => store.get(`${prefix}b`)).toBeDefined();
     const written = await store.get(`${prefix}a`);
     proxy.mode = "pass";
-    const once = { applied: true, revision: written?.modRevision, reads: [] };
+    const once = { applied: true, revision: written?.modRevision, reads: [], resent: true };
     expect(await commit).toEqual([once, once]);
     expect(await store.get(`${prefix}a`)).toEqual(written);
     expect(written?.version).toBe(1);

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import type { App } from "../../src/app.ts";
+import type { Random } from "../../src/base/random.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { del, put } from "../../src/store/part.ts";
@@ -12,6 +13,7 @@ import { readyKey } from "../../src/task/ready-keys.ts";
 import { encodeRecord } from "../../src/task/records.ts";
 import { isFinal } from "../../src/task/state.ts";
 import { defineTask } from "../../src/task/task.ts";
+import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
@@ -49,10 +51,13 @@ class Chaos {
   readonly #apps: { app: App; store: TroubledStore; worker: Worker | undefined }[] = [];
   readonly ids: string[] = [];
   readonly removed = new Set<string>();
+  /** Chooses the acts, so that they do not depend on how many numbers etask itself draws. */
+  readonly #plan: Random;
   #count = 0;
 
-  constructor(world: World) {
+  constructor(world: World, seed: number) {
     this.#world = world;
+    this.#plan = createSeededRandom(seed);
   }
 
   async begin(): Promise<void> {
@@ -101,7 +106,7 @@ class Chaos {
     ];
     // Nobody waits for it: what is refused, or fails because the store is away, is part of the
     // game.
-    Promise.resolve(acts[this.#below(acts.length)]?.()).catch(() => {});
+    Promise.resolve(acts[this.#planned(acts.length)]?.()).catch(() => {});
     await clock.advance(random.next() < 0.5 ? this.#below(50) : this.#below(4_000));
   }
 
@@ -124,12 +129,16 @@ class Chaos {
     return Math.floor(this.#world.random.next() * limit);
   }
 
+  #planned(limit: number): number {
+    return Math.floor(this.#plan.next() * limit);
+  }
+
   #someId(): string {
     return this.ids[this.#below(this.ids.length)] ?? "none";
   }
 
   async #enqueue(app: App): Promise<void> {
-    const many = Array.from({ length: 1 + this.#below(10) }, () => `t${this.#count++}`);
+    const many = Array.from({ length: 1 + this.#planned(10) }, () => `t${this.#count++}`);
     this.ids.push(...many);
     await Promise.all(
       many.map((id) => {
@@ -221,7 +230,7 @@ test.each(Array.from({ length: 8 }, (_, index) => index + 1))(
   "invariants: hold at every revision of a chaotic run, and every task ends (seed %d)",
   async (seed) => {
     await using world = createWorld(seed);
-    const chaos = new Chaos(world);
+    const chaos = new Chaos(world, seed);
     await chaos.begin();
     for (let step = 0; step < STEPS; step += 1) await chaos.step();
     await chaos.end();

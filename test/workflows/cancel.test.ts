@@ -4,7 +4,7 @@ import type { TaskContext } from "../../src/task/context.ts";
 import { signalRange } from "../../src/task/keyspace.ts";
 import { snooze } from "../../src/task/outcome.ts";
 import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/task.ts";
 import { troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 
@@ -143,3 +143,21 @@ test("cancel: tasks are cancelled at once, although a function still runs", asyn
   }
   expect(await end()).toBe("cancelled");
 });
+
+test.each([3, 13])(
+  "cancel: the guards against it leave room for many steps at once, %d workflows deep",
+  async (depth) => {
+    await using world = createWorld();
+    const nested: BaseTask<number, number> = defineTask({
+      name: "n",
+      run: async (left: number, ctx): Promise<number> => {
+        if (left > 0) return ctx.run(nested, left - 1);
+        const steps = Array.from({ length: 40 }, (_, n) => ctx.step(`step-${n}`, () => n));
+        return (await Promise.all(steps)).length;
+      },
+    });
+    const app = await world.app([nested]);
+    await app.createWorker().start();
+    expect(await world.drive((await nested.delay(depth)).result())).toBe(40);
+  },
+);
