@@ -1,6 +1,9 @@
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { parseEnv } from "node:util";
-import { expect, test } from "vitest";
-import { parseEnvFile } from "./env-file.ts";
+import { expect, onTestFinished, test } from "vitest";
+import { parseEnvFile, readEnvFile } from "./env-file.ts";
 import { decodeText } from "./json-text.ts";
 
 function read(content: string | Uint8Array) {
@@ -65,4 +68,14 @@ test("env file: a value that a shell would read differently gets a warning", () 
       expect.stringContaining("$ in URL is not expanded"),
     ],
   });
+});
+
+test("env file: a code page is fine in comments, and refused in values", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-env-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const path = join(folder, ".env");
+  await writeFile(path, "# Grüße\r\nA=1\r\n", "latin1");
+  expect([...(await readEnvFile(path)).variables]).toEqual([["A", "1"]]);
+  await writeFile(path, "A=1\r\nB=Grüße\r\n", "latin1");
+  await expect(readEnvFile(path)).rejects.toThrow("line 2, column 5");
 });

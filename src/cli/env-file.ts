@@ -5,6 +5,7 @@
  * cannot read, and a worker that misses `ETASK_STORE` serves another store. Messages name lines and
  * variables but never values, which are often secrets.
  */
+import { isUtf8 } from "node:buffer";
 import { readFile } from "node:fs/promises";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "./json-text.ts";
@@ -28,7 +29,15 @@ export async function readEnvFile(path: string): Promise<EnvFile> {
     const why = cause.code === "ENOENT" ? "does not exist" : `cannot be read (${cause.message})`;
     throw new InvalidOptionsError(`${what} ${why}.`, { cause });
   });
-  return parseEnvFile(what, decodeText(what, bytes));
+  return parseEnvFile(what, legacyText(what, bytes) ?? decodeText(what, bytes));
+}
+
+/** The text of a file in a code page such as Windows-1252, if only its comments go beyond ASCII. */
+function legacyText(what: string, bytes: Uint8Array): string | undefined {
+  if (isUtf8(bytes) || bytes.includes(0)) return undefined;
+  const text = new TextDecoder().decode(bytes);
+  const values = [...parseEnvFile(what, text).variables.values()];
+  return values.some((value) => value.includes("\ufffd")) ? undefined : text;
 }
 
 /**
