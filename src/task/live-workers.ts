@@ -32,3 +32,8 @@ export function slotsOf(
     .filter(({ queues }) => queues.includes(queue))
     .reduce((sum, { concurrency, hanging = 0 }) => sum + Math.max(0, concurrency - hanging), 0);
 }
+
+/** How many of a worker's running tasks wait for steps, and so use no slot. */
+export function awakeIn({ awake = {} }: Pick<LiveWorker, "awake">): number {
+  return Object.values(awake).reduce((sum, count) => sum + count, 0);
+}

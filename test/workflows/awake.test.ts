@@ -1,9 +1,11 @@
 /** Handlers that stay awake for a while when they wait for steps. */
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../src/task/context.ts";
+import { shardOf, shardPrefix } from "../../src/task/ready-keys.ts";
 import { defineSignal } from "../../src/task/steps.ts";
 import { defineTask } from "../../src/task/task.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
+import { troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const approval = defineSignal<string>("approval");
@@ -274,4 +276,21 @@ test("awake: of many workflows, those that have waited longest sleep", async () 
   expect(states.filter((state) => state === "scheduled")).toHaveLength(10);
   for (const { id } of await all()) await app.tasks.signal(id, approval, "yes");
   await world.until(async () => (await all()).every(({ state }) => state === "succeeded"));
+});
+
+test("awake: a handler that waits for a step counts as running, but not as a used slot", async () => {
+  await using world = createWorld();
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.sleep("wait", "1h") });
+  const { app, store } = await troubledApp(world, [flow]);
+  await app.createWorker({ concurrency: 1, awake: "1m" }).start();
+  await flow.delay(undefined);
+  await world.clock.advance(10_000);
+  expect((await app.workers.list()).items).toMatchObject([{ running: 1, awake: 1 }]);
+  // The worker does not hear of this one, so it stays in its queue.
+  store.late = shardPrefix("default", shardOf("next"));
+  await (await world.app([], { beat: false })).enqueue("flow", undefined, { id: "next" });
+  const { state, reasons } = await app.tasks.why("next");
+  expect(state).toBe("pending");
+  expect(reasons.map(({ code }) => code)).not.toContain("places-taken");
+  store.late = undefined;
 });

@@ -64,7 +64,7 @@ function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
             <a href={linkTo("worker", worker.id)}>{nameAmong(rows, worker)}</a>
           </th>
           <td class="number">
-            {worker.running} / {worker.concurrency}
+            {slotsInUse(worker)} / {worker.concurrency}
           </td>
           <td class="words">
             <RunsNow of={worker} />
@@ -236,7 +236,7 @@ function Others() {
 function LiveWorker({ of }: { readonly of: WorkerRow }) {
   const { host, pid, version, startedAt, queues, running, concurrency, pace, tasks = [] } = of;
   const facts = {
-    Slots: `${running} of ${concurrency} in use`,
+    Slots: `${slotsInUse(of)} of ${concurrency} in use`,
     Host: `${host}, process ${pid}`,
     Started: <Ago at={startedAt} />,
     "Tasks a minute": rateText(pace?.perMinute),
@@ -309,4 +309,9 @@ function KindsDone({ of: { kinds } }: { readonly of: Required<WorkerRow>["pace"]
       ))}
     </Table>
   );
+}
+
+/** Workflows that wait for their steps count as running, but use no slot. */
+function slotsInUse({ running, awake = 0 }: { running: number; awake?: number }): number {
+  return Math.max(0, running - awake);
 }

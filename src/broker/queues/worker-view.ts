@@ -2,7 +2,7 @@ import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { decodeLost } from "../../task/decode-members.ts";
 import { LOST_RANGE, workerOfLostKey } from "../../task/keyspace.ts";
-import { type LiveWorker, readWorkers } from "../../task/live-workers.ts";
+import { awakeIn, type LiveWorker, readWorkers } from "../../task/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/running-view.ts";
 import { readOr } from "../../task/task-reader.ts";
 import { nameInId } from "../../task/worker-name.ts";
@@ -37,6 +37,8 @@ export interface WorkerView {
   readonly room: RoomView | undefined;
   /** Tasks that it runs now. */
   readonly running: number;
+  /** Those of them that wait for steps and use no slot, as of a few seconds ago. Absent if none. */
+  readonly awake?: number;
   /** False if there were too many tasks to read; `running` is a lower bound then. */
   readonly runningExact: boolean;
   /** By its own clock. */
@@ -133,6 +135,7 @@ export function viewWorkers(workers: readonly LiveWorker[], running: RunningList
     scale: worker.scale,
     room: worker.room && { ...worker.room, at: new Date(worker.room.at) },
     running: counts.get(worker.id) ?? 0,
+    ...(worker.awake && { awake: awakeIn(worker) }),
     runningExact: running.complete,
     startedAt: new Date(worker.startedAt),
     revision: worker.revision,

@@ -11,7 +11,7 @@ import { decodeReady } from "../../task/decode.ts";
 import { openLimits, waitingKey } from "../../task/index-entries.ts";
 import { lineRange, linesRange } from "../../task/limit-keys.ts";
 import { limitOnceMore } from "../../task/limit-options.ts";
-import { type LiveWorker, readWorkers } from "../../task/live-workers.ts";
+import { awakeIn, type LiveWorker, readWorkers } from "../../task/live-workers.ts";
 import { mayTouch } from "../../task/may-touch.ts";
 import { positionOf } from "../../task/position.ts";
 import type { QueueRecord } from "../../task/queue-record.ts";
@@ -177,8 +177,10 @@ function withPlace(
   workers: readonly LiveWorker[],
   running: readonly RunningTask[],
 ): readonly LiveWorker[] {
-  return workers.filter(({ id, concurrency, hanging = 0 }) => {
-    return running.filter(({ worker }) => worker === id).length + hanging < concurrency;
+  return workers.filter((each) => {
+    const { id, concurrency, hanging = 0 } = each;
+    const working = running.filter(({ worker }) => worker === id).length - awakeIn(each);
+    return Math.max(0, working) + hanging < concurrency;
   });
 }
 
