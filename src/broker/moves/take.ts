@@ -181,14 +181,33 @@ export function takeBatch(
   };
 }
 
-/** Splits tasks into batches of one form; usually one batch holds all. */
+/**
+ * Splits tasks into batches that can each be one commit; usually one batch holds all. Its tasks
+ * have one form. A worker whose view is behind may give a task the permit that another one has
+ * kept; these go apart, because a commit whose parts write the same key is refused as a whole.
+ */
 export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
   taken: readonly Taken[],
 ): (readonly Taken[])[] {
   const form = formIn(taken[0]?.entry);
-  const isAlike = ({ entry }: Taken) => formIn(entry) === form;
-  if (taken.every(isAlike)) return [taken];
-  return [taken.filter(isAlike), ...takenTogether(taken.filter((each) => !isAlike(each)))];
+  const batch: Taken[] = [];
+  const rest: Taken[] = [];
+  for (const each of taken) {
+    const { entry } = each;
+    const clashes = (other: Taken) =>
+      namesKept(entry, other.entry) || namesKept(other.entry, entry);
+    const fits = formIn(entry) === form && !(entry.record.limits && batch.some(clashes));
+    (fits ? batch : rest).push(each);
+  }
+  return rest.length === 0 ? [taken] : [batch, ...takenTogether(rest)];
+}
+
+/** Whether the take of a task reads or writes a permit that `keeper` has kept. */
+function namesKept({ record, permits }: ReadyEntry, keeper: ReadyEntry): boolean {
+  const { kept } = keeper.record;
+  if (!kept) return false;
+  const named = [...(permits?.wanted ?? NONE), ...(permits?.guards ?? NONE)].map(({ key }) => key);
+  return [...named, ...(record.kept ?? NONE)].some((key) => kept.includes(key));
 }
 
 function formIn(entry: ReadyEntry | undefined): Form {
