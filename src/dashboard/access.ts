@@ -42,9 +42,12 @@ export function visitorOf(granted: Granted | false): Visitor {
   if (rights === "all") return { rights: new Set(RIGHTS), user };
   const known = Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
   if (known) return { rights: new Set(rights), user };
+  const got = Array.isArray(rights)
+    ? `the unknown right ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
+    : shown(granted);
   throw new InvalidOptionsError(
     `authorize must return "all", a list of rights (${RIGHTS.join(", ")}), ` +
-      `{ rights, user }, false or a Response; got ${shown(granted)}.`,
+      `{ rights, user }, false or a Response; got ${got}.`,
   );
 }
 

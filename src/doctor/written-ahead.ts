@@ -54,9 +54,10 @@ async function pauseFindings({ limits }: App, now: number): Promise<Finding[]> {
     paused.flatMap(({ key, at, until }) => {
       if (!until || !isFromAhead(at.getTime(), now)) return [];
       const which = key === undefined ? name : `${name} --key ${shellWord(key)}`;
+      const what = key === undefined ? `limit ${name}` : `key ${shellWord(key)} of limit ${name}`;
       return warning(
         "clocks",
-        `limit ${name} seems to have been paused by a clock that was ahead: the pause lasts ` +
+        `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
           `until ${until.toISOString()}`,
         `${IF_RIGHT} end the pause: etask limits resume ${which}`,
       );

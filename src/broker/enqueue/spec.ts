@@ -184,7 +184,8 @@ function timesOf(options: ResolvedDelayOptions, now: number): Times {
   if (expiresAt !== undefined && expiresAt <= readyAt) {
     throw new InvalidOptionsError(
       `The task would expire at ${new Date(expiresAt).toISOString()}, before it may start at ` +
-        `${new Date(readyAt).toISOString()}; give a later expiresAt or expiresIn.`,
+        `${new Date(readyAt).toISOString()}; give a later expiry. ` +
+        "expiresIn counts from now, not from the end of a delay.",
     );
   }
   return { dueAt, expiresAt, deadlineAt: totalMs === undefined ? undefined : readyAt + totalMs };
