@@ -3,12 +3,15 @@ import type { App } from "../../src/app.ts";
 import { runDeadlines } from "../../src/beat/deadlines.ts";
 import { runPromoter } from "../../src/beat/promoter.ts";
 import { runRescueAudit } from "../../src/beat/rescue-audit.ts";
+import { cancelOrphan } from "../../src/broker/moves/cancel.ts";
 import { rescueWorker } from "../../src/broker/moves/rescue-worker.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
-import type { Revision } from "../../src/store/store.ts";
+import type { KeyRange } from "../../src/store/range.ts";
+import type { RangeOptions, Revision } from "../../src/store/store.ts";
 import { claimKey } from "../../src/task/claim-keys.ts";
 import { currentRevision } from "../../src/task/current-revision.ts";
+import { decodeState } from "../../src/task/decode.ts";
 import { WORKERS_RANGE, workerOfKey } from "../../src/task/keyspace.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { dropSessions } from "../support/sessions.ts";
@@ -280,4 +283,91 @@ test("regressions: a workflow of a lost lease does not spin after its worker has
   turns = 0;
   await world.clock.advance(1_000);
   expect(turns).toBeLessThan(10);
+});
+
+test("regressions: a replay does not fall asleep before a late branch has asked for its step", async () => {
+  await using world = createWorld();
+  const work = defineTask({
+    name: "work",
+    queue: "work",
+    run: (ms: number) => world.clock.sleep(ms),
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      const late = world.clock.sleep(50).then(() => ctx.run(work, 2_000, { as: "late" }));
+      await Promise.all([late, ctx.run(work, 30_000)]);
+    },
+  });
+  const app = await world.app([work, flow]);
+  const patient = app.createWorker({ awake: "200ms" });
+  await Promise.all([patient.start(), app.createWorker({ queues: ["work"] }).start()]);
+  const handle = await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(1_000);
+  await world.drive(patient.stop());
+  await app.createWorker({ awake: 0 }).start();
+  await world.drive(handle.result());
+  const states = world.storage.log
+    .flatMap(({ events }) => events)
+    .flatMap((event) => (event.type === "put" && event.key === "task/t#state" ? event.entry : []));
+  // Only a branch that was left behind makes the next call stay awake for longer.
+  expect(states.filter(({ value }) => decodeState(value).awakeMs !== undefined)).toEqual([]);
+});
+
+test("regressions: a step that is asked for while its task falls asleep wakes it", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      await ctx.sleep("first", "1s");
+      const late = world.clock.sleep(50).then(() => ctx.step("late", () => ran.push("late")));
+      await Promise.all([late, ctx.sleep("long", "1h")]);
+    },
+  });
+  class SlowProgress extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (range.start === "task/t#progress") await world.clock.sleep(100);
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([flow], { decorate: (store) => new SlowProgress(store) });
+  await app.createWorker({ awake: 0 }).start();
+  await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(10_000);
+  expect(ran).toEqual(["late"]);
+});
+
+test("regressions: a workflow that ends before it has read its steps leaves none to start", async () => {
+  await using world = createWorld();
+  const child = defineTask({ name: "child", queue: "later", run: () => {} });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => Promise.all([ctx.run(child), ctx.sleep("wake", "1s")]),
+  });
+  class SlowJournal extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (range.start.startsWith("step/t#")) await world.clock.sleep(3_000);
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([child, flow], { decorate: (store) => new SlowJournal(store) });
+  await app.createWorker({ awake: 0 }).start();
+  const handle = await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(2_000);
+  await handle.cancel({ grace: 0 });
+  await world.clock.advance(20_000);
+  expect((await app.tasks.get("t/child"))?.state).toBe("cancelled");
+});
+
+test("regressions: a read from before a step existed does not count as its end", async () => {
+  await using world = createWorld();
+  const before = await currentRevision(world.store);
+  const app = await world.app([], { beat: false });
+  const { revision } = await app.enqueue("echo", "hello", { id: "t/step" });
+  const reads = createStaleStore(world.storage.open());
+  reads.stale("task/", before);
+  await expect(cancelOrphan(reads.store, world, "t/step", revision)).rejects.toMatchObject({
+    code: "STORE_UNAVAILABLE",
+  });
 });

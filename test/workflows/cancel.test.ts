@@ -161,3 +161,29 @@ test.each([3, 13])(
     expect(await world.drive((await nested.delay(depth)).result())).toBe(40);
   },
 );
+
+test("cancel: a chunk whose worker has not heard of it stops at its next record", async () => {
+  await using world = createWorld();
+  let started = 0;
+  const pay = defineTask({
+    name: "pay",
+    run: async (_: number) => {
+      started += 1;
+      await world.clock.sleep(100);
+    },
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.map(pay, [...Array(100).keys()], { chunk: 100 }),
+  });
+  const { app, store } = await troubledApp(world, [pay, flow]);
+  const worker = app.createWorker();
+  await worker.start();
+  const handle = await flow.delay(undefined);
+  await world.until(() => started === 10);
+  store.late = signalRange(worker.id as string).start;
+  await handle.cancel();
+  await world.clock.advance(1_000);
+  expect(started).toBeLessThanOrEqual(13);
+  store.late = undefined;
+});

@@ -16,7 +16,7 @@ import { durationMs } from "../../base/duration.ts";
 import type { LoopWorld } from "../../base/loop.ts";
 import { requireKnownKeys, requireText } from "../../base/options.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, type Decision, stateAsRead } from "../../task/change.ts";
 import type { CancelOptions, CancelReceipt } from "../../task/control.ts";
@@ -116,8 +116,9 @@ export async function cancelOrphan(
   try {
     return (await changeTask(store, id, decide)).answer;
   } catch (error) {
-    if (error instanceof TaskNotFoundError) return true;
-    throw error;
+    if (!(error instanceof TaskNotFoundError)) throw error;
+    // That read may be from before the step existed.
+    return (await getSince(store, taskKey(id, "spec"), since)) === undefined;
   }
 }
 

@@ -22,6 +22,7 @@ import type { Write } from "../../store/part.ts";
 import { isRetryAt, isSnooze } from "../../task/outcome.ts";
 import { CHUNK_STEP, type Remembered } from "../../task/step-record.ts";
 import { resultOf } from "../../task/task-payloads.ts";
+import { CANCELLED } from "./cancellation.ts";
 import { type ChunkItem, failureIn, itemWrite, STORED_SEPARATELY } from "./chunk-items.ts";
 import type { StepFacts } from "./step-desk.ts";
 import { pausesLimit } from "./step-failed.ts";
@@ -91,6 +92,7 @@ export async function runChunk(
   for (const [index, input] of inputs.entries()) {
     if (signal.aborted) break;
     if (!memory.isDue(index)) continue;
+    if (steps.cancellation.isKnown) return steps.leave(CANCELLED);
     begun += 1;
     current = index;
     // The handler may have steps itself, with the same names for each input.

@@ -46,8 +46,8 @@ export class PassedBy {
 
   /** Whether a result of `revision` need not wait for the handler to ask for this step. */
   isFree(name: string, revision: Revision): boolean {
-    const { since = Number.POSITIVE_INFINITY } = this.#of(name);
-    return since <= revision;
+    const { since } = this.#of(name);
+    return since !== undefined && since <= revision;
   }
 
   /** Results from `since` on no longer wait for this step. */

@@ -9,6 +9,7 @@ import { taskKey } from "../../task/keyspace.ts";
 import type { NextStep } from "../../task/records.ts";
 import { bellKey } from "../../task/step-keys.ts";
 import type { Asked } from "./asked.ts";
+import type { StepWriter } from "./step-writer.ts";
 
 /** Most tasks to sleep on at once; with more, the task also wakes after {@link LOOK_MS}. */
 const SLEEP_ON_MAX = 16;
@@ -23,6 +24,9 @@ const AFTER_MAX = 6;
 
 /** Most running steps that they may wait for; the sleep is guarded by the state of each. */
 const BEFORE_MAX = 8;
+
+/** Most records of steps that are written with the sleep. */
+const WRITES_MAX = 5;
 
 /** Collects what a task sleeps on. */
 export class SleepPlan {
@@ -185,6 +189,13 @@ export async function planSleep(
     plan.ringsSince(await readBell());
   }
   return plan;
+}
+
+/** A sleep that fits one part: if it has too many records, they are written before it. */
+export async function fitted(sleep: Sleep, writer: StepWriter): Promise<Sleep> {
+  if (sleep.writes.length <= WRITES_MAX) return sleep;
+  await Promise.all(sleep.writes.map((write) => writer.write([write])));
+  return { ...sleep, writes: [] };
 }
 
 function unchanged(id: string, revision: Revision): Guard {

@@ -57,6 +57,11 @@ export class StepMemory {
     this.#journal ??= await untilAnswered(() => this.#read(), world, giveUp);
   }
 
+  /** Whether the records have been read. Until then, the task may have any steps. */
+  get isRead(): boolean {
+    return this.#journal !== undefined;
+  }
+
   /** The record of a step from earlier attempts. */
   of(name: string): Remembered | undefined {
     return this.#journal?.steps.get(name);

@@ -37,7 +37,7 @@ import { PassedBy } from "./passed-by.ts";
 import { ReplayOrder } from "./replay-order.ts";
 import { HandlerRest } from "./rest.ts";
 import { RunningWork } from "./running-work.ts";
-import { planSleep } from "./sleep-plan.ts";
+import { fitted, planSleep } from "./sleep-plan.ts";
 import { fitSleep, startTasks } from "./start-tasks.ts";
 import type {
   JudgeStep,
@@ -53,9 +53,6 @@ import { StepNotes } from "./step-notes.ts";
 import { StepProgress } from "./step-progress.ts";
 import { StepWriter } from "./step-writer.ts";
 import { callStep, stepAround } from "./within-step.ts";
-
-/** Most records written with the sleep, besides {@link Steps.keeps}; more are written before it. */
-const WRITES_MAX = 5;
 
 /** Runs the steps of one attempt. */
 export class Steps implements StepDesk {
@@ -74,7 +71,7 @@ export class Steps implements StepDesk {
   readonly order: ReplayOrder;
   readonly #rest: HandlerRest;
   readonly #listening: Listening;
-  readonly #cancellation: Cancellation;
+  readonly cancellation: Cancellation;
   readonly #notes: StepNotes;
   readonly #progress: StepProgress;
   readonly #asked = new AskedSteps();
@@ -104,8 +101,8 @@ export class Steps implements StepDesk {
     this.order = new ReplayOrder(world, host, this.#memory, this.#passed);
     this.#rest = new HandlerRest(world, host, () => this.#stirred.ring());
     this.#listening = new Listening(this, this.#stirred);
-    this.#cancellation = new Cancellation(host);
-    this.writer = new StepWriter(world, host, this.#cancellation);
+    this.cancellation = new Cancellation(host);
+    this.writer = new StepWriter(world, host, this.cancellation);
     this.#notes = new StepNotes(this, this.#memory, this.writer);
     this.#progress = new StepProgress(world, host);
     const failed = (error: unknown) => this.#closed || this.endBy(judge(error, 1, undefined));
@@ -175,7 +172,7 @@ export class Steps implements StepDesk {
     this.#rest.close();
     this.#ring();
     await this.writer.idle();
-    return this.#asked.areOver(this.#memory.steps.keys());
+    return this.#memory.isRead && this.#asked.areOver(this.#memory.steps.keys());
   }
 
   remembered = (name: string): Remembered | undefined => this.#memory.of(name);
@@ -191,7 +188,7 @@ export class Steps implements StepDesk {
 
   enter = async <Out>(name: string, work: () => Out | Promise<Out>): Promise<Out> => {
     if (this.#rest.isOn && !(await this.#rest.over())) return this.leave({ kind: "released" });
-    return this.#cancellation.isKnown ? this.#work.abandon() : callStep(this, name, work);
+    return this.cancellation.isKnown ? this.#work.abandon() : callStep(this, name, work);
   };
 
   endBy = (outcome: Outcome): void => {
@@ -205,7 +202,7 @@ export class Steps implements StepDesk {
   start = async (tasks: readonly WantedTask[]): Promise<void> => {
     const { world, giveUp } = this.with;
     await untilAnswered(() => this.#memory.readBell(), world, giveUp);
-    if (!this.#cancellation.isKnown) await startTasks(this, this.writer, tasks);
+    if (!this.cancellation.isKnown) await startTasks(this, this.writer, tasks);
   };
 
   claim = (mail: Entry): boolean => this.#asked.claim(mail);
@@ -299,7 +296,7 @@ export class Steps implements StepDesk {
     const { open } = this.#asked;
     this.#driving = open.length > 0;
     if (!this.#driving) return false;
-    if (this.#cancellation.isKnown) return this.#windDown(open);
+    if (this.cancellation.isKnown) return this.#windDown(open);
     for (const each of open) each.begin(this.#memory.of(each.name));
     // A task that falls asleep at once records its waits with that.
     if (this.with.patienceMs > 0 || this.#work.isBusy) this.#notes.waits(open);
@@ -322,10 +319,10 @@ export class Steps implements StepDesk {
 
   /** Does the next thing that is due after a cancel. */
   async #windDown(open: readonly Asked[]): Promise<boolean> {
-    const ran = this.#cancellation.deliverable(open);
+    const ran = this.cancellation.deliverable(open);
     if (ran) return this.#deliver(ran);
     if (!this.#work.isBusy && open.some(({ isWanted }) => isWanted)) return this.#leave(CANCELLED);
-    this.#cancellation.stopTasks(open);
+    this.cancellation.stopTasks(open);
     await this.#stirred.wait(this.with.giveUp);
     return true;
   }
@@ -373,7 +370,10 @@ export class Steps implements StepDesk {
     }
     const misuse = this.#passed.look(this.#asked.byName, this.#prefix, false);
     if (misuse) return this.#leave(this.judge(misuse, 1, undefined));
-    return this.#leave(this.#end ?? (await this.#sleep(open)));
+    const outcome = this.#end ?? (await this.#sleep(open));
+    // A branch has asked for a step while the sleep was planned without it.
+    if (this.#asked.open.length > open.length) this.#rest.leftBehind(this.order.movedAt);
+    return this.#leave(outcome);
   }
 
   /** Ends the attempt, unless it is over. */
@@ -389,10 +389,6 @@ export class Steps implements StepDesk {
     const { attempt } = this.host;
     const plan = await planSleep(open, attempt, this.with.world, () => this.#memory.readBell());
     const share = await this.#progress.asleep(this.#asked.byName.values());
-    const { outcome } = plan;
-    const { writes } = outcome;
-    if (writes.length <= WRITES_MAX) return { ...outcome, ...share, writes };
-    await Promise.all(writes.map((write) => this.writer.write([write])));
-    return { ...outcome, ...share, writes: [] };
+    return { ...(await fitted(plan.outcome, this.writer)), ...share };
   }
 }
