@@ -1,6 +1,6 @@
 import { effect, signal } from "@preact/signals";
 import { render } from "preact";
-import { useEffect } from "preact/hooks";
+import { useLayoutEffect } from "preact/hooks";
 import { OverviewPage } from "./pages/overview.tsx";
 import { QueuePage, QueuesPage } from "./pages/queues.tsx";
 import type * as Secondary from "./pages/secondary.ts";
@@ -18,8 +18,9 @@ const secondary = signal<typeof Secondary | "failed" | undefined>(undefined);
 function Page() {
   const { page, name } = route.value;
   const shown = primaryPage(page, name) ?? secondaryPage(page, name);
-  // After following a link, screen readers announce the new page.
-  useEffect(() => {
+  // After following a link, screen readers announce the new page. This happens before the page is
+  // painted, or it could take the focus from a field in which somebody has begun to type.
+  useLayoutEffect(() => {
     document.getElementById("heading")?.focus({ preventScroll: true });
     if (!cameBack()) scrollTo(0, 0);
   }, [page, name, shown === null]);
