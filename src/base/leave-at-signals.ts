@@ -65,7 +65,9 @@ function runLastActs(): void {
 async function onSignal(name: StopSignalName): Promise<void> {
   const now = systemClock.monotonic();
   if (isHeardByOthers(name)) return void passedAt.set(name, now);
-  if (now - (heardAt ?? passedAt.get(name) ?? now) > TOGETHER_MS) return end(name);
+  const isSecond = now - (heardAt ?? passedAt.get(name) ?? now) > TOGETHER_MS;
+  // The command listens for a second signal itself, to end with an exit code.
+  if (isSecond) return isAwaited(name) ? undefined : end(name);
   if (heardAt !== undefined) return;
   heardAt = now;
   const awaited = isAwaited(name);
