@@ -71,6 +71,7 @@ export async function build() {
     for (const path of ["parts", PAGE, ...ENTRIES]) {
       await cp(join(ROOT, work, path), join(ROOT, modules, path), { recursive: true });
     }
+    await dropUnusedTypes(work);
     await writeDoors(work);
     await writeTraced(work);
     await chmod(join(ROOT, work, PROGRAM), 0o755).catch(ignoreMissing);
@@ -81,6 +82,25 @@ export async function build() {
     for (const folder of [work, modules]) {
       await rm(join(ROOT, folder), { recursive: true, force: true });
     }
+  }
+}
+
+/** Removes the declarations that no export of the package refers to, directly or not. */
+async function dropUnusedTypes(work) {
+  const folder = join(ROOT, work);
+  const { exports } = await readManifest();
+  const entries = Object.values(exports).flatMap(({ types }) => types?.default ?? []);
+  const used = new Set(entries.map((path) => join(folder, relative("dist", path))));
+  for (const path of used) {
+    const text = await readFile(path, "utf8");
+    for (const [, target] of text.matchAll(/(?:from |import[ (])"(\.[^"]+)\.[jt]s"/g)) {
+      const found = join(dirname(path), `${target}.d.ts`);
+      // Examples in comments import files that do not exist.
+      if (existsSync(found)) used.add(found);
+    }
+  }
+  for (const name of await readdir(folder, { recursive: true })) {
+    if (name.endsWith(".d.ts") && !used.has(join(folder, name))) await rm(join(folder, name));
   }
 }
 
