@@ -13,6 +13,7 @@ import { claimKey } from "../../src/task/claim-keys.ts";
 import { currentRevision } from "../../src/task/current-revision.ts";
 import { decodeState } from "../../src/task/decode.ts";
 import { WORKERS_RANGE, workerOfKey } from "../../src/task/keyspace.ts";
+import { defineSignal } from "../../src/task/steps.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -370,4 +371,27 @@ test("regressions: a read from before a step existed does not count as its end",
   await expect(cancelOrphan(reads.store, world, "t/step", revision)).rejects.toMatchObject({
     code: "STORE_UNAVAILABLE",
   });
+});
+
+test("regressions: a task with expiresIn goes on if a signal comes just as it first sleeps", async () => {
+  await using world = createWorld();
+  const go = defineSignal<string>("go");
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.waitFor(go) });
+  const other = await world.app([], { beat: false });
+  let isSent = false;
+  class SignalsFirst extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      if (!isSent && keys.includes("step/t#go")) {
+        isSent = true;
+        await other.handle("t").signal(go, "now");
+      }
+      return this.below.commit(parts);
+    }
+  }
+  const app = await world.app([flow], { decorate: (store) => new SignalsFirst(store) });
+  await app.createWorker({ awake: 0 }).start();
+  const handle = await flow.delay(undefined, { id: "t", expiresIn: "1h" });
+  await world.clock.advance(5_000);
+  expect(await handle.state()).toMatchObject({ state: "succeeded", result: "now" });
 });

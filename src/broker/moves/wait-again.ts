@@ -80,7 +80,9 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   // The start deadline applies again, and Beat may have removed its entry while the task ran.
   const form = formOf(ready, state);
   const again = expiresAt === undefined ? [] : [deadlineWrite(expiresAt, id, form)];
-  return waitsAgain(attempt, waits, { ...facts, also: [...again, ...facts.also] });
+  // A task that has just got its first step writes that entry anyway.
+  const missing = again.filter(({ key }) => !facts.also.some((write) => write.key === key));
+  return waitsAgain(attempt, waits, { ...facts, also: [...missing, ...facts.also] });
 }
 
 /** The task waits as if it had not been taken, but becomes ready later. */
