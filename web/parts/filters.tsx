@@ -68,6 +68,8 @@ function Field({ name, label }: { readonly name: string; readonly label: string 
   const set = route.value.query.get(name) ?? "";
   const [field, change] = useState({ set, typed: set });
   if (field.set !== set) change({ set, typed: set });
+  const apply = (value: string) =>
+    setQuery({ [name]: value.trim() || undefined, cursor: undefined });
   return (
     <label>
       {label}
@@ -77,9 +79,10 @@ function Field({ name, label }: { readonly name: string; readonly label: string 
         list={name === "queue" || name === "name" ? `${name}s` : undefined}
         value={field.typed}
         onInput={({ currentTarget: { value } }) => change({ set, typed: value })}
-        onChange={({ currentTarget: { value } }) =>
-          setQuery({ [name]: value.trim() || undefined, cursor: undefined })
-        }
+        onChange={({ currentTarget: { value } }) => apply(value)}
+        onKeyDown={({ key, currentTarget: { value } }) => {
+          if (key === "Enter" && value.trim() !== set) apply(value);
+        }}
       />
     </label>
   );
