@@ -395,3 +395,31 @@ test("regressions: a task with expiresIn goes on if a signal comes just as it fi
   await world.clock.advance(5_000);
   expect(await handle.state()).toMatchObject({ state: "succeeded", result: "now" });
 });
+
+test("regressions: an attempt that has lost its task hears no failure for inputs that are used up", async () => {
+  await using world = createWorld();
+  const caught: unknown[] = [];
+  const wait = defineTask({ name: "wait", run: (ms: number) => world.clock.sleep(ms) });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      await ctx.map(wait, [1_000, 1_000], { open: 1 }).catch((error) => caught.push(error));
+    },
+  });
+  let isLost = false;
+  class SlowInputs extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (!isLost && range.start.startsWith("mail/t#/")) {
+        isLost = true;
+        await dropSessions(world);
+        await world.clock.sleep(60_000);
+      }
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([wait, flow], { decorate: (store) => new SlowInputs(store) });
+  await app.createWorker({ awake: 0 }).start();
+  await world.drive((await flow.delay(undefined, { id: "t" })).result());
+  await world.clock.advance(90_000);
+  expect([isLost, caught]).toEqual([true, []]);
+});

@@ -11,6 +11,7 @@
  * collected, on the first failure.
  */
 
+import { RecordMalformedError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { madeNow } from "../../base/made-now.ts";
 import { keyRange } from "../../store/range.ts";
@@ -180,8 +181,12 @@ export class ManyStep implements StepWork {
         const began = await this.#beginUntil(Math.min(this.#begun + count, this.#of));
         if (began) this.#asked.lookedAt = 0;
       } catch (error) {
-        if (error instanceof StepMisusedError) await this.#refuse(failureOf(error));
-        else this.#asked.refuse(error);
+        if (error instanceof StepMisusedError) return this.#refuse(failureOf(error));
+        // A later attempt may have used the inputs up. Then this write ends the present one.
+        if (error instanceof RecordMalformedError) {
+          await this.#desk.remember(this.#asked.name, this.#facts());
+        }
+        this.#asked.refuse(error);
       }
     });
   }
