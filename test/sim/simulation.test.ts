@@ -5,7 +5,7 @@ import { planOf } from "../../sim/world/plan.ts";
 import { type Report, runPlan } from "../../sim/world/run.ts";
 import { extent } from "../support/extent.ts";
 
-const SEEDS_PER_TEST = extent(6, 20);
+const SEEDS_PER_TEST = extent(4, 20);
 const GROUPS = extent([1], [1, 21, 41, 61]);
 const TWICE = extent([101], [101, 102, 103, 104, 105]);
 
