@@ -28,6 +28,16 @@ test("permit book: a number counts only once all permits are known that were giv
   expect(book.reserve([LIMIT], 0)?.wanted).toMatchObject([{ key: "permit/order/a#0" }]);
 });
 
+test("permit book: after its settings are removed, a limit waits until earlier permits are known", () => {
+  const book = new PermitBook();
+  book.set("order", settings(9, 8));
+  book.seen(10);
+  book.set("order", undefined, 12);
+  expect(book.obstacle([LIMIT], 0)).toEqual({ pool: "order/a", until: Number.POSITIVE_INFINITY });
+  expect(book.seen(12)).toBe(true);
+  expect(book.obstacle([LIMIT], 0)).toBeUndefined();
+});
+
 test("permit book: a past start that is removed while somebody asks for it is known to be gone", () => {
   const limit: LimitRecord = { name: "call", key: "a", kind: "starts", count: 1, perMs: 1_000 };
   const removals = [

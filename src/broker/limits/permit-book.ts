@@ -113,12 +113,14 @@ export class PermitBook {
     this.#untouched = new PermitPool(from);
   }
 
-  /** Records the settings of a limit; `undefined` if it has none. */
-  set(name: string, entry: Entry | undefined): void {
+  /**
+   * Records the settings of a limit as changed at `revision`; `undefined` if it has none. Removing
+   * settings is a change like any other: it may lower the number.
+   */
+  set(name: string, entry: Entry | undefined, revision: Revision = entry?.modRevision ?? 0): void {
     const record = entry && readOr(entry, decodeLimit);
-    this.#newest = Math.max(this.#newest, entry?.modRevision ?? 0);
-    const revision = entry?.modRevision ?? 0;
-    const guard = keyUnchanged(limitKey(name), revision);
+    this.#newest = Math.max(this.#newest, revision);
+    const guard = keyUnchanged(limitKey(name), entry?.modRevision ?? 0);
     this.#settings.set(name, { record, revision, guard });
   }
 

@@ -77,7 +77,9 @@ export class PermitView {
       apply: ({ events, revision }: WatchBatch) => {
         this.#limitsSeen = revision;
         for (const event of events) {
-          this.#book.set(limitOfKey(event.key), event.type === "put" ? event.entry : undefined);
+          const name = limitOfKey(event.key);
+          if (event.type === "put") this.#book.set(name, event.entry);
+          else this.#book.set(name, undefined, event.modRevision);
         }
         if (events.length > 0) this.#tell(undefined);
       },
