@@ -38,6 +38,8 @@ const AGAIN_MS: Record<Found, number> = { loot: 20, full: 100, waiting: 400, not
 const LATE_MS = 1_000;
 /** A thief rests this many times as long as the store has worked for it. */
 const REST_FACTOR = 20;
+/** Longest rest, so that one slow answer does not leave tasks waiting after the store has recovered. */
+const REST_MAX_MS = 2_000;
 
 /** `full`: tasks wait without a slot; `waiting`: other workers may be about to take them. */
 type Found = "loot" | "full" | "waiting" | "nothing";
@@ -85,7 +87,7 @@ export class Stealing {
       const now = clock.monotonic();
       const restMs = found === "loot" ? 0 : (now - startedAt) * REST_FACTOR;
       const pauseMs = AGAIN_MS[found] * (0.75 + random.next() / 2);
-      this.#dueAt = now + Math.max(pauseMs, restMs);
+      this.#dueAt = now + Math.max(pauseMs, Math.min(restMs, REST_MAX_MS));
     }
     // One timer at a time, because each ring may ask for the next.
     this.#cancelRing();

@@ -285,18 +285,36 @@ test("worker: stealing passes what stands at the head of a shard and is known to
 
 /** Tells when a worker looks for tasks in several shards at once. */
 class SearchedStore extends PassingStore {
-  readonly #searched: () => void;
+  readonly #searched: () => unknown;
 
-  constructor(below: Store, searched: () => void) {
+  constructor(below: Store, searched: () => unknown) {
     super(below);
     this.#searched = searched;
   }
 
-  override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    if (range.start.startsWith("ready/") && options?.limit === 256) this.#searched();
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    if (range.start.startsWith("ready/") && options?.limit === 256) await this.#searched();
     return super.range(range, options);
   }
 }
+
+test("worker: one slow answer of the store does not stop stealing for long", async () => {
+  await using world = createWorld();
+  const { clock } = world;
+  const full = defineHeldTask<string>("t");
+  await (await world.app([full.task])).createWorker({ concurrency: 1 }).start();
+  const searches: number[] = [];
+  const searched = () => {
+    searches.push(clock.monotonic());
+    if (searches.length === 1) return new Promise<void>((end) => clock.after(900, end));
+    return undefined;
+  };
+  const decorate = (below: Store) => new SearchedStore(below, searched);
+  await (await world.app([full.task], { decorate })).createWorker({ concurrency: 1 }).start();
+  await clock.advance(5_000);
+  const [first = 0, ...later] = searches;
+  expect(later.filter((at) => at > first + 1_000)).not.toEqual([]);
+});
 
 test("worker: one that was busy for long steals the most urgent task first", async () => {
   await using world = createWorld();
