@@ -38,7 +38,7 @@ const AGAIN_MS: Record<Found, number> = { loot: 20, full: 100, waiting: 400, not
 const LATE_MS = 1_000;
 /** A thief rests this many times as long as the store has worked for it. */
 const REST_FACTOR = 20;
-/** Longest rest, so that one slow answer does not leave tasks waiting after the store has recovered. */
+/** Longest rest: one slow answer must not leave tasks waiting after the store has recovered. */
 const REST_MAX_MS = 2_000;
 
 /** `full`: tasks wait without a slot; `waiting`: other workers may be about to take them. */

@@ -1,0 +1,221 @@
+import { expect, test } from "vitest";
+import { cancelOrphan } from "../../src/broker/moves/cancel.ts";
+import type { Part } from "../../src/store/part.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
+import type { KeyRange } from "../../src/store/range.ts";
+import type { RangeOptions } from "../../src/store/store.ts";
+import { currentRevision } from "../../src/task/current-revision.ts";
+import { decodeState } from "../../src/task/decode.ts";
+import { defineSignal } from "../../src/task/steps.ts";
+import { defineTask } from "../../src/task/task.ts";
+import { dropSessions } from "../support/sessions.ts";
+import { createWorld } from "../support/world.ts";
+import { createStaleStore } from "./stale-store.ts";
+
+// What the simulation has found in workflows, each case made small and certain.
+
+const _echo = defineTask({ name: "echo", run: (input: string) => input });
+
+test("regressions: a task that starts while its workflow ends is not tried again", async () => {
+  await using world = createWorld();
+  let calls = 0;
+  const flaky = defineTask({
+    name: "flaky",
+    retry: { attempts: 5, delay: "1s" },
+    run: (_: number) => {
+      calls += 1;
+      throw new Error("not yet");
+    },
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      const fails = world.clock.sleep(500).then(() => Promise.reject(new Error("enough")));
+      const beside = ctx.step("beside", () => world.clock.sleep(200));
+      await Promise.all([ctx.map(flaky, [1]), beside, fails]);
+    },
+  });
+  class SlowStart extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      if (keys.some((key) => /^task\/t\/.*#spec$/.test(key))) await world.clock.sleep(1_000);
+      return this.below.commit(parts);
+    }
+  }
+  const app = await world.app([flaky, flow], { decorate: (store) => new SlowStart(store) });
+  await app.createWorker().start();
+  await world.clock.advance(1_000);
+  const handle = await flow.delay(undefined, { id: "t" });
+  await expect(world.drive(handle.result())).rejects.toThrow("enough");
+  await world.clock.advance(60_000);
+  expect(calls).toBe(1);
+  expect((await app.tasks.get("t/flaky.00000"))?.state).toBe("cancelled");
+});
+
+test("regressions: a workflow of a lost lease does not spin after its worker has stopped", async () => {
+  await using world = createWorld();
+  let turns = 0;
+  const nextTurn = (action: () => void) => {
+    turns += 1;
+    // Ends a loop that would keep the clock from moving.
+    if (turns < 5_000) world.clock.nextTurn(action);
+  };
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.step("deaf", () => new Promise<void>(() => {})),
+  });
+  const clock = new Proxy(world.clock, {
+    get: (target, name) =>
+      name === "nextTurn" ? nextTurn : Reflect.get(target, name)?.bind(target),
+  });
+  const app = await world.app([flow], { clock, beat: false });
+  const worker = app.createWorker({ concurrency: 1 });
+  await worker.start();
+  await flow.delay(undefined);
+  await world.clock.advance(1_000);
+  const before = worker.id;
+  await dropSessions(world);
+  await world.until(() => worker.id !== before);
+  await world.drive(worker.stop());
+  turns = 0;
+  await world.clock.advance(1_000);
+  expect(turns).toBeLessThan(10);
+});
+
+test("regressions: a replay does not fall asleep before a late branch has asked for its step", async () => {
+  await using world = createWorld();
+  const work = defineTask({
+    name: "work",
+    queue: "work",
+    run: (ms: number) => world.clock.sleep(ms),
+  });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      const late = world.clock.sleep(50).then(() => ctx.run(work, 2_000, { as: "late" }));
+      await Promise.all([late, ctx.run(work, 30_000)]);
+    },
+  });
+  const app = await world.app([work, flow]);
+  const patient = app.createWorker({ awake: "200ms" });
+  await Promise.all([patient.start(), app.createWorker({ queues: ["work"] }).start()]);
+  const handle = await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(1_000);
+  await world.drive(patient.stop());
+  await app.createWorker({ awake: 0 }).start();
+  await world.drive(handle.result());
+  const states = world.storage.log
+    .flatMap(({ events }) => events)
+    .flatMap((event) => (event.type === "put" && event.key === "task/t#state" ? event.entry : []));
+  // Only a branch that was left behind makes the next call stay awake for longer.
+  expect(states.filter(({ value }) => decodeState(value).awakeMs !== undefined)).toEqual([]);
+});
+
+test("regressions: a step that is asked for while its task falls asleep wakes it", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      await ctx.sleep("first", "1s");
+      const late = world.clock.sleep(50).then(() => ctx.step("late", () => ran.push("late")));
+      await Promise.all([late, ctx.sleep("long", "1h")]);
+    },
+  });
+  class SlowProgress extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (range.start === "task/t#progress") await world.clock.sleep(100);
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([flow], { decorate: (store) => new SlowProgress(store) });
+  await app.createWorker({ awake: 0 }).start();
+  await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(10_000);
+  expect(ran).toEqual(["late"]);
+});
+
+test("regressions: a workflow that ends before it has read its steps leaves none to start", async () => {
+  await using world = createWorld();
+  const child = defineTask({ name: "child", queue: "later", run: () => {} });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => Promise.all([ctx.run(child), ctx.sleep("wake", "1s")]),
+  });
+  class SlowJournal extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (range.start.startsWith("step/t#")) await world.clock.sleep(3_000);
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([child, flow], { decorate: (store) => new SlowJournal(store) });
+  await app.createWorker({ awake: 0 }).start();
+  const handle = await flow.delay(undefined, { id: "t" });
+  await world.clock.advance(2_000);
+  await handle.cancel({ grace: 0 });
+  await world.clock.advance(20_000);
+  expect((await app.tasks.get("t/child"))?.state).toBe("cancelled");
+});
+
+test("regressions: a read from before a step existed does not count as its end", async () => {
+  await using world = createWorld();
+  const before = await currentRevision(world.store);
+  const app = await world.app([], { beat: false });
+  const { revision } = await app.enqueue("echo", "hello", { id: "t/step" });
+  const reads = createStaleStore(world.storage.open());
+  reads.stale("task/", before);
+  await expect(cancelOrphan(reads.store, world, "t/step", revision)).rejects.toMatchObject({
+    code: "STORE_UNAVAILABLE",
+  });
+});
+
+test("regressions: a task with expiresIn goes on if a signal comes just as it first sleeps", async () => {
+  await using world = createWorld();
+  const go = defineSignal<string>("go");
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.waitFor(go) });
+  const other = await world.app([], { beat: false });
+  let isSent = false;
+  class SignalsFirst extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      if (!isSent && keys.includes("step/t#go")) {
+        isSent = true;
+        await other.handle("t").signal(go, "now");
+      }
+      return this.below.commit(parts);
+    }
+  }
+  const app = await world.app([flow], { decorate: (store) => new SignalsFirst(store) });
+  await app.createWorker({ awake: 0 }).start();
+  const handle = await flow.delay(undefined, { id: "t", expiresIn: "1h" });
+  await world.clock.advance(5_000);
+  expect(await handle.state()).toMatchObject({ state: "succeeded", result: "now" });
+});
+
+test("regressions: an attempt that has lost its task hears no failure for inputs that are used up", async () => {
+  await using world = createWorld();
+  const caught: unknown[] = [];
+  const wait = defineTask({ name: "wait", run: (ms: number) => world.clock.sleep(ms) });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      await ctx.map(wait, [1_000, 1_000], { open: 1 }).catch((error) => caught.push(error));
+    },
+  });
+  let isLost = false;
+  class SlowInputs extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      if (!isLost && range.start.startsWith("mail/t#/")) {
+        isLost = true;
+        await dropSessions(world);
+        await world.clock.sleep(60_000);
+      }
+      return this.below.range(range, options);
+    }
+  }
+  const app = await world.app([wait, flow], { decorate: (store) => new SlowInputs(store) });
+  await app.createWorker({ awake: 0 }).start();
+  await world.drive((await flow.delay(undefined, { id: "t" })).result());
+  await world.clock.advance(90_000);
+  expect([isLost, caught]).toEqual([true, []]);
+});
