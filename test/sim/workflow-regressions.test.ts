@@ -14,8 +14,6 @@ import { createStaleStore } from "./stale-store.ts";
 
 // What the simulation has found in workflows, each case made small and certain.
 
-const _echo = defineTask({ name: "echo", run: (input: string) => input });
-
 test("regressions: a task that starts while its workflow ends is not tried again", async () => {
   await using world = createWorld();
   let calls = 0;
