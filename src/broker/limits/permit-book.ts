@@ -176,9 +176,8 @@ export class PermitBook {
   /** The permits of a limit that are available to tasks that are not idle. */
   supply(given: LimitRecord, now: number): Supply {
     const limit = this.inForce(given);
-    const { revision } = this.#settingsOf(limit.name);
-    const isShut =
-      pauseOf(this.#settingsOf(limit.name).record, limit.key, now) || revision > this.#permitsSeen;
+    const { record, revision } = this.#settingsOf(limit.name);
+    const isShut = pauseOf(record, limit.key, now) || revision > this.#permitsSeen;
     if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
     const pool = poolOf(limit);
