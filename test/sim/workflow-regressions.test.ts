@@ -6,8 +6,10 @@ import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions } from "../../src/store/store.ts";
 import { currentRevision } from "../../src/task/current-revision.ts";
 import { decodeState } from "../../src/task/decode.ts";
+import { snooze } from "../../src/task/outcome.ts";
 import { defineSignal } from "../../src/task/steps.ts";
 import { defineTask } from "../../src/task/task.ts";
+import { noteEvents } from "../support/events.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { createWorld } from "../support/world.ts";
 import { createStaleStore } from "./stale-store.ts";
@@ -216,4 +218,32 @@ test("regressions: an attempt that has lost its task hears no failure for inputs
   await world.drive((await flow.delay(undefined, { id: "t" })).result());
   await world.clock.advance(90_000);
   expect([isLost, caught]).toEqual([true, []]);
+});
+
+test("regressions: a replay that fails early reports no step as renamed", async () => {
+  await using world = createWorld();
+  using renamed = noteEvents("etask:task:step-passed-by");
+  let calls = 0;
+  const flow = defineTask({
+    name: "flow",
+    retry: { attempts: 5, delay: "1s" },
+    run: (_: undefined, ctx) =>
+      Promise.all([
+        world.clock.sleep(300).then(() => ctx.step("late", () => 1)),
+        ctx.step("slow", () => (calls < 2 ? world.clock.sleep(600).then(() => snooze("1m")) : 1)),
+        ctx.step("flaky", async () => {
+          calls += 1;
+          if (calls === 1) await new Promise(() => {});
+          if (calls === 2) throw new Error("not yet");
+        }),
+      ]),
+  });
+  const app = await world.app([flow]);
+  await app.createWorker().start();
+  const handle = await flow.delay(undefined);
+  await world.clock.advance(1_000);
+  await dropSessions(world);
+  await world.drive(handle.result());
+  expect(calls).toBe(3);
+  expect(renamed.seen).toEqual([]);
 });

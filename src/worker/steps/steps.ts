@@ -368,7 +368,8 @@ export class Steps implements StepDesk {
       for (const each of open) each.lookAgain();
       return true;
     }
-    const misuse = this.#passed.look(this.#asked.byName, this.#prefix, false);
+    // An attempt that ends early has not waited for its late branches, so it cannot miss a step.
+    const misuse = !this.#end && this.#passed.look(this.#asked.byName, this.#prefix, false);
     if (misuse) return this.#leave(this.judge(misuse, 1, undefined));
     const outcome = this.#end ?? (await this.#sleep(open));
     // A branch has asked for a step while the sleep was planned without it.
