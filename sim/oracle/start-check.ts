@@ -101,7 +101,7 @@ export class StartCheck {
       for (const [id, { spec, state }] of waiting) {
         const queue = state?.queue ?? spec?.queue ?? "";
         if (!record.queues.includes(queue) || !record.kinds.includes(spec?.name ?? "")) continue;
-        const reason = this.#reason(queue, tasks, at);
+        const reason = this.#reason(queue, record, tasks, at);
         const shared = free.length > 1 || this.#workers.size > 1;
         if (reason === undefined) {
           const what = `it could start, and ${worker} has a free place`;
@@ -130,7 +130,7 @@ export class StartCheck {
   }
 
   /** What keeps all tasks of a queue from a worker that runs these. */
-  #reason(queue: string, tasks: readonly TaskNow[], at: number): string | undefined {
+  #reason(queue: string, worker: WorkerRecord, tasks: readonly TaskNow[], at: number) {
     const isAlone = ({ spec, state }: TaskNow) => {
       const { lost = 0 } = state ?? {};
       const ms = Math.min(ALONE_MS_MAX, ALONE_MS * 2 ** (lost - 2));
@@ -140,7 +140,9 @@ export class StartCheck {
     const { paused, concurrency = Number.POSITIVE_INFINITY } = this.#queues.get(queue) ?? {};
     if (paused) return "paused";
     const its = tasks.filter(({ spec, state }) => (state?.queue ?? spec?.queue) === queue);
-    return its.length >= concurrency ? "queue-limit" : undefined;
+    // A handler that outlives its lease still counts for its queue, which only the worker knows.
+    const hanging = worker.obstacle?.code === "queue-limit" ? (worker.hanging ?? 0) : 0;
+    return its.length + hanging >= concurrency ? "queue-limit" : undefined;
   }
 
   /** Whether it is for a worker to start, as far as it is judged here. */
