@@ -128,7 +128,10 @@ export function sleepless(
   const { starts } = sleep;
   if (noRoom) {
     const waitsFor = "room in the store for its steps";
-    return { ...sleep, on: [], guards: [], starts: [], waitsFor, until: at + NO_ROOM_MS };
+    // No step can start, so none of them wakes the task. Its timers and signals still do.
+    const { next: _cannotStart, ...rest } = sleep;
+    const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_ROOM_MS);
+    return { ...rest, on: [], starts: [], waitsFor, until };
   }
   const taken = starts.filter((_, index) => specs[index] !== undefined);
   return { kind: "released", writes: taken.map((start) => start.taken) };
