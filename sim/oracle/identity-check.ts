@@ -27,8 +27,9 @@ export class IdentityCheck {
   readonly #ledger: Ledger;
   /** Number of times that a task was created, by the number of its order, and by its id. */
   readonly #byOrder = new Map<number, number>();
-  /** When removed tasks were removed. */
-  readonly #goneAt = new Map<string, number>();
+  /** When the task of an order was first removed. An id may belong to several orders in turn. */
+  readonly #goneAt = new Map<number, number>();
+  readonly #orderOf = new Map<string, number>();
   readonly #idOf = new Map<number, string>();
   /** Orders that were executed by a request which its sender had given up. */
   readonly #late = new Set<number>();
@@ -63,7 +64,7 @@ export class IdentityCheck {
       // A second copy found the task of the first one, which somebody else had changed since.
       const own = answer.kind === "joined" && answer.id === this.#idOf.get(order.n);
       // Or the task of the first copy was removed before the second one arrived.
-      const goneAt = this.#goneAt.get(this.#idOf.get(order.n) ?? "") ?? Number.POSITIVE_INFINITY;
+      const goneAt = this.#goneAt.get(order.n) ?? Number.POSITIVE_INFINITY;
       const removed = goneAt - order.sentAt < UNSETTLED_MS;
       const none = kind === "joined" || kind === "refused";
       if (none && count > 0 && !late && !own && !removed) this.#wrong(order, count);
@@ -85,6 +86,7 @@ export class IdentityCheck {
     const count = (this.#byOrder.get(n) ?? 0) + 1;
     this.#byOrder.set(n, count);
     this.#idOf.set(n, id);
+    this.#orderOf.set(id, n);
     if (late) this.#late.add(n);
     const sentAt = this.#ledger.orders.find((order) => order.n === n)?.sentAt ?? 0;
     // Nobody remembers a task that was removed while a copy of its request was still on its way.
@@ -100,7 +102,8 @@ export class IdentityCheck {
   }
 
   #gone(revision: number, id: string, { at }: Moment): void {
-    this.#goneAt.set(id, at);
+    const n = this.#orderOf.get(id);
+    if (n !== undefined && !this.#goneAt.has(n)) this.#goneAt.set(n, at);
     const task = this.#history.tasks.get(id);
     if (!task?.spec) return;
     const { state } = currentState(task.spec, task.state);
