@@ -141,11 +141,13 @@ export class Consumer {
     this.#refusedAt.set(worker, late.refusedAt);
     const [attempt] = [...take.attempts(results), ...late.attempts];
     if (attempt) return this.#takenTask(attempt, task.spec, settings.record, session.lost);
-    // If this delete fails, the entry lists tasks that are not held, which is harmless.
-    this.#store.commit([{ guards: [], writes: [del(handKey(worker, batch))] }]).catch(() => {});
+    // If this delete fails, the entry lists tasks that are not held, which is harmless. Without a
+    // session nothing was found out, so the rescuer needs the entry.
+    const forget = { guards: [], writes: [del(handKey(worker, batch))] };
+    if (!late.isGone) this.#store.commit([forget]).catch(() => {});
     const [heldBack] = take.heldBack(results);
     const isOver = heldBack?.over && (await endedBy(this.#store, heldBack.over));
-    return heldBack && !isOver ? "again" : undefined;
+    return heldBack?.waits && !isOver ? "again" : undefined;
   }
 
   /**

@@ -74,6 +74,8 @@ export const PERMIT = {
   id: "id?",
   /** The worker that took the task. */
   worker: "text",
+  /** Except for `starts`: the batch of that worker whose take wrote it. */
+  hand: "number?",
   /** Of `starts`: the latest time of the start, and how long it counts. */
   at: "number?",
   perMs: "number?",

@@ -107,7 +107,7 @@ const whole: readonly (readonly [what: string, Decoder<object>, object])[] = [
   ["absence", member.decodeAway, { since: 1, host: "h" }],
   ["restart", member.decodeRestart, { method: "m", edition: "e", by: 1 }],
   ["limit", decodeLimit, { kind: "running", count: 3 }],
-  ["permit", decodePermit, { id: "a", worker: "w", at: 1, perMs: 1 }],
+  ["permit", decodePermit, { id: "a", worker: "w", hand: 1, at: 1, perMs: 1 }],
   ["end of a tree", decodeOver, { at: 1 }],
   [
     "queue",

@@ -5,6 +5,10 @@
  * If the answer to the take was lost before, a copy of it may still be on its way. It could then
  * take the task without anyone noticing. So all such takes of the worker are made void first, and
  * then the tasks are read to see whether a copy had arrived before.
+ *
+ * A copy may also have taken a task that somebody has ended by force since. Its permits were then
+ * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
+ * are freed here. They are recognised by the batch that they name.
  */
 import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
@@ -14,10 +18,13 @@ import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
+import { decodeState } from "../../task/decode.ts";
 import { taskKey } from "../../task/keyspace.ts";
 import { encodeRecord } from "../../task/records.ts";
 import { NO_TASKS, refusedKey } from "../../task/stopping-key.ts";
-import type { HeldBack, TakeBatch, TakerFacts } from "./take.ts";
+import { readOr } from "../../task/task-reader.ts";
+import { freePart, permitsIn } from "./permits.ts";
+import type { HeldBack, ReadyEntry, TakeBatch, TakerFacts } from "./take.ts";
 
 /** The result of handling refused takes. */
 export interface RefusedTakes {
@@ -64,8 +71,9 @@ export async function voidTakes(
 }
 
 /**
- * Makes refused takes void, and finds those that were applied after all. If `lost` aborts before
- * the store answers, the worker holds none of the tasks.
+ * Makes refused takes void, finds those that were applied after all, and frees the permits of those
+ * whose tasks have moved on. If `lost` aborts before the store answers, the worker holds none of
+ * the tasks.
  */
 export async function settleRefused(
   store: Store,
@@ -79,8 +87,16 @@ export async function settleRefused(
   if (!voided) return { ...nothing, isGone: true };
   const { refusedAt, revision } = voided;
   const read = (key: string) => untilAnswered(() => getSince(store, key, revision), world, lost);
-  const attempts = await inLanes(held, async ({ entry }) => {
-    return take.attemptIn(entry, await read(taskKey(entry.record.id, "state"))) ?? [];
+  const attempts = await inLanes(held, async ({ entry, mayHavePermits }) => {
+    const state = await read(taskKey(entry.record.id, "state"));
+    const attempt = take.attemptIn(entry, state);
+    if (attempt || !mayHavePermits) return attempt ?? [];
+    for (const key of unclaimedPermits(entry, state)) {
+      const permit = await read(key);
+      if (!permit || !take.wrote(permit)) continue;
+      await commitUntilKnown(store, [freePart(key, permit.modRevision)], world, lost);
+    }
+    return [];
   });
   const asked = held.flatMap(({ entry: { permits } }) =>
     permits ? [...permits.guards, ...permits.wanted] : [],
@@ -88,4 +104,12 @@ export async function settleRefused(
   const keys = [...new Set(asked.map(({ key }) => key))];
   const found = new Map(await inLanes(keys, async (key) => [key, await read(key)] as const));
   return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: false };
+}
+
+/** The permits that the take of a task writes, without those that the task has in `found`. */
+function unclaimedPermits({ record, permits }: ReadyEntry, found: Entry | undefined): string[] {
+  const state = found && readOr(found, decodeState);
+  const claimed = state ? permitsIn(state) : [];
+  const written = [...(record.kept ?? []), ...(permits?.wanted ?? []).map(({ key }) => key)];
+  return written.filter((key) => !claimed.includes(key));
 }

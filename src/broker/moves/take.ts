@@ -12,6 +12,7 @@ import { tasksAbove } from "../../task/above.ts";
 import type { Attempt, LentPermit } from "../../task/attempt.ts";
 import { hasBegun } from "../../task/current.ts";
 import { decodeState } from "../../task/decode.ts";
+import { decodePermit } from "../../task/decode-limit.ts";
 import { type Form, formOf } from "../../task/form.ts";
 import { openLimits } from "../../task/index-entries.ts";
 import { handKey, queueKey, taskKey } from "../../task/keyspace.ts";
@@ -79,9 +80,16 @@ export interface TakerFacts {
   readonly refusedAt?: Revision;
 }
 
-/** A task that was not taken although its entry is unchanged: another guard failed. */
+/**
+ * A task whose take was refused, and which needs more than to be forgotten: it still waits, or a
+ * copy of the take may have left permits behind.
+ */
 export interface HeldBack {
   readonly entry: ReadyEntry;
+  /** Its entry is unchanged: another guard failed. */
+  readonly waits: boolean;
+  /** It has limits and its take was sent again, so an earlier copy may have got permits. */
+  readonly mayHavePermits: boolean;
   /** The present settings of the queue. */
   readonly settings: Entry | undefined;
   /** The revision of the refused commit. */
@@ -92,9 +100,9 @@ export interface HeldBack {
   readonly refusedAt: Revision;
 }
 
-/** Whether a refused take could still be applied later, by a late copy. */
-export function mayPass({ entry, over }: HeldBack): boolean {
-  return entry.permits !== undefined || over !== undefined;
+/** Whether another copy of a refused take may be applied unseen; see `refused-takes.ts`. */
+export function mayPass({ entry, over, mayHavePermits }: HeldBack): boolean {
+  return entry.permits !== undefined || over !== undefined || mayHavePermits;
 }
 
 /** The parts of a batch, and the functions that interpret their results. */
@@ -102,10 +110,12 @@ export interface TakeBatch {
   readonly parts: readonly Part[];
   /** The attempts that the worker now holds. */
   attempts(results: readonly PartResult[]): Attempt[];
-  /** Tasks that can still be taken, once the worker has checked what refused them. */
+  /** Refused tasks that the worker has to check; those that wait can be taken after that. */
   heldBack(results: readonly PartResult[]): HeldBack[];
   /** The attempt of this batch at a task, if the task's state belongs to it. */
   attemptIn(entry: ReadyEntry, state: Entry | undefined): Attempt | undefined;
+  /** Whether this batch wrote a permit, other than that of a start. */
+  wrote(permit: Entry): boolean;
 }
 
 /**
@@ -164,9 +174,13 @@ export function takeBatch(
         ? attemptOf(entry, state, found?.modRevision ?? 0)
         : undefined;
     },
+    wrote: (permit) => {
+      const record = readOr(permit, decodePermit);
+      return record?.worker === taker.worker && record.hand === batch;
+    },
     heldBack: (results) =>
       entries.flatMap((entry, index) => {
-        const { applied, reads = [], revision = 0 } = results[index + 1] ?? {};
+        const { applied, reads = [], revision = 0, resent } = results[index + 1] ?? {};
         const [ready, found, voided, ...ends] = reads;
         const waits = applied === false && ready?.modRevision === entry.modRevision;
         const over = ends.find((end) => end !== undefined);
@@ -176,7 +190,8 @@ export function takeBatch(
           over !== undefined ||
           (voided?.modRevision ?? refusedAt) !== refusedAt;
         const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
-        return waits && held ? [{ entry, ...now }] : [];
+        const mayHavePermits = !applied && resent === true && entry.record.limits !== undefined;
+        return (waits && held) || mayHavePermits ? [{ entry, waits, mayHavePermits, ...now }] : [];
       }),
   };
 }
@@ -304,7 +319,7 @@ const NONE: readonly never[] = [];
 function takePart(
   taker: TakerFacts,
   entry: ReadyEntry,
-  { record: state }: Running,
+  { record: state, state: { hand } }: Running,
   settings: Revision,
   refused: readonly Guard[],
 ): Part {
@@ -313,7 +328,7 @@ function takePart(
   const settingsKey = queueKey(position.queue);
   const guards = [taker.alive, keyUnchanged(key, modRevision), keyUnchanged(settingsKey, settings)];
   const writes = [del(key), put(stateKey, state)];
-  if (record.limits) addPermits(guards, writes, entry, taker.worker);
+  if (record.limits) addPermits(guards, writes, entry, { worker: taker.worker, hand });
   if (record.parent || entry.permits) guards.push(...refused);
   if (!record.parent) return { guards, writes, otherwise: [key, settingsKey], witness: stateKey };
   const ends = tasksAbove(record).map(overKey);
@@ -326,17 +341,22 @@ function takePart(
  * Adds the guards and writes for the permits of a task with limits. If they cause a refusal,
  * `refused-takes.ts` finds out.
  */
-function addPermits(guards: Guard[], writes: Write[], entry: ReadyEntry, worker: string): void {
+function addPermits(
+  guards: Guard[],
+  writes: Write[],
+  entry: ReadyEntry,
+  { worker, hand }: { readonly worker: string; readonly hand: number | undefined },
+): void {
   const { permits } = entry;
   const { id, kept = NONE } = entry.record;
   // Permits that the task has kept now name this worker.
-  for (const key of kept) writes.push(put(key, encodeRecord({ id, worker })));
+  for (const key of kept) writes.push(put(key, encodeRecord({ id, worker, hand })));
   if (!permits) return;
   for (const guard of permits.guards) guards.push(guard);
   const preempt = givesBack(entry) && { preempt: true };
   for (const { key, revision, says, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
     const its = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
-    writes.push(put(key, encodeRecord(says ? { ...its, ...says } : its)));
+    writes.push(put(key, encodeRecord(says ? { ...its, ...says } : { ...its, hand })));
   }
 }

@@ -313,10 +313,13 @@ export class Taker {
       this.#voided(late.refusedAt);
       this.#with.permits.note(late.found, late.foundAt);
       const isTaken = (id: string) => late.attempts.some((attempt) => attempt.id === id);
-      const waiting = held.filter(({ entry }) => !late.isGone && !isTaken(entry.record.id));
+      const waiting = held.filter(
+        ({ entry, waits }) => waits && !late.isGone && !isTaken(entry.record.id),
+      );
       this.#with.endedTrees.refused(waiting);
       this.#notePermits([...unsure], late.attempts, waiting);
-      for (let left = held.length - late.attempts.length; left > 0; left -= 1) {
+      // Without a session nothing was found out, so the rescuer needs the entry under `hand/`.
+      for (let left = late.isGone ? 0 : held.length - late.attempts.length; left > 0; left -= 1) {
         const last = hands.ended(batch, false);
         if (last.length > 0) store.commit(last).catch(() => {});
       }
