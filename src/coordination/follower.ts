@@ -9,6 +9,8 @@ import { heartbeatOf, type LiveWatchOptions, watchLive } from "./live-watch.ts";
  * Receives a consistent view of a range: everything at one revision, then every change after it.
  */
 export interface FollowerSink {
+  /** Reads what else is needed for the `reset` at `revision`, which waits for it. */
+  prepare?(revision: Revision): Promise<void>;
   /** The whole range as of `revision`; replaces everything before. */
   reset(entries: readonly Entry[], revision: Revision): void;
   /** The next changes, without gaps. */
@@ -33,6 +35,7 @@ export async function follow(
   while (!signal.aborted) {
     try {
       const { entries, revision } = await listAll(store, range);
+      if (sink.prepare) await sink.prepare(revision);
       sink.reset(entries, revision);
       const options = { after: revision, signal, background };
       for await (const batch of changes(store, range, options, clock)) sink.apply(batch);

@@ -17,10 +17,11 @@
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempt.ts";
-import { decodeLimit, decodePermit, isForStart, isGivenBack } from "../../task/decode-limit.ts";
-import { limitKey, limitOfKey, parsePermitKey, permitKey, poolOf } from "../../task/limit-keys.ts";
-import type { LimitNumber, LimitRecord, LimitSettings } from "../../task/limit-record.ts";
+import { decodePermit, isForStart, isGivenBack } from "../../task/decode-limit.ts";
+import { parsePermitKey, permitKey, poolOf } from "../../task/limit-keys.ts";
+import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
 import { readOr } from "../../task/task-reader.ts";
+import { KnownSettings, type SettingsSeen } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
 
@@ -85,24 +86,15 @@ export interface PermitLack {
   readonly until: number;
 }
 
-interface SettingsSeen {
-  readonly record: LimitSettings | undefined;
-  readonly revision: Revision;
-  /** Holds while the settings are unchanged. */
-  readonly guard: Guard;
-}
-
 const NO_GUARDS: Guard[] = [];
 
 /** Records which permits are held, and reserves free ones for takes. */
 export class PermitBook {
-  readonly #settings = new Map<string, SettingsSeen>();
+  readonly #settings = new KnownSettings();
   readonly #pools = new Map<string, PermitPool>();
   readonly #preemptible = new Set<string>();
   /** Where the search for a free permit starts: if workers differ in it, they rarely collide. */
   readonly #from: number;
-  /** Revision of the last change of settings. */
-  #newest: Revision = 0;
   /** The book has all permits up to this revision. */
   #permitsSeen: Revision = 0;
   /** Stands for every pool without held permits. */
@@ -118,10 +110,15 @@ export class PermitBook {
    * settings is a change like any other: it may lower the number.
    */
   set(name: string, entry: Entry | undefined, revision: Revision = entry?.modRevision ?? 0): void {
-    const record = entry && readOr(entry, decodeLimit);
-    this.#newest = Math.max(this.#newest, revision);
-    const guard = keyUnchanged(limitKey(name), entry?.modRevision ?? 0);
-    this.#settings.set(name, { record, revision, guard });
+    this.#settings.set(name, entry, revision);
+  }
+
+  /**
+   * Records that a read at `readAt` or later found no settings. It does not tell when they were
+   * removed, so if the book had some, it issues no permit until `set` or `resetLimits` tells that.
+   */
+  missing(name: string, readAt: Revision): void {
+    this.#settings.missing(name, readAt);
   }
 
   /**
@@ -132,14 +129,11 @@ export class PermitBook {
   seen(revision: Revision): boolean {
     const before = this.#permitsSeen;
     this.#permitsSeen = Math.max(before, revision);
-    return this.#newest > before;
+    return this.#settings.newest > before;
   }
 
   #settingsOf(name: string): SettingsSeen {
-    const known = this.#settings.get(name);
-    if (known) return known;
-    this.set(name, undefined);
-    return this.#settingsOf(name);
+    return this.#settings.of(name);
   }
 
   /** Records that a permit is held. Returns its pool. */
@@ -201,10 +195,9 @@ export class PermitBook {
     return pool;
   }
 
-  /** Replaces the settings of all limits. */
-  resetLimits(entries: readonly Entry[]): void {
-    this.#settings.clear();
-    for (const entry of entries) this.set(limitOfKey(entry.key), entry);
+  /** Replaces the settings of all limits. Any others count as removed at `removedBy`. */
+  resetLimits(entries: readonly Entry[], removedBy: Revision): void {
+    this.#settings.reset(entries, removedBy);
   }
 
   /** Replaces all held permits; reservations stay. */

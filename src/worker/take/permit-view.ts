@@ -16,6 +16,8 @@ import {
 } from "../../broker/limits/permit-book.ts";
 import { givesBack, type ReadyEntry } from "../../broker/moves/take.ts";
 import { follow } from "../../coordination/follower.ts";
+import { heartbeatOf } from "../../coordination/live-watch.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempt.ts";
 import {
@@ -68,9 +70,16 @@ export class PermitView {
 
   /** Keeps the settings up to date until `signal` aborts; throws what the store throws. */
   followLimits(store: Store, signal: AbortSignal): Promise<void> {
+    let removedBy: Revision = 0;
     const sink = {
+      // A list does not tell when settings were removed, but each removal also wrote this key. The
+      // watch of permits is sure to reach its revision, and may never reach that of the list.
+      prepare: async (revision: Revision) => {
+        const mark = await getSince(store, heartbeatOf(PERMITS_RANGE), revision);
+        removedBy = Math.min(revision, mark?.modRevision ?? 0);
+      },
       reset: (entries: readonly Entry[], revision: Revision) => {
-        this.#book.resetLimits(entries);
+        this.#book.resetLimits(entries, removedBy);
         this.#limitsSeen = revision;
         this.#tell(undefined);
       },
@@ -195,7 +204,10 @@ export class PermitView {
         if (revision <= (this.#permitsSeen ?? revision)) continue;
         if (entry) this.#book.taken(entry);
         else this.#tellFreed(this.#book.freed(key, revision));
-      } else if (revision > (this.#limitsSeen ?? revision)) this.#book.set(limitOfKey(key), entry);
+      } else if (revision > (this.#limitsSeen ?? revision)) {
+        if (entry) this.#book.set(limitOfKey(key), entry);
+        else this.#book.missing(limitOfKey(key), revision);
+      }
     }
   }
 
