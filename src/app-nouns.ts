@@ -49,7 +49,7 @@ import type { IfRevision } from "./task/if-revision.ts";
 import type { LogLine, LogOptions, LogPage } from "./task/log.ts";
 import type { Page } from "./task/page.ts";
 import { isFinal, TASK_STATES, type TaskState } from "./task/state.ts";
-import type { Signal } from "./task/steps.ts";
+import type { SendSignalOptions, Signal } from "./task/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "./task/typed-by-name.ts";
 import type { TaskView } from "./task/view.ts";
 import type { AgentView, ListAgentsOptions } from "./tasks/rpc/list-agents.ts";
@@ -168,8 +168,13 @@ export class Tasks {
   }
 
   /** Sends a signal to a task; see `Broker.signal`. */
-  signal(id: string, signal: Signal | string, value?: unknown): Promise<Revision> {
-    return this.#app.broker.signal(id, signal, value);
+  signal(
+    id: string,
+    signal: Signal | string,
+    value?: unknown,
+    options?: SendSignalOptions,
+  ): Promise<Revision> {
+    return this.#app.broker.signal(id, signal, value, options);
   }
 
   /** Changes a waiting task; see `Broker.update`. */

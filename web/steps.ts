@@ -53,7 +53,8 @@ function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
   if (kind === "task" && only) return partOf(only, name);
   // A step that the handler does not await ends with the handler.
   const end = endedAt ?? parent.finishedAt;
-  const prefix = `${parent.id}/${name}.`;
+  // The ids of its tasks have a form of the name that is fit for them.
+  const prefix = only ? only.task.id.replace(/\d+$/, "") : `${parent.id}/${name}.`;
   return {
     ...{ name, kind, error, id: undefined, started: undefined, unread: [] },
     ...howIs(step, parent.finishedAt !== undefined),
@@ -65,11 +66,12 @@ function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
 }
 
 function howIs(
-  { kind, state, counts = {} }: TreeStep,
+  { kind, state, lost, counts = {} }: TreeStep,
   isLeft: boolean,
 ): Pick<Part, "state" | "word"> {
   if (state === "done") return { state: "succeeded", word: "done" };
   if (state === "failed") return { state: "failed", word: "failed" };
+  if (lost) return { state: "cancelled", word: "lost its race" };
   if (isLeft) return { state: "cancelled", word: "dropped" };
   if (kind !== "tasks") return { state: "scheduled", word: "waits" };
   return counts.running || !counts.pending

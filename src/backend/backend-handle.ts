@@ -19,7 +19,7 @@ import type { Settlement, TaskHandle, WaitOptions } from "../task/handle.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import type { StateRecord } from "../task/records.ts";
 import { isFinal } from "../task/state.ts";
-import type { Signal } from "../task/steps.ts";
+import type { SendSignalOptions, Signal } from "../task/steps.ts";
 import { readTask } from "../task/task-reader.ts";
 import { type TaskView, viewOf } from "../task/view.ts";
 import type { Attendance } from "./attendance.ts";
@@ -139,8 +139,8 @@ export class BackendHandle implements TaskHandle {
     return this.#backend.control.cancel(this.id, options);
   }
 
-  signal(signal: Signal, value?: unknown): Promise<Revision> {
-    return this.#backend.control.signal(this.id, signal, value);
+  signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
+    return this.#backend.control.signal(this.id, signal, value, options);
   }
 
   reschedule(when: Reschedule): Promise<Revision> {

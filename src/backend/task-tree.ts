@@ -20,8 +20,11 @@ import { signalInKey, signalsRange } from "../task/step-keys.ts";
 import {
   CHUNK_STEP,
   type PassedSteps,
+  type RaceRecord,
   type Remembered,
+  raceIn,
   readJournal,
+  readRaces,
   type StepKind,
   type StepRecord,
 } from "../task/step-record.ts";
@@ -44,6 +47,8 @@ export interface TaskTree {
   readonly steps: readonly StepView[];
   /** The names of signals that it has not read, in the order in which they came; at most 100. */
   readonly unread: readonly string[];
+  /** A `ctx.race` in list form had a loser that it could not stop. */
+  readonly loserContinues?: true;
 }
 
 /** A task with its steps as of `revision`. */
@@ -62,9 +67,12 @@ export interface StepView {
   /** Time at which the step started. */
   readonly at: Date;
   readonly endedAt: Date | undefined;
-  /** For a timer: when it fires. For a signal: when the wait for it ends. */
+  /** When a timer fires, the wait for a signal ends, or a function is tried again. */
   readonly until: Date | undefined;
+  /** Why it has failed; while a function waits for its next try, why the last one did. */
   readonly error: TaskFailure | undefined;
+  /** It has lost a race, and was stopped unless it had ended. */
+  readonly lost?: true;
   /**
    * The step that the handler now asks for instead, although this one is done: the code has
    * changed, for example by a new name.
@@ -82,6 +90,7 @@ interface Node {
   steps: ReadonlyMap<string, Remembered>;
   passed: PassedSteps["steps"];
   unread: readonly string[];
+  races?: readonly RaceRecord[];
 }
 
 /** Reads a task with its steps; `undefined` if it does not exist. */
@@ -106,11 +115,13 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const parents = [...nodes.values()].filter(({ stored }) => stored.state?.steps === 1);
   await inLanes(parents, async (node) => {
     const { id } = node.stored;
-    const [{ steps, passed }, unread] = await Promise.all([
+    const [{ steps, passed }, unread, raced] = await Promise.all([
       readJournal(store, id, revision),
       unreadOf(store, id, revision),
+      readRaces(store, id, revision),
     ]);
-    Object.assign(node, { steps, passed: passed.steps, unread });
+    const races = [...raced.steps.values()].flatMap((stored) => raceIn(stored) ?? []);
+    Object.assign(node, { steps, passed: passed.steps, unread, races });
   });
   const tree = await withPayloads(treeOf(root), (shown) =>
     large.has(shown.id) ? readView(store, shown, revision) : shown,
@@ -130,12 +141,12 @@ function withoutPayloads({ spec, state, ...task }: StoredTask): StoredTask {
 }
 
 async function withPayloads(
-  { task, steps, unread }: TaskTree,
+  { task, steps, ...rest }: TaskTree,
   view: (task: TaskView) => TaskView | Promise<TaskView>,
 ): Promise<TaskTree> {
   return {
     task: await view(task),
-    unread,
+    ...rest,
     steps: await inLanes(steps, async (step) => ({
       ...step,
       tasks: await inLanes(step.tasks, (each) => withPayloads(each, view)),
@@ -159,7 +170,8 @@ function parentOf({ spec }: TaskBelow["task"]): string {
 }
 
 function treeOf(node: Node): TaskTree {
-  const { stored, below, steps } = node;
+  const { stored, below, steps, races = [] } = node;
+  const lost = new Set(races.flatMap((race) => race.lost));
   const byName = new Map<string, Node[]>();
   for (const each of below) {
     const own = each.stored.id.slice(stored.id.length + 1);
@@ -184,10 +196,12 @@ function treeOf(node: Node): TaskTree {
   const views = names.map((name) => ({
     ...stepOf(name, steps.get(name), byName.get(name) ?? []),
     instead: node.passed[name]?.instead,
+    ...(lost.has(name) && { lost: true as const }),
   }));
   return {
     task: viewOf(stored),
     unread: node.unread,
+    ...(races.some(({ continues }) => continues) && { loserContinues: true }),
     steps: views.toSorted((a, b) => a.at.getTime() - b.at.getTime()),
   };
 }
@@ -199,7 +213,7 @@ function stepOf(
 ): Omit<StepView, "instead"> {
   const record: Partial<StepRecord> = remembered?.record ?? {};
   const { kind = nodes.length > 1 ? "tasks" : "task", at, since = at, done } = record;
-  const { error, until } = record;
+  const { error, failure, until } = record;
   const counts: Partial<Record<TaskState, number>> = {};
   for (const node of nodes) {
     const state = stateOf(node);
@@ -211,13 +225,13 @@ function stepOf(
   const succeeded = !own || own.state === "succeeded";
   const endedAt = over ? (own?.at ?? at) : undefined;
   return {
-    name,
+    name: record.name ?? name,
     kind,
     state: over ? (succeeded && !error ? "done" : "failed") : "open",
     at: new Date(first?.stored.spec.createdAt ?? since ?? 0),
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),
     until: until === undefined ? undefined : new Date(until),
-    error: over && !succeeded ? (error ?? own?.error) : error,
+    error: over && !succeeded ? (error ?? own?.error) : (error ?? failure),
     counts: nodes.length === 0 ? undefined : counts,
     tasks: nodes
       .toSorted((a, b) => interest(a) - interest(b))

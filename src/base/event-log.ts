@@ -132,6 +132,12 @@ const SAID: {
     `the finished step ${step} is no longer requested, and ${instead} is in its place: if it ` +
       "was renamed, it is done twice; give it back its name",
   ],
+  "etask:task:step-retry": ["warn", "a step failed and will be tried again"],
+  "etask:task:loser-continues": [
+    "warn",
+    "a loser of ctx.race([…]) continues until the handler ends; to stop it, name the branches: " +
+      "ctx.race({ one: () => …, other: () => … })",
+  ],
   "etask:task:overdue": ["warn", "a task was ended because its time was over"],
   "etask:runner:started": ["debug", "a runner of isolated tasks started"],
   "etask:runner:ended": ["debug", "a runner of isolated tasks ended"],

@@ -173,6 +173,17 @@ export interface Events {
    * the same step under another name, its work is done twice.
    */
   "etask:task:step-passed-by": { id: string; name: string; step: string; instead: string };
+  /** A try of a function step has failed; the next one starts after `delayMs`. */
+  "etask:task:step-retry": {
+    id: string;
+    name: string;
+    step: string;
+    attempt: number;
+    delayMs: number;
+    failure: Failure;
+  };
+  /** A loser of a `ctx.race` in list form continues. Reported once for each task. */
+  "etask:task:loser-continues": { id: string; name: string };
   /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
   "etask:task:overdue": { id: string; state: string; why: string };
   /** A thread or process for isolated tasks was started; `runner` is its id. */
@@ -291,6 +302,8 @@ const CHANNELS: ReadonlyMap<string, Channel> = new Map(
     "etask:task:zombie": true,
     "etask:task:woken-late": true,
     "etask:task:step-passed-by": true,
+    "etask:task:step-retry": true,
+    "etask:task:loser-continues": true,
     "etask:task:overdue": true,
     "etask:runner:started": true,
     "etask:runner:ended": true,

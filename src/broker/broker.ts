@@ -25,7 +25,7 @@ import { parseWith } from "../task/input.ts";
 import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/middleware.ts";
 import { requireId } from "../task/names.ts";
 import { Registry } from "../task/registry.ts";
-import type { Signal } from "../task/steps.ts";
+import type { SendSignalOptions, Signal } from "../task/steps.ts";
 import { inputOf } from "../task/task-payloads.ts";
 import type { StoredTask } from "../task/task-reader.ts";
 import { Consumer, type TakenTask } from "./consumer.ts";
@@ -259,8 +259,13 @@ export class Broker implements TaskControl {
    *
    * @throws TaskNotFoundError, TaskEndedError, NotJsonError or PayloadTooLargeError.
    */
-  async signal(id: string, signal: Signal | string, value?: unknown): Promise<Revision> {
-    const sent = signalOf(signal, value, this.#payloadBytesMax);
+  async signal(
+    id: string,
+    signal: Signal | string,
+    value?: unknown,
+    options: SendSignalOptions = {},
+  ): Promise<Revision> {
+    const sent = signalOf(signal, value, options, this.#payloadBytesMax);
     return sendSignal(this.#store, this.#world.clock, this.#nextSequence, requireId(id), sent);
   }
 

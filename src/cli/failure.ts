@@ -40,6 +40,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
     "etask tasks tree shows the steps; etask tasks retry runs those that failed.",
   ),
   STEP_MISUSED: usage("docs/guides/workflows.md explains the rules for steps."),
+  SCOPE_CLOSED: usage("docs/guides/workflows.md explains the rules for steps."),
   TASK_CANCELLED: failed("etask tasks get shows who cancelled it and why."),
   TASK_EXPIRED: failed("No worker started it in time."),
   ENQUEUE_CUT: failed("Continue after the inputs that were accepted."),

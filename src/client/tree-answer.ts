@@ -25,6 +25,8 @@ export interface TreeBranch {
   readonly steps: readonly TreeStep[];
   /** The names of signals that it has not read yet. */
   readonly unread: readonly string[];
+  /** A `ctx.race` in list form had a loser that it could not stop. */
+  readonly loserContinues?: true;
 }
 
 /** A step as from `app.tasks.tree`. */

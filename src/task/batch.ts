@@ -92,7 +92,7 @@ export interface MayMeet {
 }
 
 const STEPS: readonly (keyof TaskSteps)[] = [
-  ...["step", "run", "map", "all", "race", "sleep", "waitFor"],
+  ...["now", "step", "run", "map", "all", "race", "sleep", "waitFor"],
 ] as (keyof TaskSteps)[];
 
 /** The error for a batched task that uses a step. */

@@ -6,7 +6,7 @@ import type { Duration } from "../base/duration.ts";
 import type { Revision } from "../store/store.ts";
 import type { IfRevision } from "./if-revision.ts";
 import type { TaskState } from "./state.ts";
-import type { Signal } from "./steps.ts";
+import type { SendSignalOptions, Signal } from "./steps.ts";
 
 /** Options of a cancellation. */
 export interface CancelOptions extends IfRevision {
@@ -74,7 +74,12 @@ export interface TaskControl {
   /** See `TaskHandle.edit`. */
   edit(id: string, input: unknown): Promise<Revision>;
   /** See `TaskHandle.signal`. */
-  signal(id: string, signal: Signal | string, value?: unknown): Promise<Revision>;
+  signal(
+    id: string,
+    signal: Signal | string,
+    value?: unknown,
+    options?: SendSignalOptions,
+  ): Promise<Revision>;
   /** See `TaskHandle.retry`. */
   retry(id: string, options?: RedriveOptions): Promise<RedriveReceipt>;
 }

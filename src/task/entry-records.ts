@@ -122,7 +122,10 @@ const LOG = {
 } as const;
 
 /** `log/{id}#{slot}`: consecutive lines of a task's log. */
-export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {}
+export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
+  /** For a task with steps: `told` and `toldAt` of its state, as of this write. */
+  readonly told?: { readonly told: number; readonly toldAt: number; readonly generation: number };
+}
 
 /** Reads a part of a log. */
 export const decodeLog: Decoder<LogRecord> = decoder(GUARDS, LOG);

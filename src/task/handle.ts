@@ -3,7 +3,7 @@ import type { Revision } from "../store/store.ts";
 import type { CancelOptions, CancelReceipt, RedriveOptions, Reschedule } from "./control.ts";
 import type { TaskFailure } from "./failure.ts";
 import type { LogOptions, LogPage } from "./log.ts";
-import type { Signal } from "./steps.ts";
+import type { SendSignalOptions, Signal } from "./steps.ts";
 import type { TaskView } from "./view.ts";
 
 /** Limits of a wait; the first one reached ends the wait, never the task. */
@@ -63,13 +63,15 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
   cancel(options?: CancelOptions): Promise<CancelReceipt>;
   /**
    * Sends the task a signal, which its handler receives with `ctx.waitFor`, now or later. Resolves
-   * once the signal is durable.
+   * once the signal is durable. With `{ id }`, repeating it has no effect and is no error.
    *
    * @throws TaskEndedError (`TASK_ENDED`) when the task has ended.
    */
   signal<Value>(
     signal: Signal<Value>,
-    ...value: undefined extends Value ? [value?: Value] : [value: Value]
+    ...value: undefined extends Value
+      ? [value?: Value, options?: SendSignalOptions]
+      : [value: Value, options?: SendSignalOptions]
   ): Promise<Revision>;
   /**
    * Changes when the task becomes ready, whether it is scheduled or pending. Its `expiresAt` and

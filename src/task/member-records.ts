@@ -10,6 +10,8 @@ export interface Knowledge {
   readonly steps?: true;
   /** The highest level that it knows, if that is more. */
   readonly knows?: number;
+  /** It replays events by their recorded positions, and not by their revisions alone. */
+  readonly positions?: true;
 }
 
 /** Why a worker leaves a slot free while a task waits for one. */

@@ -123,6 +123,8 @@ export const PARENT = {
   generation: "number",
   /** The topmost task above it, unless that is the parent; absent in records of older versions. */
   root: "id?",
+  /** 1: its success wakes the parent like a failure, because it makes room for another task. */
+  wakes: "number?",
 } as const;
 
 /**
@@ -323,8 +325,8 @@ export const NEXT_STEP = {
 
 /** A step that begins when the steps in `after` have succeeded. */
 export interface NextStep extends Joined, RecordOf<typeof NEXT_STEP, TaskKinds> {
-  /** When the handler asked for it, for its record; see `step-record.ts`. */
-  readonly asked?: { readonly late?: number; readonly after?: number };
+  /** Fields of its record that only the handler knows; see `step-record.ts`. */
+  readonly asked?: object;
 }
 
 /** How the results of steps form an input: as an object, a list, or the only result itself. */

@@ -81,6 +81,29 @@ export function itemsRange(id: string): KeyRange {
   return inputsRange(id, "");
 }
 
+/**
+ * `mail/{id}#/~race/{key}`: the record of a race. Older versions would take it for a step if it
+ * were among these, and they remove it with the task's signals, like {@link inputsKey}.
+ */
+export function raceKey(id: string, key: string): string {
+  return `${racesRange(id).start}${key}`;
+}
+
+/** The records of all races of a task. */
+export function racesRange(id: string): KeyRange {
+  return inputsRange(id, "~race");
+}
+
+/** Whether the key of a record, as the engine knows it, is that of a race. No step has a tilde. */
+export function isRaceKey(key: string): boolean {
+  return key.includes("~");
+}
+
+/** `mail/{id}#/~sent/{digest}`: a signal with this name and id was accepted. */
+export function sentKey(id: string, digest: string): string {
+  return `${inputsRange(id, "~sent").start}${digest}`;
+}
+
 /** The index of the first input under such a key. */
 export function placeInKey(key: string): number {
   return Number(key.slice(key.lastIndexOf("/") + 1));

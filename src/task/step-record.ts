@@ -1,10 +1,10 @@
 /** The records of a task's steps, under `step/`. */
 import { decodeJson } from "../base/json.ts";
-import { afterKey } from "../store/range.ts";
+import { afterKey, type KeyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { COMMON, checked, type Guards, type Kinds, type RecordOf } from "./record-members.ts";
-import { stepKey, stepOfKey, stepRange } from "./step-keys.ts";
+import { racesRange, stepKey, stepRange } from "./step-keys.ts";
 import { readOr } from "./task-reader.ts";
 
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
@@ -38,6 +38,10 @@ const STEP = {
   late: "number?",
   /** Set with `late`: the revision of the last result that the handler had received by then. */
   after: "number?",
+  /** When the handler was first called; `ctx.now()` begins with this. */
+  began: "number?",
+  /** The time of its event, if that is not `at`. */
+  time: "number?",
   /** 1: the step has ended, see `result` or `error`. */
   done: "number?",
   error: "failure?",
@@ -48,7 +52,9 @@ const STEP = {
   generation: "number?",
   /** How often a function has failed so far. */
   tries: "number?",
-  /** When a sleep ends, or the wait for a signal times out. */
+  /** Why its last try failed, while it waits for the next one. */
+  failure: "failure?",
+  /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",
   /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
   total: "number?",
@@ -70,7 +76,49 @@ const STEP = {
 export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   /** The name of the task that it runs, or of its signal, if that is not its own. */
   readonly of?: string;
+  /** Its name, if the key has only a part of it. */
+  readonly name?: string;
   readonly result?: unknown;
+  /** The position of its event. Absent: its revision and key, with count 0. */
+  readonly position?: Position;
+  /** The position of the last event that the handler had received when it requested the step. */
+  readonly askedAfter?: Position;
+  /** The keys of the steps in response to whose failures it was requested. */
+  readonly handles?: readonly string[];
+  readonly tally?: MapTally;
+}
+
+/** The place of an event in a history: `count` events after the one with that revision and key. */
+export type Position = readonly [revision: Revision, key: string, count: number];
+
+/** How far the first `known` tasks of a map had got. */
+export interface MapTally {
+  readonly known: number;
+  /** The indexes of those that had not ended. */
+  readonly open: readonly number[];
+  /** Inputs of the others, and the failed ones among them. */
+  readonly inputs: number;
+  readonly failed: number;
+}
+
+/** The `result` in the record of a race. */
+export interface RaceRecord {
+  /** The name of the branch that has won; in the list form, its index. */
+  readonly winner: string;
+  /** The keys of the steps that it has stopped. */
+  readonly lost: readonly string[];
+  /** 1: their tasks have been cancelled. */
+  readonly cancelled?: 1;
+  /** If failed steps have won it: their keys, and those of all of its steps. */
+  readonly failures?: readonly string[];
+  readonly steps?: readonly string[];
+  /** 1: it has the list form, and could not stop one of its losers. */
+  readonly continues?: 1;
+}
+
+/** The result in the record of a race; `undefined` if a retry has reopened it. */
+export function raceIn({ record }: Remembered): RaceRecord | undefined {
+  return record.done ? (record.result as RaceRecord) : undefined;
 }
 
 const KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
@@ -104,6 +152,8 @@ export interface PassedSteps {
   readonly steps: Readonly<Record<string, PassedStep>>;
   /** How many calls of the handler in a row started other steps than the call before. */
   readonly laps?: number;
+  /** Handled failures that ended the workflow nevertheless, each with the generation. */
+  readonly fatal?: Readonly<Record<string, number>>;
 }
 
 /** The recorded steps of a task by name, as of one revision. */
@@ -115,8 +165,22 @@ export interface Journal {
 
 /** Reads the recorded steps of a task, now or as of a revision. */
 export async function readJournal(store: Store, id: string, at?: Revision): Promise<Journal> {
+  const { steps, revision } = await readRange(store, stepRange(id), at);
+  return { steps, passed: takePassed(steps), revision };
+}
+
+/** Reads the recorded races of a task, like {@link readJournal}. */
+export function readRaces(
+  store: Store,
+  id: string,
+  at?: Revision,
+): Promise<Omit<Journal, "passed">> {
+  return readRange(store, racesRange(id), at);
+}
+
+async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {
   const steps = new Map<string, Remembered>();
-  let { start, end } = stepRange(id);
+  let { start, end } = range;
   let asOf = at;
   // Each input of a chunk may have as many steps as a task.
   for (;;) {
@@ -125,10 +189,10 @@ export async function readJournal(store: Store, id: string, at?: Revision): Prom
     for (const entry of page.entries) {
       const record = readOr(entry, decodeStep);
       const { modRevision: revision, createRevision: created } = entry;
-      if (record) steps.set(stepOfKey(entry.key), { record, revision, created });
+      if (record) steps.set(entry.key.slice(range.start.length), { record, revision, created });
     }
     const last = page.entries.at(-1);
-    if (!page.more || !last) return { steps, passed: takePassed(steps), revision: asOf };
+    if (!page.more || !last) return { steps, revision: asOf };
     start = afterKey(last.key);
   }
 }

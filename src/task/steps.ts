@@ -3,18 +3,45 @@
 import type { Arrived } from "../base/arrived.ts";
 import type { Instant } from "../base/date.ts";
 import type { Duration } from "../base/duration.ts";
-import { EtaskError, InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { EtaskError } from "../base/errors.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
 import { type FailureHints, rebuildError, type TaskFailure } from "./failure.ts";
 import type { Directive } from "./outcome.ts";
 import type { StoredRetryOptions } from "./retry-policy.ts";
+import { requireSignalName } from "./step-names.ts";
 import type { BaseTask } from "./task.ts";
+import type { TimeoutOptions } from "./timeout.ts";
 
 /** Options of a function that runs as a step. */
 export interface StepOptions {
   /** Replaces the task's own policy. */
   readonly retry?: StoredRetryOptions;
+  /** The time limits of each try. Replaces the task's own `timeout`. */
+  readonly timeout?: Duration | TimeoutOptions;
+}
+
+/** What the function of a step gets. */
+export interface StepContext {
+  /** A UUID that is the same for every try of this step, and for no other: an idempotency key. */
+  readonly id: string;
+  /** The number of this try, from 1. */
+  readonly attempt: number;
+  /** Aborts when this try must stop: its time is up, its race is lost, or the task must stop. */
+  readonly signal: AbortSignal;
+}
+
+/** The winner of a race of named branches, as a union that `name` discriminates. */
+export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>> = {
+  [Name in keyof Branches]: {
+    name: Name extends number ? `${Name}` : Name;
+    value: Awaited<ReturnType<Branches[Name]>>;
+  };
+}[keyof Branches];
+
+/** Options for sending a signal. */
+export interface SendSignalOptions {
+  /** 1 to 200 characters. A task accepts a signal of one name only once with the same id. */
+  readonly id?: string;
 }
 
 /** Options of a task that runs as a step; all others come from its definition. */
@@ -33,8 +60,8 @@ export interface MapOptions extends RunOptions {
   /** Most tasks that wait or run at the same time, 1 to 10,000. Default 10,000. */
   readonly open?: number;
   /**
-   * `"stop"`, the default: the step fails with the first task that fails. `"collect"`: all tasks
-   * run, and the results include the failures.
+   * `"stop"`, the default: after a failure no more tasks start, and the step fails when the running
+   * ones have ended. `"collect"`: all tasks run, and the results include the failures.
    */
   readonly failures?: "stop" | "collect";
 }
@@ -82,6 +109,11 @@ export type Heard<Value> = 0 extends 1 & Value
  */
 export interface TaskSteps {
   /**
+   * The time of the last event that the handler has received, in milliseconds since the epoch;
+   * before the first one, when it was first called. The same in every replay, unlike `Date.now()`.
+   */
+  now(): number;
+  /**
    * Runs a function as a step. Its result is stored, and returned at once when the handler is
    * called again. A failure is retried by the task's `retry` policy; the function may also return
    * `snooze` or `retryAt`.
@@ -90,7 +122,7 @@ export interface TaskSteps {
    */
   step<Out>(
     name: string,
-    work: () => Out | Directive | Promise<Out | Directive>,
+    work: (step: StepContext) => Out | Directive | Promise<Out | Directive>,
     options?: StepOptions,
   ): Promise<Arrived<Out>>;
   /**
@@ -128,8 +160,15 @@ export interface TaskSteps {
     parts: Parts,
   ): Promise<{ -readonly [Part in keyof Parts]: Awaited<Parts[Part]> }>;
   /**
-   * Waits for the first of several steps, as `Promise.race` does, and abandons the others: tasks
-   * among them are cancelled, unless the handler also waits for them elsewhere.
+   * Calls all functions, and returns the name and value of the first one to settle. The steps of the
+   * others stop, however deeply they are nested, and reject with a `ScopeClosedError`.
+   */
+  race<Branches extends Readonly<Record<string, () => unknown>>>(
+    branches: Branches,
+  ): Promise<RaceWinner<Branches>>;
+  /**
+   * Waits for the first of several steps, as `Promise.race` does. Of the losers it stops only bare
+   * tasks and maps, unless the handler also waits for them elsewhere.
    */
   race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
   /** Sleeps for a duration or until a time, at most 10 years. */
@@ -141,21 +180,6 @@ export interface TaskSteps {
   waitFor<Value>(signal: Signal<Value>, options?: SignalOptions): Promise<Heard<Value> | undefined>;
 }
 
-/** Longest name of a step or signal. */
-export const STEP_NAME_LENGTH_MAX = 100;
-
-const STEP_NAME = /^[A-Za-z0-9][A-Za-z0-9 ._:@-]*$/;
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a step. */
-export function requireStepName(name: unknown, what = "The name of a step"): string {
-  const fits = typeof name === "string" && name.length <= STEP_NAME_LENGTH_MAX;
-  if (fits && STEP_NAME.test(name)) return name;
-  throw new InvalidOptionsError(
-    `${what} must have 1 to ${STEP_NAME_LENGTH_MAX} characters out of letters, digits, spaces ` +
-      `and . _ : @ -, and begin with a letter or digit; got ${shown(name)}.`,
-  );
-}
-
 /**
  * Defines a signal: a message that is sent to a task with `handle.signal`, and received there with
  * `ctx.waitFor`.
@@ -163,12 +187,18 @@ export function requireStepName(name: unknown, what = "The name of a step"): str
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
  */
 export function defineSignal<Value = void>(name: string): Signal<Value> {
-  return { name: requireStepName(name, "The name of a signal") };
+  return { name: requireSignalName(name) };
 }
 
 /** A step is used in a way that cannot work. The message names the step and the remedy. */
 export class StepMisusedError extends EtaskError implements FailureHints {
   readonly code = "STEP_MISUSED";
+  readonly final = true;
+}
+
+/** A step belongs to a branch that has lost its race. The error counts as handled. */
+export class ScopeClosedError extends EtaskError implements FailureHints {
+  readonly code = "SCOPE_CLOSED";
   readonly final = true;
 }
 

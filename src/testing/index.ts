@@ -9,5 +9,11 @@ export {
 } from "../store/memory/index.ts";
 export { type HandlerOptions, runHandler } from "./run-handler.ts";
 export { createSeededRandom } from "./seeded-random.ts";
-export { TestApp, type TestAppOptions, type TestStep, testApp } from "./test-app.ts";
+export {
+  type RestartOptions,
+  TestApp,
+  type TestAppOptions,
+  type TestStep,
+  testApp,
+} from "./test-app.ts";
 export { createVirtualClock, VirtualClock } from "./virtual-clock.ts";

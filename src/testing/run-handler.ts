@@ -1,12 +1,13 @@
-import { InvalidOptionsError } from "../base/errors.ts";
-import { decodeJson, encodeJson } from "../base/json.ts";
+import type { Clock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
-import type { BaseTask, StepResults, TaskContext, TaskSteps } from "../index.ts";
+import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
-import { failureOf } from "../task/failure.ts";
 import { parseWith } from "../task/input.ts";
 import { runTask } from "../task/run-task.ts";
-import { requireStepName, StepFailedError, StepMisusedError } from "../task/steps.ts";
+import { stepMethods } from "../worker/steps/engine/methods.ts";
+import { runStandalone } from "../worker/steps/standalone.ts";
+import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
+import { HandlerIo } from "./handler-io.ts";
 
 /** What {@link runHandler} gives a handler. */
 export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskSteps>> {
@@ -23,9 +24,10 @@ const CONTEXT = [
 ];
 
 /**
- * Calls the handler of a task once, without an app or a worker, and returns its result. Functions
- * of `ctx.step` run unless their results are given, and pauses end at once. Other tasks do not run,
- * and nobody sends signals, so their results must be given.
+ * Calls the handler of a task once, without an app or a worker, and returns its result. Its steps
+ * follow the same rules as in a worker, and time jumps whenever the handler waits for a timer.
+ * Functions of `ctx.step` run unless their results are given. Other tasks do not run, and nobody
+ * sends signals, so their results must be given.
  *
  * @throws what the handler throws.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the step whose result is not given.
@@ -43,114 +45,38 @@ export async function runHandler(
   options: HandlerOptions = {},
 ): Promise<unknown> {
   requireKnownKeys("runHandler", options, ["steps", ...CONTEXT]);
-  const { steps = {}, ...given } = options;
-  const context: TaskContext = {
-    id: "test",
-    name: task.name,
-    queue: task.queue ?? "default",
-    priority: task.priority ?? 5,
-    headers: {},
-    attempt: 1,
-    fence: 1,
-    signal: new AbortController().signal,
-    progress: () => {},
-    advance: () => {},
-    log: () => {},
-    store: createMemoryStorage().open(),
-    ...given,
-    ...givenSteps(steps),
-  };
+  const { steps = {}, attempt = 1, signal = new AbortController().signal, ...fields } = options;
   const own = await parseWith(task.input, `input of ${task.name}`, arrived(input));
-  return arrived(await runTask(task, own, context));
-}
-
-/** A value as it comes back from the store. What `snooze` and `retryAt` return is no value. */
-function arrived(value: unknown): unknown {
-  const isDirective = Object.getOwnPropertySymbols(Object(value)).length > 0;
-  return isDirective || value === undefined ? value : decodeJson(encodeJson(value));
-}
-
-function givenSteps(steps: Readonly<Record<string, unknown>>): TaskSteps {
-  const asked = new Set<string>();
-  const ask = (name: string) => {
-    if (asked.has(requireStepName(name))) {
-      throw new StepMisusedError(
-        `There are two steps named ${name}. Give one of them another name; for a task by the ` +
-          'option "as".',
-      );
-    }
-    asked.add(name);
+  const { name, queue = "default", priority = 5 } = task;
+  const place = { id: fields.id ?? "test", name, queue, priority };
+  const given = new GivenSteps(steps);
+  const alone = {
+    task,
+    spec: { ...place, input: own, createdAt: Date.now() },
+    io: new HandlerIo(),
+    openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
+    stuck: given.stuck,
   };
-  const resultOf = async (name: string, input: unknown, otherwise: () => unknown) => {
-    ask(name);
-    if (!Object.hasOwn(steps, name)) return otherwise();
-    const given = steps[name];
-    if (typeof given !== "function") return arrived(given);
-    return failing(name, () => given(input));
-  };
-  const lacks = (name: string, what: string) => () => {
-    const names = Object.keys(steps).join(", ") || "none";
-    throw new InvalidOptionsError(
-      `The handler waits for the step ${name}, ${what}. Give runHandler its result, as in ` +
-        `{ steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
-    );
-  };
-  const own: Pick<TaskSteps, "step" | "sleep" | "waitFor"> = {
-    step: (name, work) => resultOf(name, undefined, () => failing(name, work)) as Promise<never>,
-    sleep: async (name) => ask(name),
-    waitFor: ({ name }, { as = name } = {}) =>
-      resultOf(as, undefined, lacks(as, "a signal, which nobody sends here")) as Promise<never>,
-  };
-  return {
-    ...own,
-    run: async (task: BaseTask, input?: unknown, { as = task.name }: { as?: string } = {}) =>
-      (await resultOf(as, await input, lacks(as, "a task, which does not run here"))) as never,
-    map: async (task, inputs, { as = task.name, failures = "stop" } = {}) => {
-      const all: unknown[] = [];
-      for await (const input of inputs) all.push(input);
-      const given = steps[as];
-      if (typeof given !== "function") {
-        const results = await resultOf(as, all, lacks(as, "many tasks, which do not run here"));
-        return manyResults([results].flat(), []) as StepResults<never>;
-      }
-      ask(as);
-      const ended = await Promise.allSettled(all.map((input) => failing(as, () => given(input))));
-      const results = ended.flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
-      const failed = ended.flatMap((end) => (end.status === "rejected" ? [end.reason] : []));
-      if (failures === "stop" && failed.length > 0) throw failed[0];
-      return manyResults(results, failed) as StepResults<never>;
-    },
-    all: async (parts) => {
-      const names = Object.keys(parts);
-      const values = await Promise.all(Object.values(parts));
-      if (Array.isArray(parts)) return values as never;
-      return Object.fromEntries(names.map((name, index) => [name, values[index]])) as never;
-    },
-    race: (parts) => Promise.race(parts) as Promise<never>,
-  };
-}
-
-async function failing(name: string, work: (...given: never[]) => unknown): Promise<unknown> {
-  try {
-    return arrived(await work());
-  } catch (error) {
-    throw new StepFailedError(name, failureOf(error));
-  }
-}
-
-function manyResults(
-  results: readonly unknown[],
-  failures: readonly StepFailedError[],
-): StepResults<unknown> {
-  return {
-    count: results.length + failures.length,
-    failed: failures.length,
-    toArray: async () => [...results],
-    failures: async function* () {
-      yield* failures;
-    },
-    [Symbol.asyncIterator]: async function* () {
-      yield* results;
-    },
-  };
+  return runStandalone(alone, async (workflow) => {
+    const context: TaskContext = {
+      ...place,
+      headers: {},
+      fence: 1,
+      progress: () => {},
+      advance: () => {},
+      log: () => {},
+      store: createMemoryStorage().open(),
+      ...fields,
+      ...stepMethods(workflow, given.substitute),
+      get attempt() {
+        return attempt + (workflow.call?.attempt ?? 1) - 1;
+      },
+      get signal() {
+        return workflow.call ? AbortSignal.any([signal, workflow.call.signal]) : signal;
+      },
+    };
+    const result = await runTask(task, own, context);
+    await workflow.returned();
+    return arrived(result instanceof GivenResults ? await result.toArray() : result);
+  });
 }

@@ -16,9 +16,10 @@ const REMEDIES: Partial<Record<WhyCode, string>> = {
 };
 
 /** Says why the tasks that somebody waits for do not end, with a remedy; empty if nobody waits. */
-export async function whyAwaited(app: App): Promise<string> {
+export async function whyAwaited(apps: readonly App[]): Promise<string> {
+  const app = apps.at(-1) as App;
   const texts: string[] = [];
-  for (const id of app.backend.awaited.slice(0, NAMED_MAX)) {
+  for (const id of apps.flatMap(({ backend }) => backend.awaited).slice(0, NAMED_MAX)) {
     const tree = await app.tasks.tree(id);
     const { task } = tree ? deepestOpen(tree) : {};
     if (!task) continue;
@@ -40,7 +41,7 @@ function deepestOpen(tree: TaskTree): TaskTree {
 
 /** Tells on the console why nothing happens, if a test waits in vain. */
 export class StuckTest {
-  readonly #app: App;
+  readonly #apps: readonly App[];
   readonly #time: TimeSkipper;
   readonly #closed = new AbortController();
   /** The real time of the last change. */
@@ -48,8 +49,9 @@ export class StuckTest {
   #watches = false;
   #said = "";
 
-  constructor(app: App, time: TimeSkipper) {
-    this.#app = app;
+  /** `apps` grows with each restart. */
+  constructor(apps: readonly App[], time: TimeSkipper) {
+    this.#apps = apps;
     this.#time = time;
   }
 
@@ -93,7 +95,7 @@ export class StuckTest {
   }
 
   async #whoRuns(): Promise<string> {
-    const { items } = await this.#app.tasks.list({ state: "running", limit: NAMED_MAX });
+    const { items } = await this.#time.app.tasks.list({ state: "running", limit: NAMED_MAX });
     const names = items.map(({ name, id }) => `${name} (${id})`).join(", ");
     return (
       `Time stands still while a handler runs, and that of ${names} has run for ${HINT_MS} ms. ` +
@@ -102,7 +104,7 @@ export class StuckTest {
   }
 
   async #whoWaits(): Promise<string> {
-    const why = await whyAwaited(this.#app);
+    const why = await whyAwaited(this.#apps);
     if (why === "" || this.#time.moving) return why;
     return `${why} Time stands still: move it by t.skip("1h") or t.until(task.result()).`;
   }

@@ -4,10 +4,13 @@ import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
 import type { BaseTask, DelayOptions, StepView, TaskView, WorkerOptions } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
+import type { Store } from "../store/store.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { readJournal } from "../task/step-record.ts";
+import { REHEARSAL } from "../worker/steps/rehearsal.ts";
 import { KeptStore } from "./kept-store.ts";
 import { requireRealTimers } from "./real-timers.ts";
+import { rehearsal } from "./rehearsal.ts";
 import { StuckTest, whyAwaited } from "./stuck-test.ts";
 import { TimeSkipper } from "./time-skipper.ts";
 import { createVirtualClock, PASSING_MS_MAX, VirtualClock } from "./virtual-clock.ts";
@@ -26,21 +29,60 @@ export interface TestStep extends StepView {
   readonly result: unknown;
 }
 
+/** Options of {@link TestApp.restart}: those that change. */
+export type RestartOptions = Partial<Omit<TestAppOptions, "clock">>;
+
+/** What the apps of one test share. */
+interface TestWorld {
+  readonly options: Omit<TestAppOptions, "clock">;
+  readonly clock: VirtualClock;
+  readonly store: Store;
+  /** The first app, and one more for each restart. The earlier ones still serve their handles. */
+  readonly apps: App[];
+  readonly time: TimeSkipper;
+  readonly stuck: StuckTest;
+}
+
 /** An app in a test; see {@link testApp}. */
 export class TestApp implements AsyncDisposable {
-  /** The app itself, for everything else: `t.app.schedules`, `t.app.queues` … */
-  readonly app: App;
   /** Its clock. `clock.advance` also moves time while a handler runs. */
   readonly clock: VirtualClock;
+  readonly #store: Store;
+  readonly #apps: App[];
   readonly #time: TimeSkipper;
   readonly #stuck: StuckTest;
+  #options: TestWorld["options"];
 
   /** @internal Use {@link testApp}. */
-  constructor(app: App, clock: VirtualClock, time: TimeSkipper, stuck: StuckTest) {
-    this.app = app;
+  constructor({ options, clock, store, apps, time, stuck }: TestWorld) {
     this.clock = clock;
+    this.#options = options;
+    this.#store = store;
+    this.#apps = apps;
     this.#time = time;
     this.#stuck = stuck;
+  }
+
+  /** The app itself, for everything else: `t.app.schedules`, `t.app.queues` … */
+  get app(): App {
+    return this.#time.app;
+  }
+
+  /**
+   * Plays a deploy: stops the worker, and starts one with other options, usually other `tasks`. The
+   * store, the clock and the handles of tasks stay.
+   *
+   * @throws what `createApp` throws; then the old worker continues.
+   */
+  async restart(changes: RestartOptions = {}): Promise<void> {
+    refuseOptions(changes, ["store", "clock"], "restart keeps the store and the clock of its test");
+    const { worker, ...options } = { ...this.#options, ...changes };
+    const app = await createApp({ ...options, clock: this.clock, store: this.#store });
+    this.#apps.push(app);
+    await this.#time.stopWorkers();
+    this.#options = { ...this.#options, ...changes };
+    this.#time.app = app;
+    await startWorker(app, worker);
   }
 
   /**
@@ -64,7 +106,7 @@ export class TestApp implements AsyncDisposable {
       throw new InvalidOptionsError(`Give until a promise, such as task.result(); got ${got}.`);
     }
     if (await this.#stuck.during(this.#time.until(promise, ms))) return promise;
-    const why = (await whyAwaited(this.app)) || "The promise has not settled.";
+    const why = (await whyAwaited(this.#apps)) || "The promise has not settled.";
     const now = new Date(this.clock.now()).toISOString();
     throw new WaitTimeoutError(`${why} Time has passed until ${now}.`);
   }
@@ -101,18 +143,21 @@ export class TestApp implements AsyncDisposable {
     const tree = await this.app.tasks.tree(id);
     if (!tree) throw new TaskNotFoundError(id);
     const journal = await readJournal(this.app.store, id, tree.revision);
+    const results = new Map(
+      [...journal.steps].map(([key, { record }]) => [record.name ?? key, record.result]),
+    );
     return tree.steps.map((step) => {
       const [own] = step.tasks;
       const result = step.kind === "task" ? own?.task.result : undefined;
-      return { ...step, result: result ?? journal.steps.get(step.name)?.record.result };
+      return { ...step, result: result ?? results.get(step.name) };
     });
   }
 
   /** Closes the app and all that belongs to it. Handlers have a second to end. Idempotent. */
   async close(): Promise<void> {
     this.#stuck.close();
-    await this.#time.close();
-    await this.app.store.close();
+    await this.#time.close(this.#apps);
+    await this.#store.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -136,9 +181,7 @@ export class TestApp implements AsyncDisposable {
  */
 export async function testApp(options: TestAppOptions): Promise<TestApp> {
   const { worker, clock = createVirtualClock(), ...rest } = Object(options) as TestAppOptions;
-  if ("store" in rest) {
-    throw new InvalidOptionsError("testApp has a store of its own, in memory: leave out store.");
-  }
+  refuseOptions(rest, ["store"], "testApp has a store of its own, in memory");
   if (!(clock instanceof VirtualClock)) {
     throw new InvalidOptionsError(`clock must come from createVirtualClock; got ${shown(clock)}.`);
   }
@@ -147,22 +190,39 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   const store = new KeptStore(createMemoryStorage({ clock }).open(), () => changed());
   const app = await createApp({ ...rest, clock, store });
   const time = new TimeSkipper(app, clock);
-  const stuck = new StuckTest(app, time);
+  const apps = [app];
+  const stuck = new StuckTest(apps, time);
   changed = () => {
     time.changed();
     stuck.changed();
   };
-  const t = new TestApp(app, clock, time, stuck);
+  const t = new TestApp({
+    options: { ...rest, ...(worker !== undefined && { worker }) },
+    clock,
+    store,
+    apps,
+    time,
+    stuck,
+  });
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
     app.createBeat().start();
-    const hasTasks = app.registry.names.length > 0;
-    // Handlers are called again after each step, as they may be anywhere else.
-    const options = { awake: 0, ...worker };
-    if (worker !== false && hasTasks) await app.createWorker(options).start();
+    await startWorker(app, worker);
     return t;
   } catch (error) {
     await t.close();
     throw error;
   }
+}
+
+/** Handlers are replayed after each step, as they may be anywhere else, unless they stay `awake`. */
+async function startWorker(app: App, given: TestAppOptions["worker"] = {}): Promise<void> {
+  if (given === false || app.registry.names.length === 0) return;
+  const options = { awake: 0, ...given, [REHEARSAL]: rehearsal(!given.awake) };
+  await app.createWorker(options).start();
+}
+
+function refuseOptions(options: object, names: readonly string[], why: string): void {
+  const name = names.find((each) => each in Object(options));
+  if (name !== undefined) throw new InvalidOptionsError(`${why}: leave out ${name}.`);
 }

@@ -14,12 +14,13 @@ const QUIET_MS = 1_500;
 const PATIENT_MS = 30_000;
 /** The first leap where nothing is due; each further one is twice as long. */
 const BLIND_MS = 60_000;
-/** So long a handler may continue when the app closes, in real time. */
+/** So long a handler may continue when its worker stops, in real time. */
 const CLOSING_MS = 1_000;
 
 /** Moves the time of an app. It leaps where nothing is due, and stands while a handler runs. */
 export class TimeSkipper {
-  readonly #app: App;
+  /** The app whose worker runs; another one after a restart. */
+  app: App;
   readonly #clock: VirtualClock;
   #changedAt = 0;
   #last: Promise<unknown> = Promise.resolve();
@@ -27,7 +28,7 @@ export class TimeSkipper {
   #closing = false;
 
   constructor(app: App, clock: VirtualClock) {
-    this.#app = app;
+    this.app = app;
     this.#clock = clock;
   }
 
@@ -38,7 +39,7 @@ export class TimeSkipper {
 
   /** Number of handlers for which time stands still. */
   get active(): number {
-    return this.#app.ownWorkers.reduce((sum, { active }) => sum + active, 0);
+    return this.app.ownWorkers.reduce((sum, { active }) => sum + active, 0);
   }
 
   /** Notes a change of a task. */
@@ -79,12 +80,23 @@ export class TimeSkipper {
     });
   }
 
-  /** Ends all moves, closes the app, and lets time pass meanwhile. */
-  async close(): Promise<void> {
+  /** Stops the app's workers, between two moves. */
+  stopWorkers(): Promise<void> {
+    const stop = () => Promise.all(this.app.ownWorkers.map((worker) => worker.stop()));
+    return this.#inTurn(() => this.#drive(stop()));
+  }
+
+  /** Ends all moves, and closes these apps. */
+  async close(apps: readonly App[]): Promise<void> {
     this.#closing = true;
     await this.#last;
+    await this.#drive(Promise.all(apps.map((app) => app.close())));
+  }
+
+  /** Lets time pass until something has shut down. */
+  async #drive(shutdown: Promise<unknown>): Promise<void> {
     let closed = false;
-    const closing = this.#app.close().finally(() => {
+    const closing = shutdown.finally(() => {
       closed = true;
     });
     closing.catch(() => {});
@@ -124,14 +136,14 @@ export class TimeSkipper {
   }
 
   async #isBusy(): Promise<boolean> {
-    if (this.#app.ownWorkers.some(({ running }) => running > 0)) return true;
+    if (this.app.ownWorkers.some(({ running }) => running > 0)) return true;
     const quietMs = this.#clock.monotonic() - this.#changedAt;
     if (quietMs < QUIET_MS || quietMs > PATIENT_MS) return quietMs < QUIET_MS;
-    return (await this.#app.queues.list()).some(({ waitingSince }) => waitingSince);
+    return (await this.app.queues.list()).some(({ waitingSince }) => waitingSince);
   }
 
   #nextDue(end: number): Promise<number | undefined> {
-    return nextDue(this.#app, this.#clock.now(), end);
+    return nextDue(this.app, this.#clock.now(), end);
   }
 
   /** To the next timer. */

@@ -19,6 +19,7 @@ export async function beginIncarnation(world: WorkerWorld): Promise<Incarnation>
     startedAt: world.world.clock.now(),
     version: VERSION,
     ...KNOWLEDGE,
+    positions: true,
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),
   };

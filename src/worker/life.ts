@@ -143,6 +143,8 @@ export class Incarnation {
       slots,
       isolation: world.isolation,
       awakeMs: options.awakeMs,
+      rehearsal: options.rehearsal,
+      hasOlderPeer: (queue) => this.#roster.hasOlderPeer(queue),
       giveUp,
       wishOf: (id) => this.#inbox.wishOf(id),
       next: () => this.#taker.next,
@@ -304,6 +306,7 @@ export class Incarnation {
     if (lost) this.#abandon();
     await Promise.all([taking, following]);
     const released = lost ? 0 : await this.#drain();
+    if (!lost) await this.#executor.leftBehind.wakeRecent();
     this.#ending.abort();
     await Promise.all([...loops, this.#following.ended()]);
     if (!lost) await this.#inbox.clear().catch(() => {});

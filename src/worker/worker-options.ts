@@ -14,6 +14,7 @@ import {
   resolveIsolationOptions,
 } from "./isolation/isolation-options.ts";
 import type { ScaleBounds } from "./scale/next-capacity.ts";
+import { REHEARSAL, type Rehearsal } from "./steps/rehearsal.ts";
 
 /** Options of a worker. */
 export interface WorkerOptions {
@@ -71,6 +72,8 @@ export interface ResolvedWorkerOptions {
   readonly leaseTtlMs: number;
   readonly drainMs: number;
   readonly awakeMs: number;
+  /** Set by `testApp`. */
+  readonly rehearsal: Rehearsal | undefined;
   readonly isolation: ResolvedIsolationOptions;
   /** `undefined`: no idle tasks are taken. */
   readonly idle: ResolvedIdleOptions | undefined;
@@ -108,6 +111,7 @@ export function resolveWorkerOptions(given: WorkerOptions = {}): ResolvedWorkerO
     leaseTtlMs: durationMs("leaseTtl", given.leaseTtl ?? 15_000, 2_000, LEASE_TTL_MS_MAX),
     drainMs: durationMs("drain", given.drain ?? 20_000, 0, 86_400_000),
     awakeMs: durationMs("awake", given.awake ?? 5_000, 0, 3_600_000),
+    rehearsal: (given as { [REHEARSAL]?: Rehearsal })[REHEARSAL],
     isolation: resolveIsolationOptions(given.isolation),
     idle: idle === false ? undefined : resolveIdleOptions(idle),
     statistics: requireBoolean("statistics", given.statistics ?? true),

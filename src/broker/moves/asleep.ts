@@ -134,5 +134,5 @@ export function sleepless(
     return { ...rest, on: [], starts: [], waitsFor, until };
   }
   const taken = starts.filter((_, index) => specs[index] !== undefined);
-  return { kind: "released", writes: taken.map((start) => start.taken) };
+  return { kind: "released", writes: [...sleep.writes, ...taken.map((start) => start.taken)] };
 }

@@ -43,7 +43,8 @@ export function movePart(
   { guards, spec = task, also = [], otherwise, parent, stepsEnded, leavesPermits }: MoveFacts,
 ): Part {
   const { id } = task;
-  const news = isFinal(to.state) && spec.parent ? parentNews(id, to, required(parent)) : undefined;
+  const of = isFinal(to.state) ? spec.parent : undefined;
+  const news = of && parentNews(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;
   return {
     guards: news ? [...guards, ...news.guards] : guards,

@@ -54,20 +54,27 @@ export interface ParentNews {
   readonly writes: readonly Write[];
 }
 
-/** What the end of step `id` with state `to` adds for its parent. */
-export function parentNews(id: string, to: StateRecord, parent: ParentSeen): ParentNews {
+/** What the end of step `id` with state `to` adds for its parent. `refills`: it makes room in a map. */
+export function parentNews(
+  id: string,
+  to: StateRecord,
+  parent: ParentSeen,
+  refills: boolean,
+): ParentNews {
   const { state, revision } = parent;
   const guards = [keyUnchanged(taskKey(parent.id, "state"), revision)];
   const failed = to.state !== "succeeded";
+  const isUrgent = failed || refills;
   if (state?.asleep) {
     const { on, failures } = state.asleep;
-    const isAwaited = on.includes(id) || (failed && failures === 1);
+    const isAwaited = on.includes(id) || (isUrgent && failures === 1);
     const next = failed || isAwaited || parent.mustWake ? undefined : beginNext(id, to, parent);
     if (next) return { guards: [...guards, ...next.guards], writes: next.writes };
     const wakes = isAwaited || stepsAfter(parent, id).length > 0;
     return { guards, writes: wakes ? wakeWrites(state, state.asleep, to.at) : [] };
   }
-  return { guards, writes: failed && state?.state === "running" ? [ring(parent.id, to.at)] : [] };
+  const rings = isUrgent && state?.state === "running";
+  return { guards, writes: rings ? [ring(parent.id, to.at)] : [] };
 }
 
 /** Makes a task that sleeps on its steps ready, at its old place in the queue. */

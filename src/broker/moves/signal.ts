@@ -5,14 +5,19 @@
  * part that writes it applies only if the task has not ended, and wakes a task that sleeps on it.
  * For a running task it also writes the bell, so that the task reads again before it sleeps.
  *
+ * A signal with an id leaves a record of its acceptance, which makes every repetition a no-op.
+ *
  * Unread signals are deleted with the task. If the task has no steps, nothing shows that it has
  * mail, so Beat checks from time to time whether the mail is still needed.
  */
 import type { Clock } from "../../base/clock.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import type { IdSource } from "../../base/ids.ts";
+import { requireKnownKeys, shown } from "../../base/options.ts";
 import { deleteRange } from "../../store/delete-range.ts";
-import { put, type Write } from "../../store/part.ts";
+import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
 import { currentState } from "../../task/current.ts";
@@ -22,18 +27,21 @@ import { WITH_STEPS } from "../../task/form.ts";
 import type { MailRecord } from "../../task/mail.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/ready-keys.ts";
 import { isFinal } from "../../task/state.ts";
-import { bellKey, mailKey, mailRange } from "../../task/step-keys.ts";
-import { requireStepName, type Signal } from "../../task/steps.ts";
+import { bellKey, mailKey, mailRange, sentKey } from "../../task/step-keys.ts";
+import { digestOf, requireSignalName } from "../../task/step-names.ts";
+import type { SendSignalOptions, Signal } from "../../task/steps.ts";
 import { inputOf } from "../../task/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/task-reader.ts";
 import { ring, wakeWrites } from "./parent-news.ts";
 
 const LOOK_MS = 300_000;
+const ID_LENGTH_MAX = 200;
 
 /** The content of a signal. */
 export interface SentSignal {
   readonly name: string;
   readonly value: unknown;
+  readonly id: string | undefined;
 }
 
 /**
@@ -41,15 +49,27 @@ export interface SentSignal {
  *
  * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError.
  */
-export function signalOf(signal: Signal | string, value: unknown, bytesMax: number): SentSignal {
-  const given = typeof signal === "string" ? signal : Object(signal).name;
-  const name = requireStepName(given, "The name of a signal");
-  return { name, value: inputOf(value, bytesMax, `signal ${name}`) };
+export function signalOf(
+  signal: Signal | string,
+  value: unknown,
+  options: SendSignalOptions,
+  bytesMax: number,
+): SentSignal {
+  const name = requireSignalName(typeof signal === "string" ? signal : Object(signal).name);
+  requireKnownKeys("signal", options, ["id"]);
+  const { id } = options;
+  if (id !== undefined && (typeof id !== "string" || id === "" || id.length > ID_LENGTH_MAX)) {
+    throw new InvalidOptionsError(
+      `The id of the signal ${name} must be text of 1 to ${ID_LENGTH_MAX} characters; got ` +
+        `${shown(id)}. Use the sender's event id, or a hash of longer text. It was not sent.`,
+    );
+  }
+  return { name, value: inputOf(value, bytesMax, `signal ${name}`), id };
 }
 
 /**
  * Stores a signal for a task, and wakes the task if it sleeps on it. Returns the revision at which
- * it was stored.
+ * it was stored, which for a repeated id is that of the first time.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`), or TaskEndedError (`TASK_ENDED`).
  */
@@ -58,10 +78,14 @@ export async function sendSignal(
   clock: Clock,
   nextSequence: IdSource,
   id: string,
-  { name, value }: SentSignal,
+  { name, value, id: signalId }: SentSignal,
 ): Promise<Revision> {
   const own = nextSequence();
-  const decide = (task: StoredTask): Decision<void> => {
+  const sent = signalId === undefined ? undefined : sentKey(id, digestOf([name, signalId]));
+  const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
+    const before = sent === undefined ? undefined : await getSince(store, sent, task.readRevision);
+    // An earlier task with the same id may have left the record.
+    if (before && before.modRevision > task.createRevision) return { answer: before.modRevision };
     // Signals are ordered by when they were accepted, whatever the clocks of their senders.
     const key = mailKey(id, name, sequenceWithin(sequenceFloor(task.readRevision), own));
     const state = currentState(task.spec, task.state);
@@ -76,9 +100,13 @@ export async function sendSignal(
     if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
     else if (state.state === "running") writes.push(ring(id, at));
     if (state.steps !== 1) writes.push(deadlineWrite(at + LOOK_MS, id, WITH_STEPS));
-    return { part: { guards: taskAsRead(task), writes, witness: key }, answer: undefined };
+    const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
+    if (sent !== undefined) writes.push(put(sent, WITH_STEPS.encode({ at, key })));
+    const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
+    return { part, answer: undefined };
   };
-  return (await changeTask(store, id, decide)).revision;
+  const { answer, revision } = await changeTask(store, id, decide);
+  return answer ?? revision;
 }
 
 /**

@@ -3,6 +3,7 @@ import type { Store } from "../../store/store.ts";
 import { changeTask, taskAsRead } from "../../task/change.ts";
 import { currentState } from "../../task/current.ts";
 import { taskKey } from "../../task/keyspace.ts";
+import type { StateRecord } from "../../task/records.ts";
 import { isFinal } from "../../task/state.ts";
 import { wakeWrites } from "./parent-news.ts";
 
@@ -32,4 +33,22 @@ export async function wake(
     return { part, answer: "woken" };
   });
   return answer;
+}
+
+/** Wakes a task if it is still in the sleep with which that attempt ended. Throws like `wake`. */
+export async function wakeAfter(
+  store: Store,
+  clock: Clock,
+  id: string,
+  { worker, takenAt }: { readonly [Field in "worker" | "takenAt"]: StateRecord[Field] },
+): Promise<void> {
+  await changeTask<void>(store, id, (task) => {
+    const { state } = task;
+    if (!state?.asleep || state.worker !== worker || state.takenAt !== takenAt) {
+      return { answer: undefined };
+    }
+    const writes = wakeWrites(state, state.asleep, clock.now());
+    const part = { guards: taskAsRead(task), writes, witness: taskKey(id, "state") };
+    return { part, answer: undefined };
+  });
 }

@@ -16,6 +16,7 @@ interface TreeArguments extends GlobalOptions {
 
 interface SignalArguments extends GlobalOptions {
   readonly value?: string;
+  readonly id?: string;
 }
 
 const TREE_EXAMPLES = `
@@ -32,6 +33,9 @@ An early signal is kept until the task waits for it.
 Example:
   $ etask tasks signal order-7 approved --value '{"by":"anna"}'
 `;
+
+const LOSER_CONTINUES =
+  "a loser of ctx.race([…]) was not stopped; name the branches: ctx.race({ one: () => … })";
 
 /** Adds `etask tasks tree` and `signal`. */
 export function addTasksTree(tasks: Command, cli: Cli): void {
@@ -50,6 +54,7 @@ export function addTasksTree(tasks: Command, cli: Cli): void {
     .argument("<id>", "the task's id")
     .argument("<signal>", "the name of the signal")
     .option("--value <json>", "its value: JSON, @FILE, or - for stdin")
+    .option("--id <text>", "accept it only once with this id, however often it is sent")
     .addHelpText("after", SIGNAL_EXAMPLES)
     .action((id: string, signal: string, _options, command: Command) =>
       sendSignal(cli, id, signal, command.optsWithGlobals<SignalArguments>()),
@@ -63,7 +68,8 @@ async function sendSignal(
   given: SignalArguments,
 ): Promise<void> {
   const value = given.value === undefined ? undefined : await readInput(given.value, cli.stdin);
-  const revision = await withApp(cli, given, ({ tasks }) => tasks.signal(id, signal, value));
+  const once = given.id === undefined ? {} : { id: given.id };
+  const revision = await withApp(cli, given, ({ tasks }) => tasks.signal(id, signal, value, once));
   if (cli.output.json) cli.output.record({ id, signal, revision });
   else cli.output.line(`${id} got the signal ${signal}`);
 }
@@ -81,7 +87,8 @@ async function sayTree(cli: Cli, id: string, given: TreeArguments): Promise<void
 }
 
 /** One line per step and task, drawn as a tree. */
-function stepLines(output: Output, { steps, unread }: TaskTree, now: number): string[] {
+function stepLines(output: Output, tree: TaskTree, now: number): string[] {
+  const { steps, unread, loserContinues } = tree;
   const left = unread.length === 0 ? [] : [[`unread signals: ${printable(firstFew(unread, 5))}`]];
   return branches([
     ...steps.map((step) => {
@@ -100,6 +107,7 @@ function stepLines(output: Output, { steps, unread }: TaskTree, now: number): st
       return [own, ...branches(some)];
     }),
     ...left,
+    ...(loserContinues ? [[LOSER_CONTINUES]] : []),
   ]);
 }
 
@@ -147,10 +155,12 @@ function stepText(output: Output, step: StepView, now: number): string {
   const [only] = tasks;
   if (kind === "task" && only) return taskText(output, only, now);
   const took = endedAt ? `after ${tookText(endedAt.getTime() - at.getTime())}` : "";
-  const left = until && state === "open" ? `until ${until.toISOString()}` : "";
+  const isLost = step.lost && state === "open";
+  const left = until && state === "open" && !isLost ? `until ${until.toISOString()}` : "";
   const some = TASK_STATES.flatMap((each) => (counts?.[each] ? [`${counts[each]} ${each}`] : []));
   const why = error ? failureText(error) : "";
   const text = [took, some.join(", "), left, why].filter((each) => each !== "").join(": ");
-  const word = state === "open" && kind !== "tasks" ? "waits" : state;
+  const open = kind === "tasks" ? state : "waits";
+  const word = isLost ? "lost its race" : state === "open" ? open : state;
   return `${coloured(output, word)}${text && ` ${printable(text)}`}`;
 }

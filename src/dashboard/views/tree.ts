@@ -52,6 +52,7 @@ function branchOf(tree: TaskTree, whole: ReadonlySet<TaskTree>, world: ViewWorld
     task: taskOf(tree, world),
     steps: steps.map((step) => stepOf(step, tree, whole, world)),
     unread: tree.unread,
+    ...(tree.loserContinues && { loserContinues: true }),
   };
 }
 

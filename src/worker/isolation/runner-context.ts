@@ -21,7 +21,7 @@ const LOG_LENGTH_MAX = 131_072;
 type Progress = Extract<Report, { kind: "progress" }>;
 
 /** Steps put a task to sleep, which is impossible in a runner. */
-function noSteps(task: string): TaskSteps {
+function noSteps(task: string, startedAt: number): TaskSteps {
   const refuse = (method: string) => (): never => {
     throw new NotInRunnerError(
       `ctx.${method} is not there in an isolated runner. Let ${task} run with isolate: "inline", and ` +
@@ -29,6 +29,7 @@ function noSteps(task: string): TaskSteps {
     );
   };
   return {
+    now: () => startedAt,
     step: refuse("step"),
     run: refuse("run"),
     map: refuse("map"),
@@ -70,7 +71,7 @@ export class RunnerContext {
             'let the task run with isolate: "inline".',
         );
       },
-      ...noSteps(name),
+      ...noSteps(name, this.#clock.now()),
       progress: (percent, detail) => this.#progress(percent, detail),
       advance: (delta, detail) => {
         const percent = (this.#latest?.percent ?? 0) + requirePercent(delta);

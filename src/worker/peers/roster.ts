@@ -33,6 +33,8 @@ export class Roster implements FollowerSink {
   readonly #workers = new Map<string, Rostered>();
   /** This worker's shares by group of shards, cached until a worker changes. */
   readonly #shares = new Map<string, ReadonlyMap<number, Share>>();
+  /** The queues of older workers, cached like the shares. */
+  #older: ReadonlySet<string> | undefined;
   #known = false;
 
   constructor(self: string, events: RosterEvents) {
@@ -67,6 +69,16 @@ export class Roster implements FollowerSink {
       if (isRival && worker !== this.#self) return false;
     }
     return this.#known;
+  }
+
+  /** Whether a worker takes workflows from the queue that orders their events by revision alone. */
+  hasOlderPeer(queue: string): boolean {
+    this.#older ??= new Set(
+      [...this.#workers.values()].flatMap(({ record }) =>
+        record.steps && !record.positions ? record.queues : [],
+      ),
+    );
+    return this.#older.has(queue);
   }
 
   /** The share of a shard that this worker takes first; `undefined`: none. */
@@ -160,6 +172,7 @@ export class Roster implements FollowerSink {
 
   #changed(): void {
     this.#shares.clear();
+    this.#older = undefined;
     this.#events.changed();
   }
 }

@@ -5,6 +5,9 @@ import type { AttemptFacts, TaskContext } from "../../task/context.ts";
 import type { TaskHeaders } from "../../task/headers.ts";
 import type { AttemptCall } from "../../task/middleware.ts";
 import type { SpecRecord } from "../../task/records.ts";
+import type { TaskSteps } from "../../task/steps.ts";
+import { stepMethods } from "../steps/engine/methods.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
 /**
@@ -21,6 +24,12 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   readonly fence: Revision;
   readonly store: Store;
   readonly #run: AttemptRun;
+  /** The names of its steps begin with this. */
+  #prefix = "";
+  /** A later call of the handler has a context of its own. */
+  #isOver = false;
+  #workflow: Workflow | undefined;
+  #methods: TaskSteps | undefined;
 
   constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, store: Store) {
     const { id, fence, state, position } = run.attempt;
@@ -33,6 +42,32 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     this.fence = fence;
     this.store = store;
     this.#run = run;
+  }
+
+  /** The context for the next call of the handler in this attempt. */
+  next(prefix: string): AttemptContext {
+    const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.store);
+    next.headers = this.headers;
+    next.#prefix = prefix;
+    this.#isOver = true;
+    return next;
+  }
+
+  get #steps(): TaskSteps {
+    if (this.#methods) return this.#methods;
+    const workflow = this.#run.beginWorkflow(this.#prefix, this.#isOver);
+    const { attempt } = this;
+    // Rule 5: inside a function, it grows with each try.
+    const get = () => attempt + (workflow.call?.attempt ?? 1) - 1;
+    Object.defineProperty(this, "attempt", { get, enumerable: true });
+    this.#workflow = workflow;
+    this.#methods = stepMethods(workflow);
+    return this.#methods;
+  }
+
+  /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
+  get #output(): AttemptRun | undefined {
+    return this.#isOver && this.#prefix === "" ? undefined : this.#run;
   }
 
   get worker(): string {
@@ -74,43 +109,49 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get signal(): AbortSignal {
-    return this.#run.signal;
+    const call = this.#workflow?.call;
+    this.#run.sharesSignal ||= !call;
+    return (call ?? this.#run).signal;
   }
 
   get progress(): TaskContext["progress"] {
-    return (percent, detail) => this.#run.report(percent, detail);
+    return (percent, detail) => this.#output?.report(percent, detail);
   }
 
   get advance(): TaskContext["advance"] {
-    return (delta, detail) => this.#run.advance(delta, detail);
+    return (delta, detail) => this.#output?.advance(delta, detail);
+  }
+
+  get now(): TaskContext["now"] {
+    return this.#steps.now;
   }
 
   get step(): TaskContext["step"] {
-    return this.#run.steps.methods.step;
+    return this.#steps.step;
   }
 
   get run(): TaskContext["run"] {
-    return this.#run.steps.methods.run;
+    return this.#steps.run;
   }
 
   get map(): TaskContext["map"] {
-    return this.#run.steps.methods.map;
+    return this.#steps.map;
   }
 
   get all(): TaskContext["all"] {
-    return this.#run.steps.methods.all;
+    return this.#steps.all;
   }
 
   get race(): TaskContext["race"] {
-    return this.#run.steps.methods.race;
+    return this.#steps.race;
   }
 
   get sleep(): TaskContext["sleep"] {
-    return this.#run.steps.methods.sleep;
+    return this.#steps.sleep;
   }
 
   get waitFor(): TaskContext["waitFor"] {
-    return this.#run.steps.methods.waitFor;
+    return this.#steps.waitFor;
   }
 
   get meeting(): BatchMeeting | undefined {
@@ -118,7 +159,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get log(): TaskContext["log"] {
-    return (text) => this.#run.log(text);
+    return (text) => this.#output?.log(text);
   }
 }
 

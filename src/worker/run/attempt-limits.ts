@@ -16,7 +16,7 @@ const TIMER_MS_MAX = 2_000_000_000;
 /**
  * Starts the timers that limit an attempt. The soft limit tells the handler to stop; the hard limit
  * and the task's deadline end the attempt whatever the handler does. While it waits for steps, only
- * the deadline counts.
+ * the deadline counts; each function of a step is timed by itself.
  */
 export function armLimits(
   run: AttemptRun,
@@ -29,6 +29,7 @@ export function armLimits(
     spec?.timeout ??
     (task?.timeout === undefined ? settings.timeout : resolveTimeout(task.timeout));
   const { softMs, hardMs } = timeout ?? {};
+  run.timeout = timeout;
   if (softMs !== undefined) run.limit(softMs, () => run.abort("timeout"));
   if (hardMs !== undefined) {
     run.limit(hardMs, () => {

@@ -8,19 +8,20 @@ import { type Attempt, type HeldAttempt, withSteps } from "../../task/attempt.ts
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import { stepInBatch } from "../../task/batch.ts";
 import type { AbortReason } from "../../task/failure.ts";
-import { requireLogText } from "../../task/log.ts";
+import { readLogRecords, requireLogText } from "../../task/log.ts";
 import type { AttemptReport } from "../../task/middleware.ts";
-import type { CancelRecord, SpecRecord } from "../../task/records.ts";
+import type { CancelRecord, LogRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
 import type { RegisteredTask } from "../../task/task.ts";
 import type { Killable } from "../isolation/isolation.ts";
-import type { StepsHost } from "../steps/step-desk.ts";
-import type { Steps } from "../steps/steps.ts";
-import { stepAround } from "../steps/within-step.ts";
+import type { AttemptSteps } from "../steps/attempt-steps.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import type { StepsRun } from "../steps/steps-run.ts";
 import type { Seat } from "../take/seat.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { LogWriter } from "./log-writer.ts";
 import { ProgressReporter } from "./progress-reporter.ts";
 import type { Suspicion } from "./strays.ts";
+import { Told } from "./told.ts";
 
 /** Dependencies of an {@link AttemptRun}. */
 export interface AttemptRunWorld {
@@ -34,12 +35,10 @@ export interface AttemptRunEvents {
   /** Called when the store refused a write because the attempt has lost its task. */
   stale(what: string): void;
   /** Called when the handler asks for its first step. */
-  steps(): Steps;
-  /** Called when a branch that was left behind asks for a step; see {@link StepsHost}. */
-  leftBehind(awakeMs: number): void;
+  steps(): AttemptSteps;
 }
 
-/** A time limit that counts while the handler has a slot. */
+/** A time limit that counts while the handler runs its own code. */
 interface Limit {
   readonly ms: number;
   readonly action: () => void;
@@ -47,13 +46,17 @@ interface Limit {
 }
 
 /** An attempt that runs in this process: its data, and the decisions about it. */
-export class AttemptRun implements Killable, HeldAttempt, StepsHost {
+export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   attempt: Attempt;
   readonly task: RegisteredTask | undefined;
   spec: SpecRecord | undefined;
   /** Size of the spec's record in bytes. */
   specBytes: number;
   isCalling = false;
+  /** The time limits of the handler, and of each function of its steps. */
+  timeout: TimeoutRecord | undefined;
+  /** The handler has taken `ctx.signal` outside of a function, and may pass it to one. */
+  sharesSignal = false;
   /** The request to cancel the task, if there is one. */
   wish: CancelRecord | undefined;
   /** Whether the task has exceeded its total time. */
@@ -80,7 +83,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   #agent: string | undefined;
   #progress: ProgressReporter | undefined;
   #log: LogWriter | undefined;
-  #steps: Steps | undefined;
+  #steps: AttemptSteps | undefined;
   /** Whether all steps that are tasks have ended; known after {@link close}. */
   stepsEnded = false;
   /** Whether the outcome stores steps that the next attempt must read. */
@@ -89,10 +92,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   #closed = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
-  /** Number of log lines and reports of progress that the handler has written in this call. */
-  #tellings = 0;
-  /** The same, when it last received a result. */
-  #tellingsBefore = 0;
+  #told: Told | undefined;
   #handlerDone: Deferred<void> | undefined;
   #cut: ((outcome: Outcome) => void) | undefined;
 
@@ -132,74 +132,115 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   log(text: string): void {
     requireLogText(text);
     if (this.#closed || this.#isTold()) return;
-    this.#log ??= new LogWriter({ ...this.#with, stale: () => this.lose("log") }, this);
+    const events = { stale: () => this.lose("log"), told: () => this.#toldInLog() };
+    this.#log ??= new LogWriter({ ...this.#with, ...events }, this);
     this.#log.add(text);
   }
 
   /** Takes a report of progress by the handler; see `TaskContext.progress`. */
   report(percent: number, detail: unknown): void {
-    this.progress.set(percent, detail, this.#isTold());
+    this.progress.set(percent, detail, this.#isReported());
   }
 
   /** Takes a report relative to the last one; see `TaskContext.advance`. */
   advance(delta: number, detail: unknown): void {
-    this.progress.advance(delta, detail, this.#isTold());
+    this.progress.advance(delta, detail, this.#isReported());
   }
 
-  /** Whether the handler repeats what it wrote in an earlier call, before it was left at a step. */
+  /** Whether the handler repeats what it wrote in an earlier call. */
   #isTold(): boolean {
-    // The function of a step is called only when it has something new to do.
-    if (this.#steps && stepAround(this.#steps) !== undefined) return false;
-    this.#tellings += 1;
-    const { told = 0 } = this.attempt.state;
-    return this.#tellings <= told && this.#steps?.order.isRepeating === true;
+    // A function is called only when it has something new to do, and each input of a chunk once.
+    if (this.workflow?.call || this.spec?.chunk) return false;
+    this.#told ??= new Told(this.attempt.state);
+    return this.#told.repeats(this.workflow?.history.revision ?? 0);
   }
 
-  /** The steps of the handler. */
-  get steps(): Steps {
+  /** The same for progress. A crash loses the count of reports, but not how far the handler was. */
+  #isReported(): boolean {
+    const { call, history } = this.workflow ?? {};
+    return this.#isTold() || (!call && history?.isReplaying === true);
+  }
+
+  #toldInLog(): LogRecord["told"] {
+    if (!this.workflow || !this.#told) return undefined;
+    const { history, journal } = this.workflow;
+    const { told = 0, toldAt = 0 } = this.#told.upTo(history.revision) ?? {};
+    return { told, toldAt, generation: journal.generation };
+  }
+
+  /** Reads what earlier attempts have recorded, before the handler is called. */
+  async recall(): Promise<void> {
+    const { journal } = this.steps;
+    const { id, state } = this.attempt;
+    const readLog = () => journal.patiently(() => readLogRecords(this.#with.store, id));
+    const [log] = await Promise.all([state.logged && state.steps ? readLog() : [], journal.load()]);
+    this.#told = new Told(state);
+    this.#told.recall(log, journal.generation);
+  }
+
+  /** The steps of the attempt. */
+  get steps(): AttemptSteps {
     // In a batch only chunks may have steps: their inputs are remembered like steps.
     if (this.batch && !this.spec?.chunk) throw stepInBatch();
-    if (!this.#steps) {
-      this.#steps = this.#events.steps();
-      if (this.#closed) this.#shut(this.#steps);
-    }
+    this.#steps ??= this.#events.steps();
     return this.#steps;
   }
 
-  /** The steps, if the handler has asked for any. */
-  get usedSteps(): Steps | undefined {
-    return this.#steps;
+  /** The steps of the current call of the handler, if it has used any. */
+  get workflow(): Workflow | undefined {
+    return this.#steps?.workflow;
   }
 
-  /** Notes that the attempt's state is being written again; see {@link StepsHost}. */
-  marks(done: Promise<Attempt | undefined>): void {
+  /** Called when a call of the handler first uses a step; `isOver`: another call has begun. */
+  beginWorkflow(prefix: string, isOver: boolean): Workflow {
+    const workflow = this.steps.begin(prefix, isOver);
+    if (isOver) return workflow;
+    this.#log?.touch();
+    if (this.#closed) this.#abandon(workflow);
+    return workflow;
+  }
+
+  /** In tests: abandons the call of the handler, which is then called again. */
+  replays(): void {
+    const { history } = this.steps.endCall(true) as Workflow;
+    this.#told?.again(history.revision);
+    this.#progress?.again();
+  }
+
+  /**
+   * The task's state is being rewritten; `done` resolves to the attempt as it is after that, or to
+   * `undefined` if the write was refused. Resolves when {@link attempt} is up to date.
+   */
+  marks(done: Promise<Attempt | undefined>): Promise<void> {
     const marking = async () => {
       this.attempt = (await done) ?? this.attempt;
     };
     this.#marking = marking().catch(() => {});
+    return this.#marking;
   }
 
+  /**
+   * Reports the progress of the steps: now if the handler continues, else with the outcome. Returns
+   * false if it does not count, because the handler reports its progress itself.
+   */
   stepsAt(percent: number, goesOn: boolean): boolean {
     return this.progress.setBySteps(percent, goesOn);
   }
 
+  /** The handler is about to receive an event. */
   delivers(): void {
-    this.#tellingsBefore = this.#tellings;
+    this.#told?.delivers();
   }
 
-  rest(): void {
+  /** Starts the time limits afresh, or stops them while the handler waits for steps. */
+  runs(ownCode: boolean): void {
     for (const { cancel } of this.#limits) cancel();
-    this.seat?.lend();
+    if (ownCode) this.#limits = this.#limits.map(({ ms, action }) => this.#begin(ms, action));
   }
 
-  async resume(): Promise<boolean> {
-    const hasSlot = (await this.seat?.regain()) ?? true;
-    if (hasSlot) this.#limits = this.#limits.map(({ ms, action }) => this.#begin(ms, action));
-    return hasSlot;
-  }
-
-  leftBehind(awakeMs: number): void {
-    this.#events.leftBehind(awakeMs);
+  /** A function has exceeded the task's time limit. It may know only the handler's signal. */
+  timedOut(): void {
+    if (this.sharesSignal) this.abort("timeout");
   }
 
   async lostBy(attempt: Attempt): Promise<boolean> {
@@ -211,12 +252,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
    * The attempt as its outcome records it: the state tells whether it has a log or remembered
    * steps, what the next call need not write again, and which agent had the task.
    */
-  ending(outcome: Outcome): Attempt {
-    const { attempt } = this;
-    // After a failure, what the handler did since its last result is tried again.
-    const isLeft = outcome.kind === "asleep" || outcome.kind === "released" || "step" in outcome;
-    const count = isLeft ? this.#tellings : this.#tellingsBefore;
-    const told = count > 0 ? this.#steps?.order.toldBy(count) : undefined;
+  ending(): Attempt {
+    const { attempt, workflow } = this;
+    const told = workflow && this.#told?.upTo(workflow.history.revision);
     if (!this.#log && !this.#keeps && !told && this.#agent === undefined) return attempt;
     const logged = this.#log && { logged: 1 as const };
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
@@ -228,29 +266,35 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
    * Stops all writes except the outcome; later reports of the handler are dropped. Returns the
    * writes that the outcome must include.
    */
-  close(): readonly Write[] | Promise<readonly Write[]> {
+  close(outcome: Outcome): readonly Write[] | Promise<readonly Write[]> {
     this.#closed = true;
     const progress = this.#progress?.close() ?? [];
-    if (this.#steps) return this.#closeSteps(this.#steps, progress);
+    if (this.#steps) return this.#closeSteps(this.#steps, outcome, progress);
     return this.#log ? this.#log.close().then((log) => [...progress, ...log]) : progress;
   }
 
-  async #closeSteps(steps: Steps, progress: readonly Write[]): Promise<readonly Write[]> {
-    const closed = this.#shut(steps);
-    if (steps.leavesFunctions) this.abort("cancelled");
-    this.stepsEnded = await closed;
+  async #closeSteps(steps: AttemptSteps, outcome: Outcome, progress: readonly Write[]) {
+    const { workflow } = steps;
+    if (workflow) this.#abandon(workflow);
+    if (workflow?.isWorking) this.abort("cancelled");
+    const kept = await steps.close(outcome);
     await this.#marking;
-    const log = (await this.#log?.close()) ?? [];
-    const kept = steps.lastWrites;
+    this.stepsEnded = steps.journal.areTasksOver;
     this.#keeps = kept.length > 0;
-    return [...progress, ...log, ...kept];
+    if (workflow && !["asleep", "released", "succeeded"].includes(outcome.kind)) {
+      this.#told?.failed();
+      this.#log?.touch();
+    }
+    return [...progress, ...((await this.#log?.close()) ?? []), ...kept];
   }
 
-  #shut(steps: Steps): Promise<boolean> {
-    steps.left.then(() => this.#ended());
-    return steps.close();
+  /** The handler counts as ended once it waits for a step, because that never continues. */
+  #abandon(workflow: Workflow): void {
+    workflow.left.then(() => this.#ended());
+    workflow.close(false);
   }
 
+  /** The store has refused a write: the attempt has lost its task. */
   lose(what: string): void {
     this.#events.stale(what);
     this.abort("lease-lost");
@@ -277,13 +321,18 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   decided(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#cut = resolve;
+      const ended = () => {
+        this.#ended();
+        // If its task went to sleep meanwhile, the handler was left behind too early.
+        if (this.workflow?.isClosed) this.workflow.stir();
+      };
       handler().then(
         (outcome) => {
-          this.#ended();
+          ended();
           resolve(outcome);
         },
         (error: unknown) => {
-          this.#ended();
+          ended();
           reject(error);
         },
       );
@@ -292,7 +341,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
 
   /** Whether its code does something, rather than to wait for a step or for its batch. */
   get isActive(): boolean {
-    return !this.handlerEnded && !this.batch?.gathers && !this.#steps?.rests;
+    if (this.handlerEnded || this.batch?.gathers) return false;
+    return !this.workflow?.rests || this.#steps?.rehearsed?.call.doesIo === true;
   }
 
   /** Resolves when the handler has ended or was abandoned at a step. */
@@ -309,14 +359,17 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
   }
 
   #ended(): void {
+    // A function that continues after its timeout keeps the permits, like a handler that does.
+    const zombies = this.workflow?.zombies;
+    if (zombies) return void zombies.then(() => this.#ended());
     this.handlerEnded = true;
     this.#handlerDone?.resolve();
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   end(outcome: Outcome): void {
-    if (this.#steps?.rests) this.#ended();
-    this.#cut?.(this.#steps?.cut(outcome) ?? outcome);
+    if (this.workflow?.rests) this.#ended();
+    this.#cut?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
   }
 
   /** Calls `action` after `ms`, unless the outcome is decided first. */
@@ -325,7 +378,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsHost {
     this.#timers.push(world.clock.after(Math.max(0, ms), action));
   }
 
-  /** Calls `action` when the handler has worked for `ms` without a rest. */
+  /** Calls `action` when the handler has run its own code for `ms` without a step. */
   limit(ms: number, action: () => void): void {
     this.#limits = [...this.#limits, this.#begin(ms, action)];
   }

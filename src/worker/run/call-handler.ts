@@ -1,9 +1,10 @@
+import { copyJson } from "../../base/json.ts";
 import { parseWith } from "../../task/input.ts";
 import type { SpecRecord } from "../../task/records.ts";
 import { runTask } from "../../task/run-task.ts";
 import type { RegisteredTask } from "../../task/task.ts";
-import { runChunk } from "../steps/chunk.ts";
-import { readOut } from "../steps/many-results.ts";
+import { runChunk } from "../steps/map/chunk.ts";
+import type { Rehearsal } from "../steps/rehearsal.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
@@ -17,14 +18,15 @@ export function checkedInput(
   return task.input && !chunk ? parseWith(task.input, `input of ${name}`, input) : input;
 }
 
-/** Calls the handler of a task: once, or for each input of a chunk. */
+/** Calls the handler of a task: once, for each input of a chunk, or again and again in a test. */
 export function callHandler(
-  task: RegisteredTask,
-  spec: SpecRecord,
-  input: unknown,
-  context: AttemptContext,
   run: AttemptRun,
+  input: unknown,
+  first: AttemptContext,
+  rehearsal: Rehearsal | undefined,
 ): unknown {
+  const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
+  let context = first;
   const call = (given: unknown) => {
     run.isCalling = true;
     try {
@@ -34,10 +36,32 @@ export function callHandler(
       run.isCalling = false;
     }
   };
-  if (!spec.chunk) return call(input);
-  return runChunk(run.steps, input as unknown[], async (one) => {
-    const result = await call(await checkedInput(task, { ...spec, chunk: undefined }, one));
-    await run.steps.heardAll();
-    return readOut(result);
+  if (spec.chunk) {
+    return runChunk(run.steps, input as unknown[], async (one, prefix) => {
+      context = context.next(prefix);
+      return call(await checkedInput(task, { ...spec, chunk: undefined }, one));
+    });
+  }
+  if (!rehearsal || run.batch) return call(input);
+  // The handler may change its input, so each call gets a copy.
+  const copy = () => checkedInput(task, spec, copyJson(spec.input));
+  return new Promise((resolve, reject) => {
+    const play = (given: unknown) => {
+      const own = context;
+      const observed = rehearsal.observe();
+      const again = () => {
+        observed.end();
+        run.replays();
+        context = context.next("");
+        Promise.resolve(copy()).then(play, reject);
+      };
+      if (run.steps.isClosed) observed.end();
+      else run.steps.rehearsed = { call: observed, again };
+      (async () => observed.around(() => call(given)))().then(
+        (result) => own === context && resolve(result),
+        (error) => own === context && reject(error),
+      );
+    };
+    play(input);
   });
 }

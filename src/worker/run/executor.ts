@@ -52,9 +52,11 @@ import type { Registry } from "../../task/registry.ts";
 import { resultOf } from "../../task/task-payloads.ts";
 import type { Isolation } from "../isolation/isolation.ts";
 import type { Wish } from "../peers/inbox.ts";
+import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
-import { readOut } from "../steps/many-results.ts";
-import { Steps } from "../steps/steps.ts";
+import { mayHaveHistory } from "../steps/engine/journal.ts";
+import { readOut } from "../steps/map/map-results.ts";
+import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/pause-limit.ts";
 import type { PermitView } from "../take/permit-view.ts";
 import type { Seat } from "../take/seat.ts";
@@ -66,9 +68,9 @@ import { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { resultOfLast } from "./last-step.ts";
-import { wakeLeftBehind } from "./left-behind.ts";
+import { LeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
-import { patienceOf } from "./patience.ts";
+import { isCanvas, patienceOf } from "./patience.ts";
 import { Suspicion } from "./strays.ts";
 import {
   judgedNow,
@@ -80,7 +82,9 @@ import {
 } from "./verdict.ts";
 
 /** Dependencies of an {@link Executor}. */
-export interface ExecutorWorld extends OutcomeRecorderWorld {
+export interface ExecutorWorld
+  extends OutcomeRecorderWorld,
+    Pick<StepsWorker, "rehearsal" | "hasOlderPeer"> {
   readonly registry: Pick<Registry, "find">;
   /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
@@ -103,6 +107,7 @@ const STOP_MS_MAX = 1_000;
 export class Executor {
   /** The handlers that wait for steps. */
   readonly awake: AwakeHandlers;
+  readonly leftBehind: LeftBehind;
   readonly #with: ExecutorWorld;
   readonly #outcomes: OutcomeRecorder;
   readonly #running = new LinkedList<AttemptRun>();
@@ -115,6 +120,7 @@ export class Executor {
     this.#with = world;
     this.#outcomes = new OutcomeRecorder(world);
     this.awake = new AwakeHandlers(world.slots);
+    this.leftBehind = new LeftBehind(world);
   }
 
   /** Number of attempts whose handler runs or whose outcome is not recorded yet. */
@@ -139,6 +145,7 @@ export class Executor {
     try {
       const outcome = await this.#decide(run);
       run.stopTimers();
+      if (outcome.kind === "asleep" && !isCanvas(attempt)) this.leftBehind.note(attempt);
       if (run.handlerEnded) seat.leave();
       else if (run.kill) this.#kill(run, seat);
       else if (this.#becomesZombie(run)) seat.leave();
@@ -215,22 +222,25 @@ export class Executor {
     const run: AttemptRun = new AttemptRun(attempt, task, this.#with, {
       stale: (what) => this.#stale(attempt, what),
       steps: () => this.#stepsOf(run),
-      leftBehind: (awakeMs) => void wakeLeftBehind(this.#with, attempt, awakeMs),
     });
     return run;
   }
 
-  #stepsOf(run: AttemptRun): Steps {
+  #stepsOf(run: AttemptRun): AttemptSteps {
     // Steps sort with their parent, so that older work ends first, and in order among themselves.
     const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#with.world.random);
     this.#nextSequence = next;
-    const nextSequence = () => sequenceWithin(run.attempt.position.sequence, next());
-    const { awake } = this;
-    const world = { ...this.#with, nextSequence, awake, patienceMs: patienceOf(run, this.#with) };
-    return new Steps(world, run, (end, tries, retry) => {
-      const timedOut = run.aborted === "timeout" && !run.overall;
-      if (run.aborted !== undefined && !timedOut) return this.#unfinished(run, end);
-      return stepVerdict({ ...judgedNow(run, this.#with), step: { tries, retry } }, end, timedOut);
+    this.leftBehind.forget(run.attempt.id);
+    return new AttemptSteps({ ...this.#with, awake: this.awake }, run, {
+      patienceMs: patienceOf(run, this.#with),
+      nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
+      wake: (awakeMs) => void this.leftBehind.wake(run.attempt, awakeMs),
+      verdict: (end, tries, retry) => {
+        const timedOut = run.aborted === "timeout" && !run.overall;
+        if (run.aborted !== undefined && !timedOut) return this.#unfinished(run, end);
+        const judged = { ...judgedNow(run, this.#with), step: { tries, retry } };
+        return stepVerdict(judged, end, timedOut && run.spec?.chunk === true);
+      },
     });
   }
 
@@ -298,9 +308,9 @@ export class Executor {
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
       const own = place ? spec.input : copyJson(spec.input);
       const input = place ? own : await checkedInput(task, spec, own);
-      const goesOn = !place && !run.batch && run.attempt.state.steps === 1;
+      const goesOn = !place && !run.batch && mayHaveHistory(run.attempt);
       const last = goesOn ? await resultOfLast(run, task, spec, this.#with) : undefined;
-      if (goesOn && !last) await run.steps.recallAll();
+      if (goesOn && !last) await run.recall();
       // An abort that came while the spec was read must keep the handler from starting.
       if (run.aborted) return this.#unfinished(run, run.signal.reason);
       if (isOver(spec, world.clock)) return totalTimeoutVerdict(judged());
@@ -310,11 +320,9 @@ export class Executor {
       const context = given ?? new AttemptContext(run, spec, this.#with.store);
       let result = await (place
         ? place.run(input, context)
-        : callHandler(task, spec, input, context, run));
-      if (run.usedSteps) {
-        await run.usedSteps.heardAll();
-        // A chunk has checked this after each input.
-        if (!spec.chunk) run.usedSteps.returned();
+        : callHandler(run, input, context, this.#with.rehearsal));
+      if (run.workflow) {
+        await run.workflow.returned();
         result = await readOut(result);
       }
       if (isSnooze(result)) return snoozeVerdict(judged(), result);
@@ -325,7 +333,9 @@ export class Executor {
     } catch (error) {
       const { store, world } = this.#with;
       if (run.spec?.limits) await pauseLimit(store, world, run.spec, error);
-      return this.#unfinished(run, run.usedSteps?.misuse ?? error);
+      const outcome = this.#unfinished(run, run.workflow?.misuse ?? error);
+      if (outcome.kind === "failed") run.workflow?.failedBy(error);
+      return outcome;
     }
   }
 

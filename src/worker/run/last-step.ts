@@ -3,9 +3,10 @@ import { getSince } from "../../store/read-since.ts";
 import { decodeState } from "../../task/decode.ts";
 import { taskKey } from "../../task/keyspace.ts";
 import type { SpecRecord } from "../../task/records.ts";
+import { keyOfStep } from "../../task/step-names.ts";
 import type { RegisteredTask } from "../../task/task.ts";
 import { readOr } from "../../task/task-reader.ts";
-import { childId } from "../steps/child.ts";
+import { childId } from "../steps/kinds/child.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 
 /**
@@ -22,7 +23,7 @@ export async function resultOfLast(
   // After a retry by hand, earlier steps may run again.
   const name = spec.chunk || state.generation ? undefined : task.lastStep?.(spec.input);
   if (name === undefined) return undefined;
-  const read = () => getSince(store, taskKey(childId(id, name), "state"), fence);
+  const read = () => getSince(store, taskKey(childId(id, keyOfStep(name, "task")), "state"), fence);
   const entry = await untilAnswered(read, world, giveUp);
   const last = entry && readOr(entry, decodeState);
   if (last?.state !== "succeeded") return undefined;

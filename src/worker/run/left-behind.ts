@@ -1,12 +1,16 @@
 /**
- * Wakes a task whose handler was left behind too early.
+ * Wakes tasks whose handlers may have been left behind too early.
  *
- * When a task falls asleep, its worker cannot see whether the handler has a branch that waits for
- * something else than steps. If it has, the branch continues, and finally asks for a step that no
- * longer starts. Then the task is woken: its handler is called again, and stays awake for longer.
+ * When a task goes to sleep, its worker cannot see whether the handler has a branch that does I/O.
+ * If it has, the branch continues, and finally requests a step that no longer starts. Then the task
+ * is woken: its handler is called again, and stays awake for longer. A worker that stops will not
+ * see that happen, so it wakes all tasks that it has put to sleep in the last minute (rule 9).
  */
+import { inLanes } from "../../base/lanes.ts";
 import { type LoopWorld, pause } from "../../base/loop.ts";
-import { wake } from "../../broker/moves/wake.ts";
+import { remember } from "../../base/remember.ts";
+import { within } from "../../base/within.ts";
+import { wake, wakeAfter } from "../../broker/moves/wake.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -16,20 +20,65 @@ const AGAIN_MS = 1_000;
 /** Then an attempt has been awake for a minute, and its own branch will ask. */
 const TRIES_MAX = 60;
 
-/** Wakes the task of this attempt, unless it is over. Never rejects. */
-export async function wakeLeftBehind(
-  { store, world, giveUp }: { store: Store; world: LoopWorld; giveUp: AbortSignal },
-  { id, state: { generation = 1 } }: Attempt,
-  awakeMs: number,
-): Promise<void> {
-  const again = { generation, awakeMs };
-  try {
-    for (let tries = 0; tries < TRIES_MAX && !giveUp.aborted; tries += 1) {
-      const woken = await untilAnswered(() => wake(store, world.clock, id, again), world, giveUp);
-      if (woken !== "later") return;
-      await pause(world, AGAIN_MS, giveUp);
+const RECENT_MS = 60_000;
+const RECENT_MAX = 10_000;
+/** Longest time for which these wakes delay a stop. */
+const STOP_MS_MAX = 5_000;
+
+interface Sleeper {
+  readonly worker: string | undefined;
+  readonly takenAt: number | undefined;
+  readonly since: number;
+}
+
+/** The handlers that one worker has abandoned when their tasks went to sleep. */
+export class LeftBehind {
+  readonly #with: { readonly store: Store; readonly world: LoopWorld; giveUp: AbortSignal };
+  /** By task id, the oldest first. */
+  readonly #recent = new Map<string, Sleeper>();
+
+  constructor(world: { store: Store; world: LoopWorld; giveUp: AbortSignal }) {
+    this.#with = world;
+  }
+
+  /** Notes that the task of this attempt goes to sleep. */
+  note({ id, state: { worker, takenAt } }: Attempt): void {
+    const since = this.#with.world.clock.monotonic();
+    remember(this.#recent, id, { worker, takenAt, since }, RECENT_MAX);
+  }
+
+  /** Notes that the handler of a task is called again, with all of its branches. */
+  forget(id: string): void {
+    this.#recent.delete(id);
+  }
+
+  /** Wakes the task of this attempt, unless it is over. Never rejects. */
+  async wake({ id, state: { generation = 1 } }: Attempt, awakeMs: number): Promise<void> {
+    const { store, world, giveUp } = this.#with;
+    const again = () => wake(store, world.clock, id, { generation, awakeMs });
+    try {
+      for (let tries = 0; tries < TRIES_MAX && !giveUp.aborted; tries += 1) {
+        if ((await untilAnswered(again, world, giveUp)) !== "later") return;
+        await pause(world, AGAIN_MS, giveUp);
+      }
+    } catch {
+      // The task is gone.
     }
-  } catch {
-    // The task is gone.
+  }
+
+  /** Called when the worker stops. Never rejects. */
+  async wakeRecent(): Promise<void> {
+    const { store, world } = this.#with;
+    const { clock } = world;
+    const now = clock.monotonic();
+    const recent = [...this.#recent].filter(([, { since }]) => since + RECENT_MS >= now).reverse();
+    this.#recent.clear();
+    if (recent.length === 0) return;
+    const woken = inLanes(recent, async ([id, sleeper]) => {
+      if (clock.monotonic() > now + STOP_MS_MAX) return;
+      // The task is gone, or the store is away.
+      await wakeAfter(store, clock, id, sleeper).catch(() => {});
+    });
+    await within(woken, { ms: STOP_MS_MAX, clock });
   }
 }

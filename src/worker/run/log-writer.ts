@@ -46,6 +46,8 @@ export interface LogWorld {
   readonly giveUp: AbortSignal;
   /** Called when the store refused a write because the attempt has lost its task. */
   stale(): void;
+  /** For a task with steps: what a replay need not log again, given all lines so far. */
+  told(): LogRecord["told"];
 }
 
 /** Writes the log of one attempt. */
@@ -73,6 +75,14 @@ export class LogWriter {
     const { before, lines } = lastLogLines(text, LINES_MAX);
     if (before > 0) this.#begin(before);
     for (const line of lines) this.#append(at, line);
+    this.#arm();
+  }
+
+  /** Writes the last piece again, because `told` has changed. */
+  touch(): void {
+    const last = this.#pieces.at(-1);
+    if (!last) return;
+    last.written = -1;
     this.#arm();
   }
 
@@ -145,7 +155,9 @@ export class LogWriter {
 
   #write({ chunk, first, lines }: Piece): Write {
     const before = this.#before ?? { chunk: 0, line: 0 };
-    const record: LogRecord = { chunk: before.chunk + chunk, first: before.line + first, lines };
+    const told = this.#with.told();
+    const place = { chunk: before.chunk + chunk, first: before.line + first };
+    const record: LogRecord = { ...place, lines, ...(told && { told }) };
     return put(logKey(this.#held.attempt.id, record.chunk), encodeRecord(record));
   }
 

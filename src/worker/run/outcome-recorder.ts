@@ -82,9 +82,9 @@ export class OutcomeRecorder {
     const endedAt = this.#with.world.clock.now();
     // The ready entry of a large task lacks its retention and unique key.
     if (!run.spec) await readSpec(run, this.#with).catch(() => {});
-    const closing = run.close();
+    const closing = run.close(decided);
     const facts = this.#facts(run, Array.isArray(closing) ? closing : await closing);
-    const attempt = run.ending(decided);
+    const attempt = run.ending();
     const end = (as: Outcome) => endAttempt(this.#commit, attempt, as, facts);
     let outcome = decided;
     let ended: Awaited<ReturnType<typeof end>>;
@@ -98,7 +98,7 @@ export class OutcomeRecorder {
       ended = await end(outcome);
     }
     if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
-    if (ended?.parent) this.#heard(attempt.id, outcome, ended.parent);
+    if (ended?.parent) this.#heard(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     if (left.length > 0) this.#freeLater(run, left);
     else this.#tidy(hands.ended(attempt.state.hand as number, ended !== undefined));
@@ -108,10 +108,10 @@ export class OutcomeRecorder {
   }
 
   /** A step has ended: its parent may sleep, or be awake in this worker. */
-  #heard(id: string, { kind }: Outcome, parent: ParentSeen): void {
+  #heard({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent);
     this.#with.news.wrote(taskKey(id, "state"));
-    if (kind !== "succeeded") this.#with.news.wrote(bellKey(parent.id));
+    if (kind !== "succeeded" || ready.parent?.wakes) this.#with.news.wrote(bellKey(parent.id));
   }
 
   #tell(run: AttemptRun, outcome: Outcome | { readonly kind: "cancelled" }, endedAt: number): void {
@@ -230,11 +230,11 @@ function endingOf(outcome: Outcome | { readonly kind: "cancelled" }): AttemptEnd
 
 /** How long a task with steps took in all, if this was its end. */
 function lastedMs(
-  { attempt, spec, usedSteps }: AttemptRun,
+  { attempt, spec, workflow }: AttemptRun,
   ending: AttemptEnding,
   endedAt: number,
 ): number | undefined {
-  const hasSteps = usedSteps !== undefined || attempt.state.steps === 1;
+  const hasSteps = workflow !== undefined || spec?.chunk || attempt.state.steps === 1;
   const isOver = ending === "succeeded" || ending === "failed" || ending === "cancelled";
   return hasSteps && isOver && spec ? Math.max(0, endedAt - spec.createdAt) : undefined;
 }

@@ -1,4 +1,5 @@
 import { isSuspect } from "../../broker/moves/suspects.ts";
+import type { Attempt } from "../../task/attempt.ts";
 import { kindOf } from "../../task/canvas-names.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -21,7 +22,11 @@ export function patienceOf(
   const isCounted = concurrency !== undefined || order === "strict";
   const isSingle = position.idle === true || isSuspect(ready);
   const sharesSlot = batch !== undefined || spec?.chunk === true;
-  const isCanvas = kindOf(ready.name) !== ready.name;
-  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || isCanvas;
+  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || isCanvas(attempt);
   return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
+}
+
+/** Whether the handler of an attempt is our own code, which plays a canvas. */
+export function isCanvas({ ready }: Attempt): boolean {
+  return kindOf(ready.name) !== ready.name;
 }

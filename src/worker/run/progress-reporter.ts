@@ -40,6 +40,7 @@ export class ProgressReporter {
   #latest: ProgressRecord | undefined;
   /** Whether the handler has reported progress itself. */
   #own = false;
+  #isAnew = false;
   #confirmed: ProgressRecord | undefined;
   #writing = false;
   #cancelTimer: CancelTimer | undefined;
@@ -60,6 +61,7 @@ export class ProgressReporter {
     if (this.#closed) return;
     this.#note({ percent: clampPercent(percent), ...(detail !== undefined && { detail }) });
     this.#own = true;
+    this.#isAnew = false;
     if (isTold) this.#confirmed = this.#latest;
     else this.#writeSoon();
   }
@@ -96,9 +98,14 @@ export class ProgressReporter {
 
   /** Takes a report relative to the last one; see `TaskContext.advance`. */
   advance(delta: number, detail: unknown, isTold = false): void {
-    const own = this.#own ? this.#latest : undefined;
+    const own = this.#own && !this.#isAnew ? this.#latest : undefined;
     const percent = (own?.percent ?? 0) + requirePercent(delta);
     this.set(percent, detail ?? own?.detail, isTold);
+  }
+
+  /** The handler is called again, so {@link advance} counts from 0. */
+  again(): void {
+    this.#isAnew = true;
   }
 
   /** Stops writing. Returns the write that the outcome must include, if any. */

@@ -10,7 +10,6 @@ import type { LoopWorld } from "../../base/loop.ts";
 import { remember } from "../../base/remember.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import type { Asked } from "./asked.ts";
 
 /** Most steps here end sooner, and need no watch. */
 const WATCH_AFTER_MS = 10;
@@ -18,9 +17,6 @@ const WATCH_AFTER_MS = 10;
 const KEYS_FEW = 10;
 
 const MISSED_MAX = 1_000;
-
-/** The keys that show news of some steps, each with the steps to look at again. */
-export type News = ReadonlyMap<string, readonly Asked[]>;
 
 /** The news about the steps of one worker's handlers. */
 export class StepNews {
@@ -43,30 +39,25 @@ export class StepNews {
   }
 
   /**
-   * Calls `heard` when one of the keys has changed since its steps were looked at. Stops when the
-   * returned function is called. Without `watches`, only what happens in this worker is heard.
+   * Calls `heard` when one of the keys has changed, until the returned function is called. Watches
+   * them from revision `after`; without one, only what happens in this worker is heard.
    */
-  listen(news: News, watches: boolean, heard: (steps: readonly Asked[]) => void): () => void {
-    if (news.size === 0) return () => {};
-    const over = new AbortController();
-    const own = new Map([...news].map(([key, steps]) => [key, () => heard(steps)]));
-    for (const [key, hear] of own) {
-      this.#listening.set(key, hear);
-      if (this.#missed.delete(key)) hear();
+  listen(keys: readonly string[], after: Revision | undefined, heard: () => void): () => void {
+    if (keys.length === 0) return () => {};
+    let over: AbortController | undefined;
+    for (const key of keys) {
+      this.#listening.set(key, heard);
+      if (this.#missed.delete(key)) heard();
     }
     const afterMs = WATCH_AFTER_MS * Math.max(1, this.#listening.size / KEYS_FEW);
     const cancel = this.#world.clock.after(afterMs, () => {
-      for (const [key, steps] of watches ? news : []) {
-        const after = Math.min(...steps.map(({ lookedAt }) => lookedAt));
-        this.#watch(key, after, own.get(key) as () => void, over.signal);
-      }
+      over = new AbortController();
+      if (after !== undefined) for (const key of keys) this.#watch(key, after, heard, over.signal);
     });
     return () => {
       cancel();
-      over.abort();
-      for (const [key, hear] of own) {
-        if (this.#listening.get(key) === hear) this.#listening.delete(key);
-      }
+      over?.abort();
+      for (const key of keys) if (this.#listening.get(key) === heard) this.#listening.delete(key);
     };
   }
 
@@ -85,34 +76,4 @@ export class StepNews {
     }
     if (!signal.aborted) heard();
   }
-}
-
-/**
- * The news of these steps. Of those that are needed together, the one that `choose` returns stands
- * for all, unless the `bell` tells of a failure.
- */
-export function newsOf(
-  open: readonly Asked[],
-  bell: string,
-  choose: (together: object, group: readonly Asked[]) => Asked | undefined,
-): News {
-  const news = new Map<string, Asked[]>();
-  const groups = new Map<object, Asked[]>();
-  for (const each of open) {
-    const { together } = each;
-    if (together && each.isWanted) listIn(groups, together).push(each);
-    else for (const key of each.news()) listIn(news, key).push(each);
-  }
-  for (const [together, group] of groups) {
-    const one = choose(together, group);
-    for (const key of one?.news() ?? []) listIn(news, key).push(one as Asked);
-    if (group.length > 1) listIn(news, bell).push(...group);
-  }
-  return news;
-}
-
-function listIn<Key>(lists: Map<Key, Asked[]>, key: Key): Asked[] {
-  const list = lists.get(key) ?? [];
-  lists.set(key, list);
-  return list;
 }

@@ -18,15 +18,16 @@ import { taskKey } from "../../task/keyspace.ts";
 import { STEPS_PERCENT_MAX } from "../../task/progress.ts";
 import type { SpecRecord } from "../../task/records.ts";
 import { readOr } from "../../task/task-reader.ts";
-import type { Asked, StepTally } from "./asked.ts";
-import type { StepsHost, StepsWorld } from "./step-desk.ts";
+import type { StepsWorld } from "./engine/host.ts";
+import type { Step } from "./engine/step.ts";
+import type { StepsRun } from "./steps-run.ts";
 
 const PERIOD_MS = 1_000;
 
 /** Measures and reports the progress of one attempt. */
 export class StepProgress {
   readonly #with: StepsWorld;
-  readonly #host: StepsHost;
+  readonly #host: StepsRun;
   #lookedAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
   #hasPast: boolean;
@@ -36,7 +37,7 @@ export class StepProgress {
   /** The stored figure. */
   #told = 0;
 
-  constructor(world: StepsWorld, host: StepsHost) {
+  constructor(world: StepsWorld, host: StepsRun) {
     this.#with = world;
     this.#host = host;
     this.#lookedAt = world.world.clock.monotonic();
@@ -46,7 +47,7 @@ export class StepProgress {
   }
 
   /** Called while the handler continues. Returns when to call this again if nothing happens. */
-  async awake(asked: Iterable<Asked>): Promise<number> {
+  async awake(asked: Iterable<Step>): Promise<number> {
     if (this.#isSilent) return Number.POSITIVE_INFINITY;
     const leftMs = this.#lookedAt + PERIOD_MS - this.#with.world.clock.monotonic();
     if (leftMs > 0) return leftMs;
@@ -57,7 +58,7 @@ export class StepProgress {
   }
 
   /** Called when the task falls asleep. Returns how many percent each task that ends adds. */
-  async asleep(asked: Iterable<Asked>): Promise<{ readonly share?: number }> {
+  async asleep(asked: Iterable<Step>): Promise<{ readonly share?: number }> {
     if (this.#isSilent) return {};
     const left = await this.#reckon(asked);
     if (this.#isSilent || !this.#tell(false)) return {};
@@ -71,7 +72,7 @@ export class StepProgress {
   }
 
   /** Updates the figure. Returns the number of steps left; `Infinity` while unknown. */
-  async #reckon(asked: Iterable<Asked>): Promise<number> {
+  async #reckon(asked: Iterable<Step>): Promise<number> {
     if (this.#hasPast) await this.#recall();
     const { known, ended } = tallyOf(asked, this.#host.spec);
     // The size of a step with many tasks may be unknown until the first ones have started.
@@ -94,13 +95,13 @@ export class StepProgress {
 }
 
 /** The sum over all steps, with those that a canvas will still ask for. */
-function tallyOf(asked: Iterable<Asked>, spec: SpecRecord | undefined): StepTally {
+function tallyOf(asked: Iterable<Step>, spec: SpecRecord | undefined): Step["tally"] {
   const sum = { known: 0, ended: 0, tasks: 0, lists: 0, longest: 1 };
-  for (const { tally } of asked) {
+  for (const { tally, kind } of asked) {
     sum.known += tally.known;
     sum.ended += tally.ended;
-    sum[tally.isMany ? "lists" : "tasks"] += 1;
-    if (tally.isMany) sum.longest = Math.max(sum.longest, tally.known);
+    sum[kind === "tasks" ? "lists" : "tasks"] += 1;
+    if (kind === "tasks") sum.longest = Math.max(sum.longest, tally.known);
   }
   if (spec?.name !== CANVAS) return sum;
   const { tasks, lists } = partsOf((spec.input as CanvasInput).plan);

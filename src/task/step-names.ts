@@ -1,0 +1,57 @@
+/** The names of steps and signals, and what is derived from them. */
+import { createHash } from "node:crypto";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { shown } from "../base/options.ts";
+import type { SpecRecord } from "./records.ts";
+import type { StepKind } from "./step-record.ts";
+
+/** Longest name of a step. */
+const NAME_LENGTH_MAX = 1_000;
+/** Names that are used in keys as they are. The name of a signal must be one. */
+const PLAIN = /^[A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99}$/;
+/** How much of any other name stays readable in its key. */
+const READABLE_MAX = 30;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a signal. */
+export function requireSignalName(name: unknown): string {
+  if (typeof name === "string" && PLAIN.test(name)) return name;
+  throw new InvalidOptionsError(
+    "The name of a signal must have 1 to 100 characters out of letters, digits, spaces and " +
+      `. _ : @ -, and begin with a letter or digit; got ${shown(name)}.`,
+  );
+}
+
+/**
+ * The name of a step as it is used in keys, and in the ids of its tasks.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a step.
+ */
+export function keyOfStep(name: unknown, kind: StepKind): string {
+  if (typeof name !== "string" || name.length === 0 || name.length > NAME_LENGTH_MAX) {
+    throw new InvalidOptionsError(
+      `The name of a step must be text of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
+    );
+  }
+  const isInId = kind === "task" || kind === "tasks";
+  if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
+  const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
+  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name)}`;
+}
+
+/** 80 bits of a hash of a JSON value, as hexadecimal digits. */
+export function digestOf(value: unknown): string {
+  return sha256(value).slice(0, 20);
+}
+
+/**
+ * The id of a function step, as a UUID of version 8. A task that is created again with the same id,
+ * or retried with another input, has other steps and so other ids.
+ */
+export function idOfFunction({ id, createdAt, sequence, input }: SpecRecord, key: string): string {
+  const hex = sha256([id, createdAt, sequence, input, key]);
+  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, "$1-$2-8$3-8$4-$5");
+}
+
+function sha256(value: unknown): string {
+  return createHash("sha256").update(JSON.stringify(value)).digest("hex");
+}

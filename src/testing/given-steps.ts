@@ -1,0 +1,155 @@
+/** Steps whose results a test has given to `runHandler`. */
+import { InvalidOptionsError } from "../base/errors.ts";
+import { decodeJson, encodeJson } from "../base/json.ts";
+import type { MapOptions, StepResults } from "../index.ts";
+import { failureOf } from "../task/failure.ts";
+import type { Position } from "../task/step-record.ts";
+import { StepFailedError } from "../task/steps.ts";
+import type { Substitute } from "../worker/steps/engine/methods.ts";
+import { type Result, Step, type StepSeed } from "../worker/steps/engine/step.ts";
+
+const MISSING: Readonly<Record<string, string>> = {
+  signal: "a signal, which nobody sends here",
+  task: "a task, which does not run here",
+  tasks: "many tasks, which do not run here",
+};
+
+/** A step that ends as soon as its result is computed, before any timer. */
+class GivenStep extends Step {
+  readonly kind = "function";
+  #compute: (() => Promise<unknown>) | undefined;
+  #result: Result = { value: undefined };
+
+  /** Lets it end with what `compute` returns, once `input` has resolved. */
+  give(input: unknown, compute: (input: never) => Promise<unknown>): this {
+    const ready = (take: () => Promise<unknown>) => {
+      this.#compute = take;
+      this.state = { is: "ready" };
+      this.engine.ring();
+    };
+    if (!(input instanceof Promise)) ready(() => compute(input as never));
+    else {
+      input.then(
+        (value) => ready(() => compute(value as never)),
+        (error) => ready(() => Promise.reject(error)),
+      );
+    }
+    return this;
+  }
+
+  override start(): void {
+    this.state = { is: "working" };
+    this.engine.during(async () => {
+      this.#result = await (this.#compute as () => Promise<unknown>)().then(
+        (value) => ({ value }),
+        (error) => ({ error }),
+      );
+      this.state = { is: "arrived", revision: 1, time: 0 };
+    });
+  }
+
+  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
+    const time = this.engine.host.world.clock.now();
+    const event = { position: position as Position, revision: 1, time, result: this.#result };
+    this.state = { is: "ended", ...event };
+  }
+}
+
+/** Replaces tasks, maps and signals by given results, and functions if they have one. */
+export class GivenSteps {
+  readonly #steps: Readonly<Record<string, unknown>>;
+  /** Steps that do not end by themselves, with their kinds. */
+  readonly #open = new Map<GivenStep, string>();
+
+  constructor(steps: Readonly<Record<string, unknown>>) {
+    this.#steps = steps;
+  }
+
+  readonly substitute: Substitute = (seed: StepSeed, input, create) => {
+    const { name, facts } = seed;
+    const { kind } = facts;
+    const isGiven = Object.hasOwn(this.#steps, name);
+    const given = this.#steps[name];
+    if (kind === "time" || (kind === "function" && !isGiven)) return create();
+    // This checks the arguments.
+    const real = kind === "task" ? undefined : create();
+    const neverComes = kind === "signal" && given === undefined;
+    if (isGiven && neverComes && real?.timer) return real;
+    const step = new GivenStep(seed);
+    if (!isGiven || neverComes) this.#open.set(step, kind);
+    else if (kind === "tasks") step.give(input, (call) => resultsOf(name, given, call));
+    else step.give(input, (value) => resultOf(name, given, value));
+    return step;
+  };
+
+  /** Called when nothing else can happen. @throws InvalidOptionsError naming the missing result. */
+  readonly stuck = (): void => {
+    const awaited = [...this.#open].filter(
+      ([{ interest, state }]) => interest === "awaited" && state.is === "blocked",
+    );
+    const [silent] = awaited.find(([{ name }]) => Object.hasOwn(this.#steps, name)) ?? [];
+    if (silent) return void silent.give(undefined, async () => undefined);
+    const [{ name = "" } = {}, kind = ""] = awaited[0] ?? [];
+    const names = Object.keys(this.#steps).join(", ") || "none";
+    throw new InvalidOptionsError(
+      `The handler waits for the step ${name}, ${MISSING[kind]}. Give runHandler its result, as ` +
+        `in { steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
+    );
+  };
+}
+
+/** A value as it comes back from the store. What `snooze` and `retryAt` return is no value. */
+export function arrived(value: unknown): unknown {
+  const isDirective = Object.getOwnPropertySymbols(Object(value)).length > 0;
+  return isDirective || value === undefined ? value : decodeJson(encodeJson(value));
+}
+
+async function resultOf(name: string, given: unknown, input: unknown): Promise<unknown> {
+  try {
+    return arrived(typeof given === "function" ? await given(input) : given);
+  } catch (error) {
+    throw new StepFailedError(name, failureOf(error));
+  }
+}
+
+async function resultsOf(
+  name: string,
+  given: unknown,
+  { inputs, failures }: MapOptions & { readonly inputs: AsyncIterable<unknown> },
+): Promise<GivenResults> {
+  const all: unknown[] = [];
+  for await (const input of inputs) all.push(input);
+  if (typeof given !== "function") return new GivenResults([arrived(given)].flat(), []);
+  const ended = await Promise.allSettled(all.map((input) => resultOf(name, given, input)));
+  const results = ended.flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
+  const failed = ended.flatMap((end) => (end.status === "rejected" ? [end.reason] : []));
+  if (failures !== "collect" && failed.length > 0) throw failed[0];
+  return new GivenResults(results, failed);
+}
+
+/** The given results of a map. */
+export class GivenResults implements StepResults<unknown> {
+  readonly count: number;
+  readonly failed: number;
+  readonly #results: readonly unknown[];
+  readonly #failures: readonly StepFailedError[];
+
+  constructor(results: readonly unknown[], failures: readonly StepFailedError[]) {
+    this.count = results.length + failures.length;
+    this.failed = failures.length;
+    this.#results = results;
+    this.#failures = failures;
+  }
+
+  async toArray(): Promise<unknown[]> {
+    return [...this.#results];
+  }
+
+  async *failures(): AsyncGenerator<StepFailedError, void> {
+    yield* this.#failures;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
+    yield* this.#results;
+  }
+}

@@ -1,0 +1,92 @@
+/** How far one call of a handler has got in the history of its task. */
+import type { Clock } from "../../../base/clock.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { Position, Remembered } from "../../../task/step-record.ts";
+import { compare, latest, reachedBy, START } from "./position.ts";
+import type { StepEvent } from "./step.ts";
+
+/** The events that a handler has received, and those that were recorded before it was called. */
+export class History {
+  /** The records from before this call, by key. */
+  readonly records: ReadonlyMap<string, Remembered>;
+  /** When the handler was first called. */
+  readonly began: number;
+  /** The position of the last delivered event. */
+  last: Position = START;
+  /** Events up to here are delivered as they were recorded. */
+  end: Position = START;
+  /** The highest revision at which a delivered event was stored. */
+  revision: Revision = 0;
+  /** Number of delivered events. */
+  turn = 0;
+  /** Whatever the handler does now follows from the last event alone. */
+  isInTurn = false;
+  /** The steps whose failures the handler is receiving in this turn. */
+  failures: readonly string[] = [];
+  readonly #clock: Clock;
+  /** Like `end` at the start, but without the estimate for records of older versions. */
+  #reached: Position = START;
+  #time: number;
+  #movedAt: number;
+
+  constructor(clock: Clock, records: ReadonlyMap<string, Remembered>, takenAt: number) {
+    this.#clock = clock;
+    this.records = new Map(records);
+    let began: number | undefined;
+    let oldest = takenAt;
+    for (const stored of records.values()) {
+      this.end = latest(this.end, reachedBy(stored));
+      this.#reached = latest(this.#reached, stored.record.askedAfter ?? START);
+      began ??= stored.record.began;
+      oldest = Math.min(oldest, stored.record.since ?? stored.record.at);
+    }
+    this.began = began ?? oldest;
+    this.#time = this.began;
+    this.#movedAt = clock.monotonic();
+  }
+
+  /** The time of the last delivered event. It never decreases. */
+  get time(): number {
+    return this.#time;
+  }
+
+  /** Whether an earlier call of the handler has got further. */
+  get isReplaying(): boolean {
+    return compare(this.last, this.#reached) < 0;
+  }
+
+  /** Milliseconds since the last change. */
+  get idleMs(): number {
+    return this.#clock.monotonic() - this.#movedAt;
+  }
+
+  /** Notes a change: a step was requested or started, or an event delivered. */
+  moved(): void {
+    this.#movedAt = this.#clock.monotonic();
+  }
+
+  /**
+   * Delivers an event by calling `settle`. Resolves when the handler has done all that follows from
+   * this event alone.
+   */
+  deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
+    return new Promise((resolve) => {
+      // No timer or I/O runs between two callbacks that are queued together.
+      this.#clock.nextTurn(() => {
+        this.last = latest(this.last, event.position);
+        this.revision = Math.max(this.revision, event.revision);
+        this.#time = Math.max(this.#time, event.time);
+        this.turn += 1;
+        this.isInTurn = true;
+        this.failures = failures;
+        this.moved();
+        settle();
+      });
+      this.#clock.nextTurn(() => {
+        this.isInTurn = false;
+        this.failures = [];
+        resolve();
+      });
+    });
+  }
+}

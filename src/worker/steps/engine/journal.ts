@@ -1,0 +1,321 @@
+/**
+ * Reads and writes the history of a task: the records of its steps and races, and the states of the
+ * tasks that are its steps.
+ *
+ * One write is under way at a time, so earlier records have lower revisions; records that come
+ * meanwhile are written together. Each is guarded by the record before it, so that a late copy of a
+ * write cannot move an event to a later revision.
+ */
+import { createDeferred, type Deferred } from "../../../base/deferred.ts";
+import { inLanes } from "../../../base/lanes.ts";
+import { untilAnswered } from "../../../coordination/until-answered.ts";
+import { partBytes } from "../../../store/limits.ts";
+import { keyUnchanged, put, type Write } from "../../../store/part.ts";
+import { keyRange } from "../../../store/range.ts";
+import { requireSince } from "../../../store/read-since.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { Attempt } from "../../../task/attempt.ts";
+import { decodeState } from "../../../task/decode.ts";
+import { WITH_STEPS } from "../../../task/form.ts";
+import { taskKey } from "../../../task/keyspace.ts";
+import type { StateRecord } from "../../../task/records.ts";
+import { isFinal } from "../../../task/state.ts";
+import { isRaceKey, raceKey, stepKey } from "../../../task/step-keys.ts";
+import {
+  PASSED_STEPS,
+  type PassedSteps,
+  type RaceRecord,
+  type Remembered,
+  raceIn,
+  readJournal,
+  readRaces,
+  type StepRecord,
+} from "../../../task/step-record.ts";
+import { readOr, readRecords, type StoredTask } from "../../../task/task-reader.ts";
+import type { Host } from "./host.ts";
+import { ManualRetry } from "./manual-retry.ts";
+import { START } from "./position.ts";
+
+/** Most writes in one part; leaves room for those of the first step (`step-commits.ts`). */
+const WRITES_MAX = 25;
+/** Most bytes written together; one more result of the largest size fits beside them. */
+const BYTES_MAX = 200_000;
+
+/** A step's record without the fields that the journal adds. */
+export type StepFacts = Omit<StepRecord, "at" | "fence">;
+
+/** The task of a step, as it was read. */
+export interface TaskRead {
+  readonly seenAt: Revision;
+  readonly seenTime: number;
+  /** Revision of its state; 0: it has none yet. */
+  readonly revision: Revision;
+  readonly state?: StateRecord | undefined;
+  /** All of its records, if it has ended without success. */
+  readonly failed?: StoredTask | undefined;
+}
+
+/** A record that is ready to be stored. */
+export interface Draft {
+  readonly key: string;
+  readonly record: StepRecord;
+  readonly write: Write;
+}
+
+interface Queued {
+  readonly draft: Draft;
+  readonly also: readonly Write[];
+  readonly done?: Deferred<Remembered>;
+}
+
+/** Whether a task may have recorded steps. A version without steps may have retried it. */
+export function mayHaveHistory({ state }: Attempt): boolean {
+  return state.steps === 1 || (state.generation ?? 1) > 1;
+}
+
+/** The history of one task, for one attempt. */
+export class Journal {
+  readonly generation: number;
+  /** The tasks that are steps, by the keys of these. */
+  readonly tasks: Map<string, TaskRead> = new Map();
+  /** Reads must be as of this revision or later. */
+  revision: Revision;
+  /** Which failures run again; set by {@link load} if the task was retried manually. */
+  retry: ManualRetry | undefined;
+  /** The task has no history, or that has been read. */
+  isLoaded: boolean;
+  readonly #host: Host;
+  readonly #records = new Map<string, Remembered>();
+  /** The same by the prefix of their keys: that of an input of a chunk, otherwise `""`. */
+  readonly #byInput = new Map<string, Map<string, Remembered>>();
+  #queue: Queued[] = [];
+  /** The keys of records that are queued or being written. */
+  readonly #unsaved = new Set<string>();
+  #writing: Promise<void> | undefined;
+  #passed: PassedSteps = { steps: {} };
+  #hasNewFindings = false;
+
+  constructor(host: Host) {
+    this.#host = host;
+    this.generation = host.attempt.state.generation ?? 1;
+    this.revision = host.attempt.fence;
+    this.isLoaded = !mayHaveHistory(host.attempt);
+  }
+
+  /** Reads what earlier attempts have recorded. Retries while the store is unavailable. */
+  async load(): Promise<void> {
+    const { store, attempt } = this.#host;
+    if (this.isLoaded) return;
+    const { steps, passed, races } = await this.patiently(async () => {
+      const [own, raced] = await Promise.all([
+        readJournal(store, attempt.id),
+        readRaces(store, attempt.id),
+      ]);
+      requireSince(attempt.fence, Math.min(own.revision, raced.revision));
+      return { ...own, races: raced.steps };
+    });
+    this.#passed = passed;
+    for (const [key, stored] of [...steps, ...races]) this.#keep(key, stored);
+    const tasks = [...steps].filter(([, { record }]) => record.kind === "task" && !record.error);
+    await inLanes(tasks, ([key]) => this.readTask(key, attempt.fence));
+    this.isLoaded = true;
+    if (this.generation === 1) return;
+    this.retry = new ManualRetry(this.generation, this.#records, this.tasks, passed.fatal);
+    for (const key of this.retry.reopened) {
+      const stored = races.get(key) as Remembered;
+      this.#keep(key, {
+        ...stored,
+        record: this.note(key, { kind: "function", askedAfter: START }),
+      });
+    }
+  }
+
+  /** Repeats a read while the store is unavailable. */
+  patiently<T>(read: () => Promise<T>): Promise<T> {
+    return untilAnswered(read, this.#host.world, this.#host.giveUp);
+  }
+
+  /** The latest stored record of a step or race. */
+  get(key: string): Remembered | undefined {
+    return this.#records.get(key);
+  }
+
+  /** The records of one input of a chunk, by its prefix; with `""`, those of any other task. */
+  recordsOf(prefix: string): ReadonlyMap<string, Remembered> {
+    return this.#byInput.get(prefix) ?? new Map();
+  }
+
+  /** The revision of a step's record; `Infinity` if its latest one is not stored yet. */
+  storedAt(key: string): Revision {
+    const revision = this.#unsaved.has(key) ? undefined : this.get(key)?.revision;
+    return revision ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Reads the task of a step, as of `since` or later. */
+  async readTask(key: string, since: Revision): Promise<TaskRead> {
+    const { store, attempt, world } = this.#host;
+    const id = `${attempt.id}/${key}`;
+    const seenTime = world.clock.now();
+    const read = await this.patiently(async (): Promise<TaskRead> => {
+      const page = await store.range(keyRange(taskKey(id, "state")), { limit: 1 });
+      requireSince(since, page.revision);
+      const [entry] = page.entries;
+      const state = entry && readOr(entry, decodeState);
+      const seen = { seenAt: page.revision, seenTime, revision: entry?.modRevision ?? 0, state };
+      if (!state || !isFinal(state.state) || state.state === "succeeded") return seen;
+      const { task, readRevision } = await readRecords(store, id);
+      requireSince(page.revision, readRevision);
+      return { ...seen, failed: task };
+    });
+    this.tasks.set(key, read);
+    return read;
+  }
+
+  /** Whether a step may have tasks that have not ended. */
+  mayRun(key: string): boolean {
+    const task = this.tasks.get(key);
+    if (task) return !task.state || !isFinal(task.state.state);
+    const { kind, done, error } = this.get(key)?.record ?? {};
+    return kind === "tasks" && (!done || error !== undefined);
+  }
+
+  /** Whether all tasks that are steps are known to have ended. */
+  get areTasksOver(): boolean {
+    const keys = [...this.tasks.keys(), ...this.#records.keys()];
+    return this.isLoaded && !keys.some((key) => this.mayRun(key));
+  }
+
+  /** Whether a recorded race is like that. */
+  hasRace(matches: (race: RaceRecord) => boolean): boolean {
+    return [...this.#records].some(([key, stored]) => {
+      const race = isRaceKey(key) ? raceIn(stored) : undefined;
+      return race !== undefined && matches(race);
+    });
+  }
+
+  /** Completes a record, for a write that is part of another commit; see {@link stored}. */
+  draft(key: string, facts: StepFacts): Draft {
+    const { attempt, world } = this.#host;
+    const { kind, ...rest } = facts;
+    const later = this.generation > 1 && { generation: this.generation };
+    const record = { kind, at: world.clock.now(), fence: attempt.fence, ...later, ...rest };
+    const storeKey = isRaceKey(key) ? raceKey(attempt.id, key) : stepKey(attempt.id, key);
+    return { key, record, write: put(storeKey, WITH_STEPS.encode(record)) };
+  }
+
+  /** Notes that a record was stored at a revision. */
+  stored({ key, record }: Draft, revision: Revision): Remembered {
+    const stored = { record, revision, created: this.get(key)?.created ?? revision };
+    this.revision = Math.max(this.revision, revision);
+    this.#keep(key, stored);
+    return stored;
+  }
+
+  /** Stores a record, together with other writes. Rejects if the attempt has lost its task. */
+  write(key: string, facts: StepFacts, also: readonly Write[] = []): Promise<Remembered> {
+    const done = createDeferred<Remembered>();
+    this.#enqueue({ draft: this.draft(key, facts), also, done });
+    this.flush().catch(() => {});
+    return done.promise;
+  }
+
+  /** Queues a record for the next write. */
+  note(key: string, facts: StepFacts): StepRecord {
+    const draft = this.draft(key, facts);
+    this.#enqueue({ draft, also: [] });
+    return draft.record;
+  }
+
+  get state(): "saved" | "queued" | "writing" {
+    if (this.#writing) return "writing";
+    return this.#queue.length > 0 ? "queued" : "saved";
+  }
+
+  /** Resolves when all records are stored. */
+  flush(): Promise<void> {
+    if (this.#queue.length > 0) this.#writing ??= this.#writeQueue();
+    return this.#writing ?? Promise.resolve();
+  }
+
+  /** Number of queued records. */
+  get queued(): number {
+    return this.#queue.length;
+  }
+
+  /** Removes the records that {@link note} has queued, and returns their writes. */
+  takeNotes(): Write[] {
+    const notes = this.#queue.filter(({ done }) => !done);
+    this.#queue = this.#queue.filter(({ done }) => done);
+    return notes.map(({ draft }) => draft.write);
+  }
+
+  /** Findings about the steps, which are stored with the outcome of the attempt. */
+  get passed(): PassedSteps {
+    return this.#passed;
+  }
+
+  set passed(passed: PassedSteps) {
+    this.#passed = passed;
+    this.#hasNewFindings = true;
+  }
+
+  /** The write that stores new findings, if there are any. */
+  get lastWrites(): readonly Write[] {
+    if (!this.#hasNewFindings) return [];
+    return [this.draft(PASSED_STEPS, { kind: "function", done: 1, result: this.#passed }).write];
+  }
+
+  #keep(key: string, stored: Remembered): void {
+    const prefix = this.#host.spec.chunk ? key.slice(0, key.indexOf(".") + 1) : "";
+    this.#records.set(key, stored);
+    this.#byInput.set(prefix, (this.#byInput.get(prefix) ?? new Map()).set(key, stored));
+  }
+
+  /** A record replaces an earlier note of the same step. */
+  #enqueue(queued: Queued): void {
+    const { key } = queued.draft;
+    if (this.#unsaved.has(key)) this.#queue = this.#queue.filter(({ draft }) => draft.key !== key);
+    this.#unsaved.add(key);
+    this.#queue.push(queued);
+  }
+
+  async #writeQueue(): Promise<void> {
+    // Steps that end in the same turn are written together.
+    await Promise.resolve();
+    let batch: readonly Queued[] = [];
+    try {
+      for (batch = this.#nextBatch(); batch.length > 0; batch = this.#nextBatch()) {
+        const guards = batch.map(({ draft: { key, write } }) =>
+          keyUnchanged(write.key, this.get(key)?.revision ?? 0),
+        );
+        const writes = batch.flatMap(({ draft, also }) => [draft.write, ...also]);
+        // A record is unique, because it names the attempt that wrote it.
+        const revision = await this.#host.commit({ guards, writes, witness: writes[0]?.key ?? "" });
+        for (const { draft, done } of batch) {
+          const stored = this.stored(draft, revision);
+          const isRewritten = this.#queue.some((later) => later.draft.key === draft.key);
+          if (!isRewritten) this.#unsaved.delete(draft.key);
+          done?.resolve(stored);
+        }
+      }
+    } catch (error) {
+      for (const { done } of [...batch, ...this.#queue.splice(0)]) done?.reject(error);
+      throw error;
+    } finally {
+      this.#writing = undefined;
+    }
+  }
+
+  /** As many queued records as fit one part. */
+  #nextBatch(): Queued[] {
+    const size = { count: 0, writes: 0, bytes: 0 };
+    for (const { draft, also } of this.#queue) {
+      size.writes += 1 + also.length;
+      size.bytes += partBytes({ guards: [], writes: [draft.write, ...also] });
+      const fits = size.count < this.#host.guardsMax && size.writes <= WRITES_MAX;
+      if (size.count > 0 && !(fits && size.bytes <= BYTES_MAX)) break;
+      size.count += 1;
+    }
+    return this.#queue.splice(0, size.count);
+  }
+}

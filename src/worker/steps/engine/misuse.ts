@@ -1,0 +1,107 @@
+/** Errors for wrong use of steps; they say what to do about it. */
+import { firstFew } from "../../../base/first-few.ts";
+import { isRaceKey } from "../../../task/step-keys.ts";
+import { type Remembered, STEPS_MAX, type StepKind } from "../../../task/step-record.ts";
+import { ScopeClosedError, StepMisusedError } from "../../../task/steps.ts";
+
+/** The kind of a step, and the name of its task or signal if it has one. */
+export interface StepNature {
+  readonly kind: StepKind;
+  readonly of?: string | undefined;
+}
+
+const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
+  function: () => "a function",
+  task: (of) => (of === undefined ? "a task" : `a run of ${of}`),
+  tasks: (of) => (of === undefined ? "several tasks" : `several runs of ${of}`),
+  time: () => "a pause",
+  signal: (of) => (of === undefined ? "a signal" : `the signal ${of}`),
+};
+
+/** How a step is called in messages, and in keys. */
+interface Named {
+  readonly name: string;
+  readonly key: string;
+}
+
+/** The error for a name that was recorded for a different step; `undefined` if it was the same. */
+export function changed(
+  { name, key }: Named,
+  { record }: Remembered,
+  is: StepNature,
+): StepMisusedError | undefined {
+  const { kind, late, of = late === undefined ? undefined : key } = record;
+  const isOther = of !== undefined && is.of !== undefined && of !== is.of;
+  if (kind === is.kind && !isOther) return undefined;
+  return new StepMisusedError(
+    `The step ${name} was ${KINDS[kind](of)} and is ${KINDS[is.kind](is.of)} now: rename it, ` +
+      "then retry the task.",
+  );
+}
+
+/**
+ * The error if the handler may not ask for this step. `around` is the step whose function asks for
+ * it, if any; `asked` are the steps of this attempt, `before` those recorded by earlier ones.
+ */
+export function misuseBy(
+  { name, key }: Named,
+  around: string | undefined,
+  asked: ReadonlyMap<string, unknown>,
+  before: ReadonlyMap<string, unknown>,
+): StepMisusedError | undefined {
+  if (around !== undefined) return withinAnother(around, name);
+  if (asked.has(key)) return sameName(name);
+  // Steps that the handler no longer asks for count as well, or it could go on forever.
+  if (asked.size + before.size < STEPS_MAX || before.has(key)) return undefined;
+  const passed = [...before.keys()].filter((each) => !asked.has(each) && !isRaceKey(each)).length;
+  return asked.size + passed >= STEPS_MAX ? tooMany(name, passed) : undefined;
+}
+
+/** The error for two steps with the same name. */
+function sameName(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `There are two steps named ${name}, and a step is known by its name. Give one of them ` +
+      'another name; for a task by the option "as", as in { as: "page-7" }.',
+  );
+}
+
+/** The error for a step within the function of another one. */
+function withinAnother(outer: string, name: string): StepMisusedError {
+  return new StepMisusedError(
+    `The function of the step ${outer} asks for the step ${name}. A step has no steps: ask for ` +
+      "both in the handler.",
+  );
+}
+
+/** The error for a step that the handler does not wait for. */
+export function notAwaited(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `The handler ended without waiting for its step ${name}. Write await before it; for work ` +
+      "that is to go on by itself, call delay() of its task in a function of ctx.step.",
+  );
+}
+
+/** The error for a step or race in a branch that has lost. */
+export function scopeClosed(what: string, branch: string): ScopeClosedError {
+  return new ScopeClosedError(
+    `${what} belongs to the branch ${branch}, which has lost its race. To run a step whoever ` +
+      "wins, request it before or after ctx.race.",
+  );
+}
+
+/** The error for one step too many; `passed` of the recorded ones are no longer asked for. */
+function tooMany(name: string, passed: number): StepMisusedError {
+  const left = passed === 0 ? "" : `, and does not ask for ${passed} of those that it has any more`;
+  return new StepMisusedError(
+    `A task has at most ${STEPS_MAX} steps. The handler asks for one more, ${name}${left}.`,
+  );
+}
+
+/** The error for a handler whose steps have other names in each call. */
+export function otherEachTime(before: readonly string[], now: readonly string[]): StepMisusedError {
+  return new StepMisusedError(
+    "The handler has other steps whenever it is called, and does them again and again: " +
+      `${firstFew(before, 3)} in the last call, ${firstFew(now, 3)} in this one. A step is known ` +
+      "by its name, so do not make that of the time or by chance.",
+  );
+}

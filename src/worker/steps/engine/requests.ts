@@ -1,0 +1,265 @@
+/** The handler's side of a workflow: it requests steps, and receives their events. */
+import { nextTurn } from "../../../base/clock.ts";
+import type { AbortReason } from "../../../task/failure.ts";
+import { keyOfStep } from "../../../task/step-names.ts";
+
+import { StepMisusedError } from "../../../task/steps.ts";
+import { LateBranches } from "../heuristics/late-branches.ts";
+import { reportRenamed } from "../heuristics/renamed.ts";
+import { History } from "./history.ts";
+import type { Engine, Host } from "./host.ts";
+import type { Journal, StepFacts } from "./journal.ts";
+import { causesOf, LooseFailures } from "./loose-failures.ts";
+import { changed, misuseBy, notAwaited, type StepNature, scopeClosed } from "./misuse.ts";
+import { type Call, currentContext, Scope, useContexts } from "./scope.ts";
+import { Step, type StepEvent, type StepSeed } from "./step.ts";
+
+/** Most requests from closed scopes that are rejected; later ones never settle. */
+const REFUSALS_MAX = 10_000;
+
+/** A step whose record belongs to another kind of step. */
+class ChangedStep extends Step {
+  readonly kind = "function";
+}
+
+/** The steps that one call of a handler has requested. */
+export abstract class Requests implements Engine {
+  readonly host: Host;
+  readonly journal: Journal;
+  readonly history: History;
+  /** The keys of its steps begin with this; only the inputs of a chunk have one. */
+  readonly prefix: string;
+  /** By key, in the order in which they were requested; without races. */
+  readonly steps: Map<string, Step> = new Map();
+  readonly open: Set<Step> = new Set();
+  readonly looseFailures: LooseFailures;
+  /** The first wrong use of steps. It fails the task even if the handler has caught it. */
+  misuse: StepMisusedError | undefined;
+  isClosed = false;
+  /** The handler has returned, and its last checks are under way. */
+  hasReturned = false;
+  /** See `heuristics/renamed.ts`. */
+  hasCountedLap = false;
+  readonly #root = new Scope();
+  readonly #races = new Map<string, Step>();
+  readonly #late: LateBranches;
+  /** The keys of failed steps, by the errors that the handler has received for them. */
+  readonly #failed = new WeakMap<object, string>();
+  /** How many events had been delivered when each step was requested. */
+  readonly #turns = new Map<string, number>();
+  #refused = 0;
+  #releaseContexts: (() => void) | undefined;
+
+  constructor(host: Host, journal: Journal, prefix = "") {
+    const { clock } = host.world;
+    this.host = host;
+    this.journal = journal;
+    this.prefix = prefix;
+    this.history = new History(clock, journal.recordsOf(prefix), this.#takenAt);
+    this.looseFailures = new LooseFailures(host.attempt);
+    this.#late = new LateBranches(this.history, journal, (key) => {
+      const race = this.#races.get(key);
+      return race ? race.state.is !== "blocked" : this.steps.has(key);
+    });
+  }
+
+  abstract stir(): void;
+  abstract ring(): void;
+  abstract during(work: () => Promise<void>): void;
+  abstract lingers(call: Promise<unknown>): void;
+
+  /** The scope of the running code. */
+  get scope(): Scope {
+    const scope = currentContext()?.scope;
+    return scope?.root === this.#root ? scope : this.#root;
+  }
+
+  /** The try of a function to which the running code belongs. */
+  get call(): Call | undefined {
+    const { scope, call } = currentContext() ?? {};
+    return scope?.root === this.#root && !call?.isOver ? call : undefined;
+  }
+
+  /** A scope for a branch of a race. */
+  branch(name: string): Scope {
+    if (!this.isClosed) this.#releaseContexts ??= useContexts();
+    return new Scope(this.scope, name);
+  }
+
+  /**
+   * Accepts a step. `create` checks its arguments, unless its record makes them needless.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
+   */
+  request(given: string, nature: StepNature, create: (seed: StepSeed) => Step): Promise<unknown> {
+    const { kind, of } = nature;
+    const own = keyOfStep(given, kind);
+    const [name, key] = [this.prefix + given, this.prefix + own];
+    const refused = this.refusal(`The step ${name}`);
+    if (refused) return refused;
+    const { call, history } = this;
+    const around = call && !call.isSource ? call.step : undefined;
+    const misuse = misuseBy({ name, key }, around, this.steps, history.records);
+    if (misuse) {
+      this.misuse ??= misuse;
+      this.stir();
+      throw misuse;
+    }
+    const stored = history.records.get(key);
+    const facts: StepFacts = {
+      kind,
+      ...this.whereNow(stored?.record),
+      // Usually a step has the name of its task or signal.
+      ...(of !== undefined && of !== key && { of }),
+      ...(own !== given && { name }),
+    };
+    const seed = { engine: this, scope: this.scope, name, key, stored, facts };
+    const mismatch = stored && changed(seed, stored, nature);
+    const step = mismatch ? new ChangedStep(seed) : create(seed);
+    if (mismatch) step.refuse(mismatch);
+    this.steps.set(key, step);
+    this.#turns.set(key, history.turn);
+    return this.#add(step);
+  }
+
+  /** Accepts a race. Races with the same `identity` are numbered. */
+  requestRace(identity: string, create: (seed: StepSeed) => Step): Promise<unknown> {
+    let key = `${this.prefix}~${identity}`;
+    for (let count = 1; this.#races.has(key); count += 1) {
+      key = `${this.prefix}~${identity}-${count}`;
+    }
+    const stored = this.history.records.get(key);
+    const facts: StepFacts = { kind: "function" };
+    const race = create({ engine: this, scope: this.scope, name: "ctx.race", key, stored, facts });
+    this.#races.set(key, race);
+    return this.#add(race);
+  }
+
+  /** The promise for a request from a closed scope (rule 7); `undefined` if the scope is open. */
+  refusal(what: string): Promise<never> | undefined {
+    const { closed } = this.scope;
+    if (!closed) return undefined;
+    // A loop that catches every error would otherwise block the process.
+    this.#refused += 1;
+    if (this.#refused > REFUSALS_MAX) return new Promise(() => {});
+    const refused = Promise.reject(this.#closedError(what, closed));
+    refused.catch(() => {});
+    return refused;
+  }
+
+  abandon(step: Step): void {
+    if (!this.open.delete(step)) return;
+    const what = step.kind === "race" ? "This race" : `The step ${step.name}`;
+    step.settle({ error: this.#closedError(what, step.scope.closed as Scope) });
+    step.stop?.();
+  }
+
+  /** `before`: the step's record. A replay may be quicker, so the first measurement stays. */
+  whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
+    const { history, host } = this;
+    const isLate = !history.isInTurn && !host.isCalling;
+    const late = before?.late ?? (isLate ? Math.max(1, host.world.clock.now() - this.#takenAt) : 0);
+    return {
+      late,
+      ...(late > 0 && { after: before?.after ?? history.revision }),
+      askedAfter: (late > 0 && before?.askedAfter) || history.last,
+      began: history.began,
+      ...(history.failures.length > 0 && { handles: history.failures }),
+    };
+  }
+
+  failuresIn(error: unknown): string[] {
+    return [...causesOf(error)].flatMap((cause) => this.#failed.get(cause) ?? []);
+  }
+
+  /** Tells the running functions to stop. */
+  abort(reason: AbortReason): void {
+    for (const step of this.open) step.abort?.(reason);
+  }
+
+  /**
+   * Called when the handler has returned.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
+   *   the failure of a branch that it did not await.
+   */
+  async returned(): Promise<void> {
+    this.hasReturned = true;
+    // Node reports unhandled rejections only when no code is running.
+    if (this.looseFailures.mayExist) await nextTurn(this.host.world.clock);
+    this.looseFailures.requireNone();
+    if (this.misuse) throw this.misuse;
+    for (const { name, interest, isInput, scope } of this.steps.values()) {
+      if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
+    }
+    this.review(true);
+    this.close(false);
+  }
+
+  /** Called when this error has ended the workflow, so that a retry runs its cause again. */
+  failedBy(error: unknown): void {
+    const { journal } = this;
+    const records = [...journal.recordsOf(this.prefix).values()];
+    for (const key of this.failuresIn(error)) {
+      // A retry runs all other failures again anyway.
+      if (!records.some(({ record }) => record.handles?.includes(key))) continue;
+      const fatal = { ...journal.passed.fatal, [key]: journal.generation };
+      journal.passed = { ...journal.passed, fatal };
+    }
+  }
+
+  /** Nothing more starts or is delivered. `continues`: the handler will be called again. */
+  close(continues: boolean): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.looseFailures.close(continues);
+    this.abort(this.host.aborted ?? "cancelled");
+    this.#releaseContexts?.();
+  }
+
+  protected holdMs(position: StepEvent["position"]): number {
+    return this.#late.holdMs(position);
+  }
+
+  /** Reports recorded steps that the handler no longer requests; `isOver`: it has ended. */
+  protected review(isOver: boolean): void {
+    const misuse = reportRenamed(this, this.#turns, isOver);
+    if (!isOver) this.misuse ??= misuse;
+  }
+
+  protected deliver(step: Step, event: StepEvent): Promise<void> {
+    const { result } = event;
+    const error = "error" in result ? result.error : undefined;
+    const isNew = error instanceof Object && step.kind !== "race" && !this.#failed.has(error);
+    if (isNew) this.#failed.set(error, step.key);
+    // The end of a race continues the turn in which its winner settled.
+    const before = step.kind === "race" ? this.journal.get(step.key)?.record.handles : undefined;
+    const failures = [...new Set([...(before ?? []), ...this.failuresIn(error)])];
+    return this.history.deliver(event, failures, () => {
+      if (this.isClosed) return;
+      if (error instanceof StepMisusedError) this.misuse ??= error;
+      if ("error" in result) this.looseFailures.gives(error);
+      this.open.delete(step);
+      this.host.delivers();
+      step.settle(result);
+    });
+  }
+
+  get #takenAt(): number {
+    return this.host.attempt.state.takenAt ?? this.host.world.clock.now();
+  }
+
+  #add(step: Step): Promise<unknown> {
+    if (step.scope !== this.#root) step.scope.add(step);
+    this.open.add(step);
+    this.stir();
+    this.history.moved();
+    return step.promise;
+  }
+
+  #closedError(what: string, scope: Scope): Error {
+    const error = scopeClosed(what, scope.name);
+    this.looseFailures.gives(error);
+    return error;
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Scopes own steps (rule 6). An `AsyncLocalStorage` tells which scope, and which try of a function,
+ * the running code belongs to, also after an `await`.
+ *
+ * On Node 20, every promise of a process costs three times as much while such a storage is in use.
+ * So it is in use only while a function runs, or a handler that has raced named branches.
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Step } from "./step.ts";
+
+/** One try of a function. */
+export interface Call {
+  /** The name of its step. */
+  readonly step: string;
+  /** From 1. */
+  readonly attempt: number;
+  readonly signal: AbortSignal;
+  /** The source of a map may request steps; the function of a step may not. */
+  readonly isSource: boolean;
+  /** It has returned. Code that it has left behind still runs in its context. */
+  readonly isOver: boolean;
+}
+
+/** The workflow, one input of a chunk, or a branch of a race. */
+export class Scope {
+  readonly root: Scope;
+  /** The name of the branch. */
+  readonly name: string;
+  /** Its steps and those of the scopes within it, in the order in which they were requested. */
+  readonly steps: Step[] = [];
+  readonly #parent: Scope | undefined;
+  #state: "open" | "lost" | "closed" = "open";
+
+  constructor(parent?: Scope, name = "") {
+    this.#parent = parent;
+    this.root = parent?.root ?? this;
+    this.name = name;
+  }
+
+  /** Whether it is recorded that it has lost a race, or a scope around it has. */
+  get isLost(): boolean {
+    return this.#state !== "open" || this.#parent?.isLost === true;
+  }
+
+  /** The scope, this one or one around it, whose loss has been delivered. */
+  get closed(): Scope | undefined {
+    return this.#state === "closed" ? this : this.#parent?.closed;
+  }
+
+  add(step: Step): void {
+    this.steps.push(step);
+    this.#parent?.add(step);
+  }
+
+  lose(): void {
+    this.#state = "lost";
+  }
+
+  close(): void {
+    this.#state = "closed";
+  }
+}
+
+/** Where code runs. */
+export interface Context {
+  readonly scope: Scope;
+  readonly call?: Call;
+}
+
+const CONTEXT = new AsyncLocalStorage<Context>();
+let users = 0;
+
+/** Keeps contexts available until the returned function is called. */
+export function useContexts(): () => void {
+  users += 1;
+  return () => {
+    users -= 1;
+    if (users === 0) CONTEXT.disable();
+  };
+}
+
+/** Calls `work` in a context. Needs {@link useContexts}. */
+export function runIn<Out>(context: Context, work: () => Out): Out {
+  return CONTEXT.run(context, work);
+}
+
+/** The context of the running code, if it has one. */
+export function currentContext(): Context | undefined {
+  return users > 0 ? CONTEXT.getStore() : undefined;
+}

@@ -1,0 +1,48 @@
+/** Prepares the commit that puts a task to sleep (`broker/moves/asleep.ts`). */
+import type { Sleep } from "../../../broker/moves/asleep.ts";
+import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
+import { keyUnchanged } from "../../../store/part.ts";
+import { bellKey } from "../../../task/step-keys.ts";
+import { startTasks, TaskStep } from "../kinds/task.ts";
+import type { Engine } from "./host.ts";
+import { UNREAD } from "./step.ts";
+import { Waits } from "./waits.ts";
+
+/** Most tasks that start in that commit, and most records that are written with it. */
+const STARTS_MAX = 4;
+const RECORDS_MAX = 5;
+
+/** The sleep of a workflow; `undefined` if something else had to happen first. */
+export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
+  const { host, journal, open } = engine;
+  const { attempt, world, store } = host;
+  const tasks = [...open].filter((step): step is TaskStep => step instanceof TaskStep);
+  const waiting = tasks.filter(({ isLost, hasStarted }) => !isLost && !hasStarted);
+  const ready = waiting.filter(({ state }) => state.is === "ready");
+  if (ready.length > STARTS_MAX || ready.some(({ isRerun }) => isRerun)) {
+    return void (await startTasks(engine, ready));
+  }
+  await Promise.all(waiting.map((step) => step.prepare()));
+  if (waiting.some(({ state }) => state.is === "ended")) return undefined;
+  const waits = new Waits(open, true, attempt.state.snoozed ? world.random : undefined);
+  const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
+  if (bytes > TOGETHER_BYTES_MAX) return void (await startTasks(engine, ready));
+  if (journal.queued > RECORDS_MAX) await journal.flush();
+  const sleep = waits.sleep(world.clock.now(), attempt.ready.since);
+  const guards = [...sleep.guards];
+  if (waits.needsBell) {
+    const key = bellKey(attempt.id);
+    const rungAt = (await journal.patiently(() => store.get(key)))?.modRevision ?? 0;
+    if (rungAt > waits.seenAt) {
+      journal.revision = Math.max(journal.revision, rungAt);
+      return void readAgain(engine);
+    }
+    guards.push(keyUnchanged(key, rungAt));
+  }
+  return { ...sleep, guards, ...(await host.beforeSleep()) };
+}
+
+/** Marks all open steps as unread, because something may have happened to them. */
+export function readAgain({ open }: Engine): void {
+  for (const step of open) if (step.state.is === "open") step.state = UNREAD;
+}

@@ -1,0 +1,185 @@
+/**
+ * A step that a handler has requested, and its states. `next-action.ts` decides from these states
+ * what happens next, and `workflow.ts` does it. The rules are in `docs/guides/workflow-rules.md`.
+ */
+import { createDeferred } from "../../../base/deferred.ts";
+import type { Write } from "../../../store/part.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { AbortReason } from "../../../task/failure.ts";
+import type { Position, Remembered, StepKind } from "../../../task/step-record.ts";
+import { Listeners, observed } from "../heuristics/awaited.ts";
+import type { Engine } from "./host.ts";
+import type { StepFacts } from "./journal.ts";
+import { positionOf, START } from "./position.ts";
+import type { Scope } from "./scope.ts";
+import type { Waits } from "./waits.ts";
+
+/** What the handler receives. */
+export type Result = { readonly value: unknown } | { readonly error: unknown };
+
+/** The end of a step, as an entry of the history. */
+export interface StepEvent {
+  readonly position: Position;
+  /** The revision at which it was stored. */
+  readonly revision: Revision;
+  readonly time: number;
+  readonly result: Result;
+}
+
+export type StepState =
+  /** Its input has to be checked. */
+  | { readonly is: "new" }
+  /** It can start. */
+  | { readonly is: "ready" }
+  /** It can start again at that time, once all known events have been delivered. */
+  | { readonly is: "paused"; readonly until: number; readonly reason?: string }
+  /** Only another attempt can start it. */
+  | { readonly is: "deferred" }
+  /** Its function runs, or it is starting its tasks. */
+  | { readonly is: "working" }
+  /** It waits for its timer, for the steps that provide its input, or for its branches. */
+  | { readonly is: "blocked" }
+  /** It waits for a task or a signal. As of that revision and time, the store had neither. */
+  | { readonly is: "open"; readonly seenAt: Revision; readonly seenTime: number }
+  /** The store has its signal, or the end of its last task. Its event is not recorded yet. */
+  | { readonly is: "arrived"; readonly revision: Revision; readonly time: number }
+  /** A branch of this race has settled; `inTurn`: as a direct result of the last event. */
+  | { readonly is: "decided"; readonly inTurn: boolean }
+  /** Its event is recorded and can be delivered. */
+  | ({ readonly is: "ended" } & StepEvent)
+  /** Its event was delivered, or its scope was closed. */
+  | { readonly is: "closed" };
+
+/** The state of an open step that has to be read. */
+export const UNREAD: StepState = { is: "open", seenAt: 0, seenTime: 0 };
+
+/** The deadline of a sleep or a wait. */
+export interface Timer {
+  readonly due: number;
+  /** The revision of the record with the deadline; `Infinity` until it is stored. */
+  readonly storedAt: Revision;
+}
+
+/**
+ * Whether code waits for a step: `awaited` now, `not yet`, or `no longer` because the step has lost
+ * a race.
+ */
+export type Interest = "awaited" | "not yet" | "no longer";
+
+/** What every step is created with. */
+export interface StepSeed {
+  readonly engine: Engine;
+  readonly scope: Scope;
+  /** Its name in messages. */
+  readonly name: string;
+  /** Its name in keys and ids. */
+  readonly key: string;
+  /** Its record from before this call of the handler. */
+  readonly stored: Remembered | undefined;
+  /** The fields that all of its records have. */
+  readonly facts: StepFacts;
+}
+
+/** What one pass of reads shares. */
+export interface Reading {
+  /** Reads must be as of this revision or later. */
+  readonly since: Revision;
+  /** When the pass began. */
+  readonly time: number;
+  /** Calls `read` once for each name in this pass. */
+  once<T>(name: string, read: () => Promise<T>): Promise<T>;
+}
+
+/** The part that all kinds of steps share. A kind implements the actions that its states allow. */
+export abstract class Step {
+  abstract readonly kind: StepKind | "race";
+  readonly name: string;
+  readonly key: string;
+  readonly scope: Scope;
+  readonly listeners: Listeners;
+  readonly promise: Promise<unknown>;
+  /** Its result is the input of another step. */
+  isInput = false;
+  protected readonly engine: Engine;
+  protected readonly facts: StepFacts;
+  readonly #result = createDeferred<unknown>();
+  #state: StepState = { is: "blocked" };
+
+  constructor({ engine, scope, name, key, facts }: StepSeed) {
+    this.engine = engine;
+    this.scope = scope;
+    this.name = name;
+    this.key = key;
+    this.facts = facts;
+    this.listeners = new Listeners(() => engine.stir());
+    this.promise = observed(this.#result.promise, this.listeners);
+  }
+
+  get state(): StepState {
+    return this.#state;
+  }
+
+  /** A closed step stays closed, whatever its remaining work finds out. */
+  set state(state: StepState) {
+    if (this.#state.is !== "closed") this.#state = state;
+  }
+
+  get timer(): Timer | undefined {
+    return undefined;
+  }
+
+  get interest(): Interest {
+    return this.listeners.interest;
+  }
+
+  /** Whether its scope has lost a race. A replay knows that before it gets to the race's end. */
+  get isLost(): boolean {
+    return this.scope.isLost;
+  }
+
+  /** Number of its tasks, and of those that have ended. A step without tasks counts as one. */
+  get tally(): { readonly known: number; readonly ended: number } {
+    return { known: 1, ended: this.state.is === "ended" || this.state.is === "closed" ? 1 : 0 };
+  }
+
+  /** In state `new`: checks its input. Has no side effects. */
+  check?(): Promise<void>;
+  /** In states `ready` and `paused`: starts it in the background. */
+  start?(): void;
+  /** In state `open`: reads what has happened to it. */
+  read?(reading: Reading): Promise<void>;
+  /** Records its event at `position`; without one, the event's position is that of the record. */
+  record?(cause: "timer" | "arrival", position: Position | undefined): Promise<void>;
+  /** Stores its timer again, so that everything stored until now comes before it. */
+  postpone?(): void;
+  /** Tells its running function to stop. */
+  abort?(reason: AbortReason): void;
+  /** It has lost a race, so nothing more of it starts. */
+  stop?(): void;
+  /** Adds what it waits for; `wakes`: its end must wake the handler. */
+  waitsOn?(waits: Waits, wakes: boolean): void;
+
+  /** Settles its promise. */
+  settle(result: Result): void {
+    this.state = { is: "closed" };
+    if ("error" in result) this.#result.reject(result.error);
+    else this.#result.resolve(result.value);
+  }
+
+  /** Fails without a record, for errors that every replay finds again at the same point. */
+  refuse(error: unknown): void {
+    this.state = { is: "ended", position: START, revision: 0, time: 0, result: { error } };
+  }
+
+  /** Stores a record of this step. */
+  save(facts: Partial<StepFacts>, also?: readonly Write[]): Promise<Remembered> {
+    return this.engine.journal.write(this.key, { ...this.facts, ...facts }, also);
+  }
+
+  /** Ends with the event that a record describes. */
+  protected end(stored: Remembered, result: Result): void {
+    const { revision, record } = stored;
+    const time = record.time ?? record.at;
+    this.state = { is: "ended", position: positionOf(this.key, stored), revision, time, result };
+  }
+}

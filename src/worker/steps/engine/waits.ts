@@ -1,0 +1,132 @@
+/** What a handler waits for. The same description serves while it is awake and while it sleeps. */
+import { firstFew } from "../../../base/first-few.ts";
+import type { Random } from "../../../base/random.ts";
+import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
+import { keyUnchanged } from "../../../store/part.ts";
+import type { Revision } from "../../../store/store.ts";
+import { taskKey } from "../../../task/keyspace.ts";
+import type { NextStep } from "../../../task/records.ts";
+import type { Step } from "./step.ts";
+
+/** Most tasks whose ends are heard. With more, the steps are also read periodically. */
+export const TASKS_MAX = 16;
+const READ_AGAIN_MS = 1_000;
+
+/** Most steps that may start while a task sleeps; for more, its handler is called in between. */
+const NEXT_MAX = 32;
+/** Most of them that may wait for the same step, because they start in the part that ends it. */
+const AFTER_MAX = 6;
+/** Most running steps that they may wait for; the sleep is guarded by the state of each. */
+const BEFORE_MAX = 8;
+
+/** Collects what the steps of a handler wait for. */
+export class Waits {
+  /** The tasks whose end wakes it, with the revisions of their states; none: it starts only now. */
+  readonly tasks: Map<string, Revision | undefined> = new Map();
+  readonly signals: Set<string> = new Set();
+  /** For people. */
+  readonly names: Set<string> = new Set();
+  /** Tasks that start when this one falls asleep. */
+  readonly starts: Set<StepStart> = new Set();
+  /** Any step that does not succeed wakes it, too. */
+  failures = false;
+  /** The lowest revision as of which the steps were read. */
+  seenAt: Revision = Number.POSITIVE_INFINITY;
+  /** The task is about to sleep. */
+  readonly isSleep: boolean;
+  readonly #random: Random | undefined;
+  readonly #groups = new Map<object, Set<Step>>();
+  readonly #next = new Map<string, NextStep>();
+  readonly #before = new Map<string, Revision>();
+  #until = Number.POSITIVE_INFINITY;
+
+  /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
+  constructor(steps: Iterable<Step>, isSleep: boolean, random: Random | undefined) {
+    this.isSleep = isSleep;
+    this.#random = random;
+    for (const step of steps) {
+      if (step.isLost) continue;
+      if (step.interest === "awaited") this.needs(step.listeners.group ?? step, step);
+      else this.#add(step, false);
+    }
+    // This includes the groups that are added meanwhile.
+    for (const group of this.#groups.values()) {
+      const one = this.pick([...group]);
+      for (const step of group) this.#add(step, step === one);
+      if (group.size > 1) this.failures = true;
+    }
+  }
+
+  /** Waits until all steps that `by` needs have ended, or one of them has failed. */
+  needs(by: object, step: Step): void {
+    this.#groups.set(by, (this.#groups.get(by) ?? new Set()).add(step));
+  }
+
+  /**
+   * Of several things that are all needed, the handler waits for one: first the last one, after
+   * that a random one. When that has ended, so has half of the others on average. So the handler
+   * wakes only a few times, however many there are.
+   */
+  pick<T>(all: readonly T[]): T | undefined {
+    const isRandom = this.#random && all.length > 1;
+    return all.at(isRandom ? Math.floor(this.#random.next() * all.length) : -1);
+  }
+
+  /** Waits until that time at most. */
+  time(name: string, until: number): void {
+    this.names.add(name);
+    this.#until = Math.min(this.#until, until);
+  }
+
+  /**
+   * Adds a task that starts while this one sleeps, once the steps before it have succeeded.
+   * `running` has the state revisions of those. Returns false if there are too many.
+   */
+  chain(step: NextStep, running: ReadonlyMap<string, Revision>): boolean {
+    const next = [...this.#next.values()];
+    const isFull = (id: string) =>
+      next.filter(({ after }) => after.includes(id)).length === AFTER_MAX;
+    const { size } = new Map([...this.#before, ...running]);
+    if (next.length === NEXT_MAX || size > BEFORE_MAX || step.after.some(isFull)) return false;
+    this.#next.set(step.spec.id, step);
+    for (const [id, revision] of running) this.#before.set(id, revision);
+    this.failures = true;
+    return true;
+  }
+
+  /** Whether it depends on the bell, which signals and failures ring while a task runs. */
+  get needsBell(): boolean {
+    return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
+  }
+
+  /** The outcome of an attempt that sleeps. `wokenAt` is by the clock of the process that did it. */
+  sleep(now: number, wokenAt = 0): Sleep {
+    const on = [...this.tasks].slice(0, TASKS_MAX);
+    const due = Math.min(this.#until, this.tasks.size > TASKS_MAX ? now + READ_AGAIN_MS : Infinity);
+    // If this clock is behind the one that woke the task, `due` may have passed there already, and
+    // the task would be woken again and again. So the remaining time counts from then.
+    const until = due > now && due <= wokenAt ? wokenAt + due - now : due;
+    return {
+      kind: "asleep",
+      waitsFor: firstFew([...this.names], 5),
+      on: on.map(([id]) => id),
+      ...(this.failures && { failures: 1 }),
+      ...(this.signals.size > 0 && { signals: [...this.signals] }),
+      ...(Number.isFinite(until) && { until }),
+      ...(this.#next.size > 0 && { next: [...this.#next.values()] }),
+      guards: [...new Map([...on, ...this.#before])].flatMap(([id, revision]) =>
+        revision === undefined ? [] : [keyUnchanged(taskKey(id, "state"), revision)],
+      ),
+      starts: [...this.starts],
+      writes: [],
+    };
+  }
+
+  #add(step: Step, wakes: boolean): void {
+    const { state } = step;
+    const isDeaf = step.kind === "signal" && step.interest !== "awaited";
+    if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
+    if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
+    step.waitsOn?.(this, wakes);
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Heuristic: promises that know whether code waits for them, and whether it still does.
+ *
+ * `await` reads the `constructor` of a promise, and so do `Promise.race` and `Promise.all`, which
+ * call its `then` right after that. A race passes the same function to all of its promises. Once
+ * one of them has called it, the race no longer waits for the others, though other code may. The
+ * same holds for promises derived with `then`.
+ *
+ * Only steps are observed: if something else has won a race, it is not known that the race is over.
+ */
+import { currentContext } from "../engine/scope.ts";
+import type { Interest, Result } from "../engine/step.ts";
+
+type Handler<T> = ((value: T) => unknown) | null | undefined;
+
+interface Listener {
+  readonly isGone: boolean;
+}
+
+/** Functions passed by races and the like that have been called. */
+const called = new WeakSet<object>();
+const listenersOf = new WeakMap<object, Listeners>();
+/** Calls do not count as waiting now. */
+let isQuiet = false;
+
+/** The code that waits for a promise. */
+export class Listeners implements Listener {
+  readonly #joined: () => void;
+  #all: readonly Listener[] = [];
+
+  /** `joined` is called whenever code starts to wait. */
+  constructor(joined: () => void) {
+    this.#joined = joined;
+  }
+
+  /** Whether code has waited for the promise and none does any more. */
+  get isGone(): boolean {
+    return this.#all.length > 0 && this.#all.every(({ isGone }) => isGone);
+  }
+
+  get interest(): Interest {
+    if (this.#all.length === 0) return "not yet";
+    return this.isGone ? "no longer" : "awaited";
+  }
+
+  /** The listeners of a `ctx.all`, if nothing else waits for the promise. */
+  get group(): Listeners | undefined {
+    const [only, other] = this.#all.filter(({ isGone }) => !isGone);
+    return only instanceof Listeners && !other ? only : undefined;
+  }
+
+  /** Adds a listener; it replaces `instead`, which was added a moment ago. */
+  add(listener: Listener, instead: Listener | undefined = listener): void {
+    this.#all = [...this.#all.filter((each) => !each.isGone && each !== instead), listener];
+    this.#joined();
+  }
+}
+
+/** Returns the same promise, now observed. Its rejection is never reported as unhandled. */
+export function observed<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
+  promise.catch(() => {});
+  return telling(promise, listeners);
+}
+
+/** A promise of the same result. Waiting for it does not count as waiting for `promise`. */
+export function unobserved(promise: unknown): Promise<unknown> {
+  return quietly(() => Promise.prototype.then.call(promise));
+}
+
+/** Calls `settled` with the result of a promise or value, and waits for it until `isOver`. */
+export function listenTo(
+  part: unknown,
+  isOver: () => boolean,
+  settled: (result: Result) => void,
+): void {
+  const listeners = part instanceof Promise ? listenersOf.get(part) : undefined;
+  listeners?.add(listenerHere(isOver));
+  const promise = listeners ? part : Promise.resolve(part);
+  const take = (value: unknown) => settled({ value });
+  quietly(() => Promise.prototype.then.call(promise, take, (error) => settled({ error })));
+}
+
+/** A listener of the running code, which is also gone when the scope of that has lost a race. */
+function listenerHere(isOver: () => boolean): Listener {
+  const scope = currentContext()?.scope;
+  return {
+    get isGone() {
+      return isOver() || scope?.isLost === true;
+    },
+  };
+}
+
+function telling<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
+  let asking: Listener | undefined;
+  const constructorOf = () => {
+    if (!isQuiet) {
+      // Nothing shows that an `await` is over.
+      const own = listenerHere(() => false);
+      asking = own;
+      listeners.add(own);
+      // Code that also calls `then` does so synchronously.
+      queueMicrotask(() => {
+        if (asking === own) asking = undefined;
+      });
+    }
+    return Promise;
+  };
+  const then = (take: Handler<T>, refuse: Handler<unknown>) => {
+    const derived = quietly(() =>
+      Promise.prototype.then.call(promise, noting(take), noting(refuse)),
+    );
+    const own = new Listeners(() => {});
+    const isOver = () => [take, refuse].some((handler) => handler && called.has(handler));
+    const listener = listenerHere(() => isOver() || own.isGone);
+    listeners.add(listener, isBuiltIn(take) ? asking : undefined);
+    return telling(derived, own);
+  };
+  listenersOf.set(promise, listeners);
+  return Object.defineProperties(promise, {
+    constructor: { get: constructorOf },
+    // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
+    then: { value: then },
+  });
+}
+
+function quietly<Out>(work: () => Out): Out {
+  const before = isQuiet;
+  isQuiet = true;
+  try {
+    return work();
+  } finally {
+    isQuiet = before;
+  }
+}
+
+/** The handler; if several promises may share it, its call is noted. */
+function noting<T>(handler: Handler<T>): Handler<T> {
+  if (!handler || !isBuiltIn(handler)) return handler;
+  return (value) => {
+    called.add(handler);
+    return handler(value);
+  };
+}
+
+/**
+ * Whether it is a built-in function that settles another promise; users' functions have a name or a
+ * source text.
+ */
+function isBuiltIn(handler: unknown): boolean {
+  if (typeof handler !== "function" || handler.name !== "") return false;
+  return Function.prototype.toString.call(handler).includes("[native code]");
+}

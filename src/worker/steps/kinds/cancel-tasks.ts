@@ -1,0 +1,67 @@
+/** Cancels the tasks of steps that no longer matter. Tasks that have ended stay as they are. */
+import { inLanes } from "../../../base/lanes.ts";
+import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
+import { readRetention } from "../../../broker/queues/queue-settings.ts";
+import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
+import { currentState } from "../../../task/current.ts";
+import { isFinal } from "../../../task/state.ts";
+import type { StoredTask } from "../../../task/task-reader.ts";
+import type { Engine } from "../engine/host.ts";
+import { readMany } from "../map/map-results.ts";
+
+/** Most tasks that are cancelled in one commit. */
+const TOGETHER_MAX = 50;
+
+/** Cancels the tasks of these steps, also those that are running. */
+export async function cancelTasks(engine: Engine, keys: readonly string[]): Promise<void> {
+  const { host, journal } = engine;
+  const { store, world, attempt } = host;
+  const reason = `Task ${attempt.id} does not wait for it any longer`;
+  const cancel = (id: string) => journal.patiently(() => cancelTask(store, world, id, { reason }));
+  await inLanes(keys, async (key) => {
+    if (!journal.mayRun(key)) return;
+    if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
+    else await inLanes(await cancelUnstarted(engine, key, reason), cancel);
+  });
+}
+
+/** Cancels the tasks of a map that have not started. Returns the ids of the other open ones. */
+export async function cancelUnstarted(
+  { host, journal }: Engine,
+  key: string,
+  reason: string,
+): Promise<string[]> {
+  const { store, world, giveUp } = host;
+  const started: string[] = [];
+  const cancel = async (tasks: readonly StoredTask[]) => {
+    const [first] = tasks;
+    if (!first) return;
+    const read = () => readRetention(store, first.spec, first.spec.queue);
+    const { failedMs } = await journal.patiently(read);
+    const { id, heldAt, fence } = host.attempt;
+    // Without the parent's state, the parts are guarded by its fence, and do not ring its bell.
+    const facts = { failedMs, parent: { id, state: undefined, revision: heldAt ?? fence } };
+    const at = world.clock.now();
+    const parts = tasks.map((task) =>
+      cancelledPart(task, currentState(task.spec, task.state), { reason, at }, facts),
+    );
+    const results = await commitUntilKnown(store, parts, world, giveUp);
+    for (const [index, { applied, revision }] of results.entries()) {
+      journal.revision = Math.max(journal.revision, revision);
+      if (!applied) started.push(tasks[index]?.id as string);
+    }
+  };
+  const waiting: StoredTask[] = [];
+  for await (const task of readMany(host, key, journal.revision)) {
+    if (isUnstarted(task)) waiting.push(task);
+    else if (!isFinal(currentState(task.spec, task.state).state)) started.push(task.id);
+    if (waiting.length === TOGETHER_MAX) await cancel(waiting.splice(0));
+  }
+  await cancel(waiting);
+  return started;
+}
+
+/** Whether a task waits, and no worker has taken it yet. */
+export function isUnstarted({ state }: StoredTask): boolean {
+  return !state || (state.takenAt === undefined && !isFinal(state.state));
+}

@@ -1,0 +1,139 @@
+import { InvalidOptionsError } from "../../../base/errors.ts";
+import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
+import { encodeSpec, withHeaders } from "../../../broker/enqueue/spec.ts";
+import type { Write } from "../../../store/part.ts";
+import { requestOf } from "../../../task/enqueue-request.ts";
+import type { EnqueueRequest } from "../../../task/enqueuer.ts";
+import type { TaskFailure } from "../../../task/failure.ts";
+import { taskKey } from "../../../task/keyspace.ts";
+import { limitsFollowInput } from "../../../task/limit-options.ts";
+import { aroundEnqueue } from "../../../task/middleware.ts";
+import { ID_LENGTH_MAX, isId } from "../../../task/names.ts";
+import type { StateRecord } from "../../../task/records.ts";
+import type { RunOptions } from "../../../task/steps.ts";
+import type { TakenInput } from "../../../task/taken-input.ts";
+import type { RegisteredTask } from "../../../task/task.ts";
+import { withChanges } from "../../../task/variant.ts";
+import type { Host, NewTask } from "../engine/host.ts";
+import type { StepState } from "../engine/step.ts";
+import { parentRecord } from "./held-above.ts";
+
+/** Pause before a step tries again to start a task, while the store accepts none. */
+const NO_ROOM_MS = 10_000;
+
+/** The id of a step's task. It follows from the step's name, so no attempt creates another one. */
+export function childId(parent: string, name: string): string {
+  const id = `${parent}/${name}`;
+  if (isId(id)) return id;
+  throw new InvalidOptionsError(
+    `The step ${name} is a task, so its id would be ${id}; an id has at most ${ID_LENGTH_MAX} ` +
+      'characters. Give the step a shorter name with the option "as".',
+  );
+}
+
+/**
+ * The request for a step's task, from its current definition and options, but without its id and
+ * input. `unique`, `throttle` and `debounce` are left out: the id already makes the task unique,
+ * and a step must not join a task from elsewhere.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`)
+ */
+export function childDraft(
+  task: RegisteredTask,
+  host: Host,
+  options: Omit<RunOptions, "as">,
+  isChunk = false,
+): EnqueueRequest {
+  const { priority } = host.attempt.position;
+  const follows = limitsFollowInput(task.limit);
+  if (isChunk && follows) {
+    throw new InvalidOptionsError(
+      `The limit of task ${task.name} follows from its input, so several cannot be one: leave ` +
+        "chunk out.",
+    );
+  }
+  const none = { input: undefined, wrap: undefined, ...(follows && { limit: undefined }) };
+  const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
+  const urgent = task.priority === undefined && { priority };
+  const own = withMembers(task, { ...unclaimed, ...none, ...urgent });
+  const made = requestOf(own, undefined, 0, withChanges(task, options));
+  // Not a promise, because there is no schema.
+  return { ...(made as EnqueueRequest), parent: parentRecord(host) };
+}
+
+/** Completes a {@link childDraft} with the id, the input and the limits that follow from it. */
+export function childRequest(
+  draft: EnqueueRequest,
+  id: string,
+  { input, limits }: TakenInput,
+): EnqueueRequest {
+  const { options } = draft;
+  const settings = limits ? { ...options.settings, limits } : options.settings;
+  return { ...draft, input, options: { ...options, id, settings } };
+}
+
+/**
+ * The task with some members replaced. A proxy, because getters of a class may accept no other
+ * object.
+ */
+function withMembers(task: RegisteredTask, others: Record<string, unknown>): RegisteredTask {
+  return new Proxy(task, {
+    get: (own, member) =>
+      Object.hasOwn(others, member) ? others[member as string] : Reflect.get(own, member),
+  });
+}
+
+/** Calls the enqueue middleware once for `count` tasks. Returns the request with its headers. */
+export function surrounded(
+  { middleware }: Host,
+  request: EnqueueRequest,
+  count: number,
+): Promise<EnqueueRequest> {
+  const call = { name: request.name, queue: request.options.settings.queue, count };
+  const enqueue = async (headers: Parameters<typeof withHeaders>[1]) =>
+    withHeaders(request, headers);
+  return aroundEnqueue(middleware, call, enqueue, () => ({ count }));
+}
+
+/** The part that creates a task, together with further writes. */
+export function newTask(host: Host, request: EnqueueRequest, also: readonly Write[]): NewTask {
+  const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
+  const { spec, bytes } = encodeSpec(request, times);
+  const part = enqueuePart(spec, bytes);
+  return {
+    part: { ...part, writes: [...part.writes, ...also] },
+    specKey: taskKey(spec.id, "spec"),
+  };
+}
+
+/** The state of a step whose tasks the store has no room for. */
+export function noRoom({ world }: Host): StepState {
+  return { is: "paused", until: world.clock.now() + NO_ROOM_MS, reason: "room in the store" };
+}
+
+/** Not an error object: it is rarely needed, and creating one costs as much as starting a task. */
+export function idTaken(id: string): TaskFailure {
+  const message = `Another task has the id ${id}. Give the step another name by the option "as".`;
+  return { name: "StepMisusedError", code: "STEP_MISUSED", message };
+}
+
+/** The failure of a task or map that lost a race before it had started. */
+export function lostItsRace(name: string): TaskFailure {
+  const message = `${name} was cancelled, because it lost a race.`;
+  return { name: "TaskCancelledError", code: "TASK_CANCELLED", message };
+}
+
+/** Why a step's task did not succeed. */
+export function failureOfChild(id: string, { state, error, cancel }: StateRecord): TaskFailure {
+  if (state === "failed" && error) return error;
+  const why = cancel?.reason === undefined ? "" : `: ${cancel.reason}`;
+  if (state === "expired") {
+    const message = `Task ${id} was not started in time.`;
+    return { name: "TaskExpiredError", code: "TASK_EXPIRED", message };
+  }
+  return {
+    name: "TaskCancelledError",
+    code: "TASK_CANCELLED",
+    message: `Task ${id} was cancelled${why}.`,
+  };
+}

@@ -1,0 +1,86 @@
+/**
+ * Refuses steps that would wait forever for a permit.
+ *
+ * If a task keeps a permit until it has ended, no step below it can get that permit, at any depth:
+ * both would wait forever. So each step is told which permits the tasks above it hold, and it is
+ * refused if it needs a limit of which they hold all permits. It is also refused if the remaining
+ * permits are held by tasks that wait for these in turn, as branches with one permit each do. Two
+ * steps that start at the same moment do not see each other; `why` reports that case.
+ */
+import { PermitBook } from "../../../broker/limits/permit-book.ts";
+import { CircleSearch } from "../../../broker/why/why-circle.ts";
+import type { EnqueueRequest } from "../../../task/enqueuer.ts";
+import { keyText } from "../../../task/key-text.ts";
+import { limitKey, parsePermitKey, poolOf } from "../../../task/limit-keys.ts";
+import type { LimitRecord } from "../../../task/limit-record.ts";
+import type { ParentRecord } from "../../../task/records.ts";
+import { StepMisusedError } from "../../../task/steps.ts";
+import type { Host, StepsWorld } from "../engine/host.ts";
+
+/**
+ * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
+ */
+export function parentRecord({ attempt, spec: { parent } }: Host): ParentRecord {
+  const { id, state } = attempt;
+  const { generation = 1 } = state;
+  const own = (state.kept ?? []).map((key) => [key, id]);
+  const held = { ...parent?.held, ...Object.fromEntries(own) };
+  return {
+    id,
+    generation,
+    ...(parent && { root: parent.root ?? parent.id }),
+    ...(Object.keys(held).length > 0 && { held }),
+  };
+}
+
+/** Checks whether steps can get their permits. */
+export class PermitsAbove {
+  readonly #with: StepsWorld;
+  readonly #known = new Map<string, Promise<string | undefined>>();
+
+  constructor(world: StepsWorld) {
+    this.#with = world;
+  }
+
+  /**
+   * @throws StepMisusedError (`STEP_MISUSED`) if the tasks above a step hold all permits of a
+   *   limit, or the remaining ones are held by tasks that wait for these.
+   */
+  async requireRoom({ name, parent, options }: EnqueueRequest): Promise<void> {
+    if (!parent?.held) return;
+    for (const limit of options.settings.limits ?? []) {
+      if (limit.kind !== "unfinished") continue;
+      const pool = poolOf(limit);
+      const look = this.#known.get(pool) ?? this.#whyNever(limit, parent, parent.held);
+      this.#known.set(pool, look);
+      const why = await look;
+      if (why === undefined) continue;
+      throw new StepMisusedError(
+        `The step ${name} needs the limit ${why}, so they would wait for ever. Give steps another ` +
+          "limit than the tasks above them, or running instead of unfinished, or raise the number.",
+      );
+    }
+  }
+
+  async #whyNever(
+    limit: LimitRecord,
+    parent: ParentRecord,
+    held: Readonly<Record<string, string>>,
+  ): Promise<string | undefined> {
+    const pool = poolOf(limit);
+    const holders = Object.keys(held).filter((key) => parsePermitKey(key)?.pool === pool);
+    if (holders.length === 0) return undefined;
+    const { store, world } = this.#with;
+    const book = new PermitBook();
+    book.set(limit.name, await store.get(limitKey(limit.name)));
+    const { count } = book.numberOf(limit);
+    const whose = limit.key === undefined ? "" : ` of ${keyText(limit.key)}`;
+    const lets = `${limit.name}, which lets ${count}${whose} be under way at once`;
+    if (holders.length >= count) {
+      const ids = new Set(holders.map((key) => held[key]));
+      return `${lets}. It belongs to ${[...ids].join(", ")}, which counts until it has ended`;
+    }
+    const isShut = await new CircleSearch(store, world.clock.now()).shuts(limit, parent.id);
+    return isShut ? `${lets}. All that are wait for each other` : undefined;
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * `ctx.race` (rule 7). The first branch to settle is recorded as the winner, together with the
+ * steps that have lost. A replay calls all branches again, and waits for that winner alone.
+ */
+import { InvalidOptionsError } from "../../../base/errors.ts";
+import { publish } from "../../../base/events.ts";
+import { shown } from "../../../base/options.ts";
+import { digestOf } from "../../../task/step-names.ts";
+import {
+  type Position,
+  type RaceRecord,
+  type Remembered,
+  raceIn,
+} from "../../../task/step-record.ts";
+import type { StepFacts } from "../engine/journal.ts";
+import type { Requests } from "../engine/requests.ts";
+import { runIn, type Scope } from "../engine/scope.ts";
+import { type Result, Step, type StepSeed } from "../engine/step.ts";
+import { listenTo } from "../heuristics/awaited.ts";
+import { cancelTasks } from "./cancel-tasks.ts";
+
+interface Branch {
+  readonly name: string;
+  readonly part: unknown;
+  /** Named form: the scope in which its function runs. */
+  readonly scope?: Scope;
+  /** List form: the step that it is, if it is a bare one. */
+  readonly step?: Step | undefined;
+  result?: Result;
+}
+
+/** Starts the races of one call of a handler. */
+export class Races {
+  readonly #flow: Requests;
+  readonly #stepOf: (part: unknown) => Step | undefined;
+  /** The key of the last step that was requested, until the running code yields. */
+  #recent: string | undefined;
+
+  constructor(flow: Requests, stepOf: (part: unknown) => Step | undefined) {
+    this.#flow = flow;
+    this.#stepOf = stepOf;
+  }
+
+  /** Called for each step that the handler requests. */
+  saw({ key }: Step): void {
+    if (this.#recent === undefined) queueMicrotask(() => void (this.#recent = undefined));
+    this.#recent = key;
+  }
+
+  race(parts: unknown): Promise<unknown> {
+    const flow = this.#flow;
+    const functions = Array.isArray(parts) ? undefined : requireBranches(parts);
+    if (!functions) refuseFunctions(parts as readonly unknown[]);
+    // Within the function of a step nothing is recorded, because that is never replayed.
+    if (flow.call && !flow.call.isSource) return plainRace(parts as readonly unknown[], functions);
+    const refused = flow.refusal("This race");
+    if (refused) return refused;
+    const branches = functions
+      ? functions.map(([name, run]) => this.#call(name, run))
+      : (parts as unknown[]).map((part, at) => ({ name: `${at}`, part, step: this.#stepOf(part) }));
+    // A race has no name of its own. The names of its steps identify it, in whatever order
+    // concurrent code gets to its races.
+    const keys = branches.flatMap((branch: Branch) => branch.step?.key ?? []);
+    const identity = digestOf([branches.map(({ name }) => name), keys, this.#recent ?? ""]);
+    return flow.requestRace(identity, (seed) => new RaceStep(seed, branches));
+  }
+
+  #call(name: string, run: () => unknown): Branch {
+    const scope = this.#flow.branch(name);
+    try {
+      return { name, scope, part: runIn({ scope }, run) };
+    } catch (error) {
+      return { name, scope, part: Promise.reject(error) };
+    }
+  }
+}
+
+/** The end of a race, as an event of the history. */
+class RaceStep extends Step {
+  readonly kind = "race";
+  readonly #branches: readonly Branch[];
+  /** The first branch to settle, and where the handler was then. */
+  #first: { readonly branch: Branch; readonly at: Omit<StepFacts, "kind"> } | undefined;
+  #winner: Branch | undefined;
+  #stored: Remembered | undefined;
+
+  constructor(seed: StepSeed, branches: readonly Branch[]) {
+    super(seed);
+    this.#branches = branches;
+    const race = seed.stored && raceIn(seed.stored);
+    this.#winner = branches.find(({ name }) => name === race?.winner);
+    if (seed.stored && this.#winner) this.#recorded(seed.stored);
+    for (const branch of branches) {
+      const isGone = () => this.#winner !== undefined && this.#winner !== branch;
+      listenTo(branch.part, isGone, (result) => this.#settled(branch, result));
+    }
+  }
+
+  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
+    const { engine } = this;
+    const { branch, at } = this.#first as { branch: Branch; at: Omit<StepFacts, "kind"> };
+    this.#winner = branch;
+    const losers = this.#branches.filter((each) => each !== branch);
+    const result = branch.result as Result;
+    const failures = "error" in result ? engine.failuresIn(result.error) : [];
+    const continues = losers.some(goesOn);
+    const race: RaceRecord = {
+      winner: branch.name,
+      lost: losers.flatMap((loser) => (loser.scope || isCancelled(loser) ? keysIn(loser) : [])),
+      ...(failures.length > 0 && { failures, steps: this.#branches.flatMap(keysIn) }),
+      ...(continues && { continues: 1 }),
+    };
+    const isFirstWarning = continues && !engine.journal.hasRace(({ continues }) => continues === 1);
+    // A winner without a step takes time, which no event has recorded.
+    const time = at.late ? engine.host.world.clock.now() : 0;
+    this.#recorded(
+      await this.save({ ...at, done: 1, result: race, time, position: position as Position }),
+    );
+    const { attempt, spec } = engine.host;
+    if (isFirstWarning) publish("etask:task:loser-continues", { id: attempt.id, name: spec.name });
+  }
+
+  /** Closes the losers' scopes before the code after the race continues. */
+  override settle(result: Result): void {
+    const stored = this.state.is === "ended" && !this.scope.closed ? this.#stored : undefined;
+    for (const { scope } of stored ? this.#losers : []) {
+      scope?.close();
+      for (const step of scope?.steps ?? []) this.engine.abandon(step);
+    }
+    super.settle(result);
+    if (stored) this.#cancelLosers(stored);
+  }
+
+  get #losers(): readonly Branch[] {
+    return this.#branches.filter((branch) => branch !== this.#winner);
+  }
+
+  #settled(branch: Branch, result: Result): void {
+    branch.result = result;
+    if (this.#winner) {
+      if (branch !== this.#winner) return;
+      this.#end();
+    } else {
+      const at = this.engine.whereNow();
+      // An event that was recorded already goes before a branch that has settled by itself.
+      if (this.#first && (at.late || !this.#first.at.late)) return;
+      this.#first = { branch, at };
+      this.state = { is: "decided", inTurn: !at.late };
+    }
+    this.engine.stir();
+  }
+
+  #recorded(stored: Remembered): void {
+    const { lost } = raceIn(stored) as RaceRecord;
+    this.#stored = stored;
+    for (const { scope, step } of this.#losers) {
+      scope?.lose();
+      if (step && lost.includes(step.key)) step.stop?.();
+    }
+    this.#end();
+  }
+
+  #end(): void {
+    const { name, scope, result } = this.#winner as Branch;
+    if (!this.#stored || !result) return;
+    const isNamed = scope && "value" in result;
+    this.end(this.#stored, isNamed ? { value: { name, value: result.value } } : result);
+  }
+
+  /** Every replay does this again, until it is recorded as done. */
+  #cancelLosers(stored: Remembered): void {
+    const { engine, key } = this;
+    const race = raceIn(stored) as RaceRecord;
+    const keys = race.cancelled ? [] : race.lost.filter((each) => engine.journal.mayRun(each));
+    if (keys.length === 0) return;
+    engine.during(async () => {
+      await cancelTasks(engine, keys);
+      const { at: _at, fence: _fence, ...facts } = stored.record;
+      if (!engine.isClosed)
+        engine.journal.note(key, { ...facts, result: { ...race, cancelled: 1 } });
+    });
+  }
+}
+
+function keysIn({ scope, step }: Branch): string[] {
+  return (scope?.steps ?? (step ? [step] : [])).map(({ key }) => key);
+}
+
+/** List form: a bare task or map is cancelled, unless other code waits for it. */
+function isCancelled({ step }: Branch): boolean {
+  if (step?.kind !== "task" && step?.kind !== "tasks") return false;
+  return step.state.is !== "closed" && step.interest !== "awaited" && !step.isInput;
+}
+
+/** List form: whether a loser continues that the race cannot stop. */
+function goesOn({ scope, step, result }: Branch): boolean {
+  return !scope && !result && (!step || step.kind === "function");
+}
+
+function plainRace(parts: readonly unknown[], functions: [string, () => unknown][] | undefined) {
+  return Promise.race(
+    functions?.map(async ([name, run]) => ({ name, value: await run() })) ?? parts,
+  );
+}
+
+const FORM = "as in ctx.race({ paid: () => ctx.waitFor(paid), late: () => ctx.sleep(…) })";
+
+function requireBranches(parts: unknown): [string, () => unknown][] {
+  const branches = parts instanceof Promise ? [] : Object.entries(Object(parts));
+  if (typeof parts !== "object" || branches.length === 0) {
+    throw new InvalidOptionsError(`Give ctx.race named functions, ${FORM}; got ${shown(parts)}.`);
+  }
+  for (const [name, run] of branches) {
+    if (typeof run === "function") continue;
+    throw new InvalidOptionsError(
+      `The branch ${name} of ctx.race must be a function, so that the race owns its steps; got ` +
+        `${run instanceof Promise ? "a promise" : shown(run)}. Write ${name}: () => ….`,
+    );
+  }
+  return branches as [string, () => unknown][];
+}
+
+/** In a list, a function would win at once without being called. */
+function refuseFunctions(parts: readonly unknown[]): void {
+  const index = parts.findIndex((part) => typeof part === "function");
+  if (index < 0) return;
+  throw new InvalidOptionsError(
+    `Part ${index} in the list of ctx.race is a function. Give the branches names, ${FORM}.`,
+  );
+}

@@ -1,0 +1,42 @@
+import { redrivePart } from "../../../broker/moves/redrive.ts";
+import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
+import { untilAnswered } from "../../../coordination/until-answered.ts";
+import { requireSince } from "../../../store/read-since.ts";
+import type { Revision } from "../../../store/store.ts";
+import { attemptHolds } from "../../../task/attempt.ts";
+import { kindOf } from "../../../task/canvas-names.ts";
+import { AttemptStaleError } from "../../../task/failure.ts";
+import type { TakenInput } from "../../../task/taken-input.ts";
+import { readRecords, type StoredTask } from "../../../task/task-reader.ts";
+import type { Host } from "../engine/host.ts";
+import { parentRecord } from "./held-above.ts";
+
+/**
+ * Runs a failed task once more, after the workflow of which it is a step was retried. It gets the
+ * input that the handler gives now, because the old one may be why it failed. Returns a revision
+ * as of which the task has changed.
+ *
+ * @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task.
+ */
+export function redriveChild(
+  host: Host,
+  task: StoredTask,
+  { input, limits }: TakenInput,
+): Promise<Revision> {
+  const { store, world, giveUp } = host;
+  // A canvas leaves the limits to the task that it starts.
+  const own = kindOf(task.spec.name) === task.spec.name ? limits : undefined;
+  const edit = { input: { value: input, limits: own } };
+  const redrive = async () => {
+    const facts = { clock: world.clock, sequence: host.nextSequence() };
+    const part = await redrivePart(store, task, edit, facts, parentRecord(host));
+    const guards = [...part.guards, attemptHolds(host.attempt)];
+    const [result] = await commitUntilKnown(store, [{ ...part, guards }], world, giveUp);
+    if (result?.applied) return result.revision;
+    const now = await readRecords(store, task.id);
+    requireSince(result?.revision ?? 0, now.readRevision);
+    if (now.stateRevision !== task.stateRevision) return now.readRevision;
+    throw new AttemptStaleError(`This attempt no longer holds task ${host.attempt.id}.`);
+  };
+  return untilAnswered(redrive, world, giveUp);
+}

@@ -1,0 +1,279 @@
+/**
+ * `ctx.run`: another task. Its id follows from the step's name, so no attempt creates a second one,
+ * and its state serves as the step's record.
+ *
+ * Its input may be the results of other tasks. Then it starts when these have ended, even while the
+ * handler sleeps (`broker/moves/next-steps.ts`), if its definition takes inputs as they are.
+ */
+import { AsyncResource } from "node:async_hooks";
+import { copyJson } from "../../../base/json.ts";
+import { inLanes } from "../../../base/lanes.ts";
+import { madeNow } from "../../../base/made-now.ts";
+import { encodeSpec } from "../../../broker/enqueue/spec.ts";
+import type { StepStart } from "../../../broker/moves/asleep.ts";
+import { inputFrom } from "../../../broker/moves/next-steps.ts";
+import { StoreError } from "../../../store/store-errors.ts";
+import type { EnqueueRequest } from "../../../task/enqueuer.ts";
+import { failureOf, type TaskFailure } from "../../../task/failure.ts";
+import { limitsFollowInput } from "../../../task/limit-options.ts";
+import type { Joined } from "../../../task/records.ts";
+import { isFinal } from "../../../task/state.ts";
+import { type RunOptions, StepFailedError, StepMisusedError } from "../../../task/steps.ts";
+import { type TakenInput, takeInput } from "../../../task/taken-input.ts";
+import type { RegisteredTask } from "../../../task/task.ts";
+import type { StoredTask } from "../../../task/task-reader.ts";
+import type { Engine, Started } from "../engine/host.ts";
+import type { Draft, TaskRead } from "../engine/journal.ts";
+import { type Reading, Step, type StepSeed } from "../engine/step.ts";
+import type { Waits } from "../engine/waits.ts";
+import { unobserved } from "../heuristics/awaited.ts";
+import {
+  childDraft,
+  childId,
+  childRequest,
+  failureOfChild,
+  idTaken,
+  lostItsRace,
+  newTask,
+  noRoom,
+  surrounded,
+} from "./child.ts";
+import { PermitsAbove } from "./held-above.ts";
+import { redriveChild } from "./redrive-child.ts";
+
+/** Most steps that can start another one when they end; after more, the handler starts it. */
+const JOIN_MAX = 4;
+
+/** Steps whose results are the input of another one. */
+export interface StepSource extends Joined {
+  readonly steps: readonly TaskStep[];
+}
+
+/** A step that is another task. */
+export class TaskStep extends Step {
+  readonly kind = "task";
+  /** Its task exists, and is not waiting to run again. */
+  hasStarted = false;
+  readonly #id: string;
+  readonly #task: RegisteredTask;
+  readonly #source: StepSource | undefined;
+  /** The request without its input, as of the call. */
+  readonly #draft: (() => EnqueueRequest) | undefined;
+  /** The async context in which the handler requested it, so that traces work. */
+  readonly #around: AsyncResource | undefined;
+  #given: (() => ReturnType<typeof takeInput>) | undefined;
+  #input: TakenInput | undefined;
+  /** The request with the headers from middleware. */
+  #request: EnqueueRequest | undefined;
+  #start: (StepStart & { readonly mark: Draft }) | undefined;
+  /** Its task, if that has failed and runs again after a manual retry. */
+  #failed: StoredTask | undefined;
+  /** The last sleep for which it was decided whether the task starts without the handler. */
+  #chained: { readonly waits: Waits; readonly is: boolean } | undefined;
+
+  constructor(
+    seed: StepSeed,
+    task: RegisteredTask,
+    input: unknown,
+    options: Omit<RunOptions, "as">,
+    source: StepSource | undefined,
+  ) {
+    super(seed);
+    const { engine, stored, key } = seed;
+    const { journal, host } = engine;
+    this.#id = childId(host.attempt.id, key);
+    this.#task = task;
+    this.#source = source;
+    for (const step of source?.steps ?? []) step.isInput = true;
+    if (!stored || journal.retry) {
+      this.#draft = madeNow(() => childDraft(task, host, options));
+      this.#around = new AsyncResource("etask.step");
+      if (!source) this.#given = madeNow(() => takeInput(task, input, host.resultBytesMax));
+    }
+    const { error, generation = 1 } = stored?.record ?? {};
+    if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
+    else if (error) this.end(stored, { error: new StepFailedError(this.name, error) });
+    else this.#saw(journal.tasks.get(key) as TaskRead);
+  }
+
+  /** Whether its start runs a failed task again. */
+  get isRerun(): boolean {
+    return this.#failed !== undefined;
+  }
+
+  override async check(): Promise<void> {
+    try {
+      if (!this.#failed) this.#draft?.();
+      const given = this.#given?.();
+      this.#input = typeof given === "function" ? await given() : given;
+      if (this.state.is === "new") this.state = { is: "ready" };
+    } catch (error) {
+      this.refuse(error);
+    }
+  }
+
+  /** After a pause in which the store had no room. */
+  override start(): void {
+    this.state = { is: "ready" };
+  }
+
+  override async read({ since }: Reading): Promise<void> {
+    this.#saw(await this.engine.journal.readTask(this.key, since));
+  }
+
+  override stop(): void {
+    if (!this.hasStarted) this.refuse(new StepFailedError(this.name, lostItsRace(this.#id)));
+  }
+
+  /**
+   * Prepares its start, and returns it if its input is known. Runs a failed task again at once.
+   * Calls the enqueue middleware once.
+   */
+  async prepare(): Promise<StepStart | undefined> {
+    const { journal } = this.engine;
+    const prepare = () => this.#around?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
+    try {
+      if (!this.#start) await journal.patiently(prepare);
+    } catch (error) {
+      // A replay might not get the same error from the store.
+      if (error instanceof StoreError || this.#failed) throw error;
+      // The handler starts it, and gets the error then.
+      if (this.state.is === "blocked") return undefined;
+      // Recorded, because other tasks may hold the permits in the next attempt.
+      if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
+      else this.refuse(error);
+    }
+    return this.state.is === "ready" ? this.#start : undefined;
+  }
+
+  /** Takes the answer to its start. */
+  async started({ is, revision }: Started): Promise<void> {
+    const { journal, host } = this.engine;
+    if (is === "taken" || is === "no room") journal.tasks.delete(this.key);
+    if (is === "taken") return this.#fail(idTaken(this.#id));
+    if (is === "no room") return void (this.state = noRoom(host));
+    journal.stored(this.#start?.mark as Draft, revision);
+    this.#saw({ seenAt: is === "created" ? revision : 0, seenTime: 0, revision: 0 });
+  }
+
+  override waitsOn(waits: Waits, wakes: boolean): void {
+    const { state } = this;
+    if (state.is === "ready" && this.#start) waits.starts.add(this.#start);
+    if (state.is === "blocked" && !this.#isChained(waits)) {
+      // The handler must start it, so it wakes when these steps have ended.
+      const open = this.#source?.steps.filter((step) => step.state.is !== "closed") ?? [];
+      for (const step of open) waits.needs(this, step);
+    } else if (wakes && state.is !== "paused") {
+      waits.names.add(this.name);
+      waits.tasks.set(this.#id, this.hasStarted ? this.#revision : undefined);
+    }
+  }
+
+  get #revision(): number {
+    return this.engine.journal.tasks.get(this.key)?.revision ?? 0;
+  }
+
+  #saw(read: TaskRead): void {
+    const { journal } = this.engine;
+    const { seenAt, seenTime, revision, state, failed } = read;
+    journal.tasks.set(this.key, read);
+    const reruns = failed && journal.retry?.forgets(this.key, failed.spec.parent?.generation ?? 0);
+    this.#failed = reruns ? failed : undefined;
+    this.hasStarted = !reruns;
+    if (reruns) this.#awaitInput();
+    else if (!state || !isFinal(state.state)) this.state = { is: "open", seenAt, seenTime };
+    else {
+      const result =
+        state.state === "succeeded"
+          ? { value: copyJson(state.result) }
+          : { error: new StepFailedError(this.name, failureOfChild(this.#id, state), this.#id) };
+      const position = [revision, this.key, 0] as const;
+      this.state = { is: "ended", position, revision, time: state.at, result };
+    }
+  }
+
+  /** Waits for the steps whose results are its input, unless these have been delivered. */
+  #awaitInput(): void {
+    const source = this.#source;
+    this.state = { is: source ? "blocked" : "new" };
+    const take = (results: readonly unknown[]) => {
+      if (!source || this.state.is !== "blocked") return;
+      const { resultBytesMax } = this.engine.host;
+      this.#given = madeNow(() =>
+        takeInput(this.#task, inputFrom(results, source), resultBytesMax),
+      );
+      this.state = { is: "new" };
+      this.engine.ring();
+    };
+    const refuse = (error: unknown) => {
+      this.refuse(error);
+      this.engine.ring();
+    };
+    if (source)
+      Promise.all(source.steps.map(({ promise }) => unobserved(promise))).then(take, refuse);
+  }
+
+  async #prepare(): Promise<void> {
+    const { host, journal } = this.engine;
+    const input = this.state.is === "ready" ? this.#input : undefined;
+    if (this.#failed) {
+      const revision = input && (await redriveChild(host, this.#failed, input));
+      if (revision === undefined) return;
+      journal.revision = Math.max(journal.revision, revision);
+      return this.#saw({ seenAt: 0, seenTime: 0, revision: 0 });
+    }
+    const { input: schema, wrap, limit } = this.#task;
+    if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
+    const draft = this.#draft?.() as EnqueueRequest;
+    await new PermitsAbove(host).requireRoom(childRequest(draft, this.#id, input ?? {}));
+    this.#request ??= await surrounded(host, draft, 1);
+    if (!input) return;
+    const mark = journal.draft(this.key, this.facts);
+    const { generation } = journal;
+    const taken = { ...this.facts, done: 1, error: idTaken(this.#id), generation };
+    const task = newTask(host, childRequest(this.#request, this.#id, input), [mark.write]);
+    this.#start = { ...task, mark, taken: journal.draft(this.key, taken).write };
+  }
+
+  async #fail(error: TaskFailure): Promise<void> {
+    const stored = await this.save({ done: 1, error, generation: this.engine.journal.generation });
+    this.end(stored, { error: new StepFailedError(this.name, error) });
+  }
+
+  /** Whether the task starts without the handler, while that sleeps. */
+  #isChained(waits: Waits): boolean {
+    if (this.#chained?.waits !== waits) this.#chained = { waits, is: this.#chain(waits) };
+    return this.#chained.is;
+  }
+
+  #chain(waits: Waits): boolean {
+    const { host } = this.engine;
+    const { steps, ...joined } = this.#source as StepSource;
+    if (!waits.isSleep || !this.#request || steps.length > JOIN_MAX) return false;
+    const isUnderWay = (step: TaskStep) =>
+      step.state.is === "blocked" ? step.#isChained(waits) : step.state.is !== "paused";
+    if (!steps.every((step) => !step.isLost && isUnderWay(step))) return false;
+    const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
+    const { spec } = encodeSpec(childRequest(this.#request, this.#id, {}), times);
+    // These times count from its start, which is not known yet.
+    if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
+    const { kind: _kind, of: _of, ...asked } = this.facts;
+    const running = steps.filter(({ state }) => state.is === "open");
+    const next = { after: steps.map((step) => step.#id), asked, ...joined, spec };
+    return waits.chain(next, new Map(running.map((step) => [step.#id, step.#revision])));
+  }
+}
+
+/** Starts tasks while the attempt continues. */
+export async function startTasks(engine: Engine, steps: readonly TaskStep[]): Promise<void> {
+  const { host, journal } = engine;
+  await journal.flush();
+  if (engine.isClosed || host.cancel) return;
+  const starts = await inLanes(steps, (step) => step.prepare());
+  const ready = steps.filter((_, index) => starts[index]);
+  if (ready.length === 0 || engine.isClosed || host.cancel) return;
+  // The attempt may end before the answer comes, and must know that these tasks may exist.
+  for (const { key } of ready) journal.tasks.set(key, { seenAt: 0, seenTime: 0, revision: 0 });
+  const answers = await host.start(starts.filter((start) => start !== undefined));
+  await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));
+}

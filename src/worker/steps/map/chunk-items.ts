@@ -1,0 +1,81 @@
+/**
+ * The results of a chunk's inputs.
+ *
+ * Usually their list is the result of the chunk's task. If they exceed the payload limit together,
+ * each is stored under a key of its own, and the task's result only says so.
+ */
+import { RecordMalformedError } from "../../../base/errors.ts";
+import { decodeJson } from "../../../base/json.ts";
+import { untilAnswered } from "../../../coordination/until-answered.ts";
+import { PageReader } from "../../../store/page-reader.ts";
+import { put, type Write } from "../../../store/part.ts";
+import { readingSince } from "../../../store/read-since.ts";
+import type { TaskFailure } from "../../../task/failure.ts";
+import { WITH_STEPS } from "../../../task/form.ts";
+import { itemKey, itemsRange } from "../../../task/step-keys.ts";
+import { readOr, type StoredTask } from "../../../task/task-reader.ts";
+import type { StepsWorld } from "../engine/host.ts";
+
+/** Most items read at once; each may be as large as a payload. */
+const PAGE_ITEMS = 50;
+
+/** Result of one input: a list with the returned value, if any, or the failure. */
+export type ChunkItem = readonly [result?: unknown] | { readonly error: TaskFailure };
+
+/** The failure of an input of a chunk; `undefined` if it succeeded. */
+export function failureIn(item: ChunkItem): TaskFailure | undefined {
+  return "error" in item ? item.error : undefined;
+}
+
+/**
+ * The result of a chunk whose items are stored separately. Older versions read it as a failure, so
+ * they never take it for the items.
+ */
+export const STORED_SEPARATELY = [
+  {
+    stored: 1,
+    error: { name: "Error", message: "Only a newer etask can read the results of this chunk." },
+  },
+] as const;
+
+/** The write that stores the item of one input separately. */
+export function itemWrite(id: string, index: number, item: ChunkItem): Write {
+  return put(itemKey(id, index), WITH_STEPS.encode({ item }));
+}
+
+/**
+ * The items of a chunk that has succeeded with `result`. Retries while the store is unavailable.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) if one is missing or damaged.
+ */
+export async function* readItems(
+  { store, world, giveUp }: StepsWorld,
+  { id, spec, stateRevision }: StoredTask,
+  result: readonly ChunkItem[],
+): AsyncGenerator<ChunkItem, void> {
+  if (!result[0] || !("stored" in result[0])) return yield* result;
+  const reader = readingSince(new PageReader(store), stateRevision);
+  const { length } = spec.input as readonly unknown[];
+  const { end } = itemsRange(id);
+  for (let index = 0; index < length; ) {
+    const range = { start: itemKey(id, index), end };
+    const limit = Math.min(length - index, PAGE_ITEMS);
+    const { entries } = await untilAnswered(() => reader.range(range, { limit }), world, giveUp);
+    if (entries.length === 0) throw missing(id, index);
+    for (const entry of entries) {
+      const item = entry.key === itemKey(id, index) ? readOr(entry, decodeItem) : undefined;
+      if (!item) throw missing(id, index);
+      yield item;
+      index += 1;
+    }
+  }
+}
+
+function decodeItem(bytes: Uint8Array): ChunkItem | undefined {
+  const { item } = Object(decodeJson(bytes));
+  return typeof item === "object" ? item : undefined;
+}
+
+function missing(id: string, index: number): RecordMalformedError {
+  return new RecordMalformedError(`The result of input ${index} of ${id} is missing or damaged.`);
+}

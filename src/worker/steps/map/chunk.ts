@@ -1,0 +1,312 @@
+/**
+ * Calls a handler for each input of a chunk (`ctx.map` with `chunk`), as if each had its own task.
+ *
+ * Progress is recorded as a whole every {@link PERIOD_MS}, and at the end of the attempt, whatever
+ * ends it. So the next attempt continues where this one stopped, and fast inputs cost next to
+ * nothing. A failed input is retried by the task's policy, and a snoozed one runs when its time has
+ * come; meanwhile the others continue. If an input fails for good, that is its result. When the
+ * workflow is retried by hand, only failed inputs run again.
+ *
+ * Results that exceed the payload limit together are stored one by one (`chunk-items.ts`), and the
+ * record only says which inputs have one.
+ *
+ * If an input's error pauses the limit of the task, the others wait for its end, too.
+ *
+ * Once the attempt is to stop, no further input starts. If it has reached its time limit, the
+ * remaining inputs run in another attempt, and the one that was cut off does not count against the
+ * task: only an input that had the whole time for itself was too slow.
+ */
+import { encodeJson } from "../../../base/json.ts";
+import { inLanes } from "../../../base/lanes.ts";
+import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Write } from "../../../store/part.ts";
+import { AttemptStaleError } from "../../../task/failure.ts";
+import { isRetryAt, isSnooze } from "../../../task/outcome.ts";
+import { CHUNK_STEP, type Remembered } from "../../../task/step-record.ts";
+import { resultOf } from "../../../task/task-payloads.ts";
+import type { AttemptSteps as Steps } from "../attempt-steps.ts";
+import type { StepFacts } from "../engine/journal.ts";
+import { CANCELLED, type Workflow } from "../engine/workflow.ts";
+import { cancelTasks } from "../kinds/cancel-tasks.ts";
+import { type ChunkItem, failureIn, itemWrite, STORED_SEPARATELY } from "./chunk-items.ts";
+import { readOut } from "./map-results.ts";
+
+const PERIOD_MS = 250;
+const NAME = CHUNK_STEP;
+
+/** Largest record; it is written with the outcome, in one commit. */
+const RECORD_BYTES_MAX = 1_100_000;
+/** Upper estimate of what the record needs for an input, besides its result. */
+const INPUT_BYTES = 64;
+
+/** In place of an item that is stored separately. Older versions fail on a number. */
+const STORED = { succeeded: 1, failed: 2 } as const;
+
+/** What is known of one input; `null` if it has no result. */
+type Known = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
+
+/** An input that has started and has no result yet. */
+interface Later {
+  /** How often it has failed. */
+  readonly tries: number;
+  /** When it runs next. */
+  readonly until: number;
+  /** 1: it waits for room at an agent. The task resumes when there is some, so it is due then. */
+  readonly calls?: number;
+}
+
+interface Done {
+  /** By index of the input. */
+  readonly items: readonly Known[];
+  /** Failures of the first input without a result, for versions that know only these. */
+  readonly tries: number;
+  /** By index of the input. */
+  readonly later?: Readonly<Record<string, Later>>;
+}
+
+/** Outcome of an attempt that leaves some inputs to the next one. */
+type Pause = Outcome & { readonly kind: "retry" | "snoozed" };
+
+/**
+ * Runs the inputs that have no result yet, and returns the result of the task. Never resolves if
+ * some inputs are left to another attempt.
+ */
+export async function runChunk(
+  steps: Steps,
+  inputs: readonly unknown[],
+  run: (input: unknown, prefix: string) => unknown,
+): Promise<readonly Known[]> {
+  const { journal, world } = steps;
+  const { signal } = steps.run;
+  await journal.load();
+  const memory = new ChunkMemory(steps, inputs.length, journal.get(NAME));
+  let savedAt = world.clock.monotonic();
+  let pause: Pause | undefined;
+  let begun = 0;
+  let current = 0;
+  const cut = (outcome: Outcome) => {
+    if (!isTimeLimit(outcome)) return outcome;
+    // The handler ignores its signal, and its result will be lost.
+    if (begun === 1 && memory.isDue(current)) {
+      memory.note(current, judged(steps, signal.reason, memory.triesOf(current)));
+    }
+    return begun === 0 ? outcome : memory.pause(cutOff(steps));
+  };
+  const leave = (outcome: Outcome) => {
+    steps.chunk = { writes: () => memory.writes(), cut: (own) => own };
+    steps.leave(outcome);
+    return new Promise<never>(() => {});
+  };
+  steps.chunk = { writes: () => memory.writes(), cut };
+  for (const [index, input] of inputs.entries()) {
+    if (signal.aborted) break;
+    if (!memory.isDue(index)) continue;
+    if (steps.cancel) return leave(CANCELLED);
+    begun += 1;
+    current = index;
+    // The handler may have steps itself, with the same names for each input.
+    const got = await endOf(steps, () => run(input, `${index}.`));
+    const scope = steps.endCall();
+    const isPaused = "instead" in got && (await steps.pausesLimit(got.instead));
+    const end = "instead" in got ? judged(steps, got.instead, memory.triesOf(index)) : got;
+    // Interrupted without having had the whole time: it runs again as if it had not started.
+    if (signal.aborted && begun > 1 && !Array.isArray(end)) break;
+    if ("kind" in end) pause = firstOf(pause, end);
+    else if ("instead" in got) scope?.failedBy(got.instead);
+    memory.note(index, end);
+    const left = "kind" in end ? [] : runningIn(scope);
+    const isFull = memory.isFull;
+    if (isFull) await memory.storeItems();
+    if (isFull || left.length > 0 || world.clock.monotonic() >= savedAt + PERIOD_MS) {
+      await memory.save();
+      savedAt = world.clock.monotonic();
+    }
+    // Rule 6: the input's result has closed its scope.
+    if (scope && left.length > 0) await cancelTasks(scope, left);
+    if (isPaused) break;
+  }
+  if (!memory.isWhole) {
+    // An attempt that starts no input counts against the task, or this could go on forever.
+    if (signal.aborted && begun === 0) throw signal.reason;
+    return leave(memory.pause(signal.aborted ? cutOff(steps) : pause));
+  }
+  const isStored = memory.isFull || memory.items.some((item) => typeof item === "number");
+  if (isStored) await memory.storeItems();
+  steps.chunk = undefined;
+  if (memory.items.some(hasFailed)) await memory.save();
+  return isStored ? STORED_SEPARATELY : memory.items;
+}
+
+/** The result of one input, or what the handler threw or returned in its place. */
+async function endOf(
+  steps: Steps,
+  run: () => unknown,
+): Promise<ChunkItem | { readonly instead: unknown }> {
+  try {
+    const returned = await run();
+    if (steps.workflow) await steps.workflow.returned();
+    const end = await readOut(returned);
+    if (isSnooze(end) || isRetryAt(end)) return { instead: end };
+    const result = resultOf(NAME, end, steps.resultBytesMax);
+    return result === undefined ? [] : [result];
+  } catch (error) {
+    return { instead: steps.workflow?.misuse ?? error };
+  }
+}
+
+/** The keys of an input's steps whose tasks may still run. */
+function runningIn(scope: Workflow | undefined): string[] {
+  return scope ? [...scope.steps.keys()].filter((key) => scope.journal.mayRun(key)) : [];
+}
+
+/** Decides about an end without a result, after `tries` failures. */
+function judged(steps: Steps, end: unknown, tries: number): ChunkItem | Pause {
+  const outcome = steps.policy.verdict(end, tries + 1, undefined);
+  if (outcome.kind === "failed") return { error: outcome.error };
+  if (outcome.kind === "retry" || outcome.kind === "snoozed") return outcome;
+  throw end;
+}
+
+/** Whether the attempt has exceeded its time limit, and the task not yet its total one. */
+function isTimeLimit(outcome: Outcome): boolean {
+  if (outcome.kind === "retry") return outcome.outcome === "timeout";
+  return outcome.kind === "failed" && outcome.reason === "timeout";
+}
+
+/** Ends the attempt between two inputs. @throws the abort reason, unless it is the time limit. */
+function cutOff({ run: { signal }, policy }: Steps): Pause {
+  const outcome = policy.verdict(signal.reason, 1, undefined);
+  if (outcome.kind !== "retry" && outcome.kind !== "failed") throw signal.reason;
+  return { kind: "retry", error: outcome.error, delayMs: 0, outcome: "timeout" };
+}
+
+/** The more informative pause: a wait for an agent, then a failure, then any other. */
+function firstOf(one: Pause | undefined, other: Pause): Pause {
+  const rank = (pause: Pause) => (pause.kind === "retry" ? 1 : pause.calls ? 2 : 0);
+  return one && rank(one) >= rank(other) ? one : other;
+}
+
+/** Results and failures of the inputs of a chunk. */
+class ChunkMemory {
+  readonly items: Known[];
+  /** Size as JSON of the items that are not stored separately, each with its comma. */
+  #bytes = 0;
+  readonly #later = new Map<number, Later>();
+  readonly #steps: Steps;
+  /** The outcome of the attempt has the record. */
+  #isWritten = false;
+
+  constructor(steps: Steps, count: number, remembered: Remembered | undefined) {
+    this.#steps = steps;
+    const { record } = remembered ?? {};
+    const before = record?.result as Done | undefined;
+    const isOld = record?.generation !== steps.journal.generation;
+    this.items = Array.from({ length: count }, (_, index) => {
+      const item = before?.items[index] ?? null;
+      return isOld && hasFailed(item) ? null : item;
+    });
+    for (const item of this.items) this.#bytes += bytesOf(item);
+    if (isOld || !before) return;
+    if (before.tries > 0) this.#later.set(this.#next, { tries: before.tries, until: 0 });
+    for (const [index, later] of Object.entries(before.later ?? {})) {
+      this.#later.set(Number(index), later);
+    }
+  }
+
+  /** Whether each input has a result. */
+  get isWhole(): boolean {
+    return this.#next < 0;
+  }
+
+  /** Whether the items in memory are too large for the task's result, or for the record. */
+  get isFull(): boolean {
+    return this.#bytes >= this.#steps.resultBytesMax || !this.#fitsRecord;
+  }
+
+  /** Stores the items in memory separately. The next record refers to them. */
+  async storeItems(): Promise<void> {
+    const steps = this.#steps;
+    await inLanes([...this.items.entries()], async ([index, item]) => {
+      if (item === null || typeof item === "number") return;
+      const write = itemWrite(steps.attempt.id, index, item);
+      await steps.commit({ guards: [], writes: [write], witness: write.key });
+      this.items[index] = failureIn(item) ? STORED.failed : STORED.succeeded;
+      this.#bytes -= bytesOf(item);
+    });
+  }
+
+  /** Records the progress. */
+  async save(): Promise<void> {
+    if (this.#steps.isClosed) throw new AttemptStaleError("The attempt at this chunk is over.");
+    await this.#steps.journal.write(NAME, this.#facts());
+  }
+
+  /** Whether an input should run now. */
+  isDue(index: number): boolean {
+    const { until = 0, calls } = this.#later.get(index) ?? {};
+    return !this.items[index] && (calls === 1 || until <= this.#now);
+  }
+
+  triesOf(index: number): number {
+    return this.#later.get(index)?.tries ?? 0;
+  }
+
+  note(index: number, end: ChunkItem | Pause): void {
+    if (!("kind" in end)) {
+      this.items[index] = end;
+      this.#bytes += bytesOf(end);
+      this.#later.delete(index);
+      return;
+    }
+    const tries = this.triesOf(index) + (end.kind === "retry" ? 1 : 0);
+    const calls = end.kind === "snoozed" && end.calls ? { calls: 1 } : undefined;
+    this.#later.set(index, { tries, until: this.#now + end.delayMs, ...calls });
+  }
+
+  /** The pause until the next input is due. */
+  pause(pause: Pause = { kind: "snoozed", delayMs: 0 }): Pause {
+    const open = [...this.items.keys()].filter((index) => !this.items[index]);
+    const times = open.map((index) => this.#later.get(index)?.until ?? 0);
+    const delayMs = open.length === 0 ? 0 : Math.max(0, Math.min(...times) - this.#now);
+    if (pause.kind !== "retry") return { ...pause, delayMs };
+    const [step] = this.writes();
+    if (!step) return { ...pause, delayMs };
+    this.#isWritten = true;
+    return { ...pause, delayMs, step };
+  }
+
+  /** The record of the progress. */
+  #facts(): StepFacts {
+    const tries = this.triesOf(this.#next);
+    const later = this.#later.size > 0 && { later: Object.fromEntries(this.#later) };
+    const result: Done = { items: [...this.items], tries, ...later };
+    return { kind: "function", generation: this.#steps.journal.generation, result };
+  }
+
+  /** The write that records the progress; none while too many items are still being stored. */
+  writes(): readonly Write[] {
+    if (this.#isWritten || !this.#fitsRecord) return [];
+    return [this.#steps.journal.draft(NAME, this.#facts()).write];
+  }
+
+  get #fitsRecord(): boolean {
+    return this.#bytes + this.items.length * INPUT_BYTES <= RECORD_BYTES_MAX;
+  }
+
+  get #next(): number {
+    return this.items.indexOf(null);
+  }
+
+  get #now(): number {
+    return this.#steps.world.clock.now();
+  }
+}
+
+function hasFailed(item: Known): boolean {
+  if (item === null) return false;
+  return typeof item === "number" ? item === STORED.failed : failureIn(item) !== undefined;
+}
+
+function bytesOf(item: Known): number {
+  return item === null || typeof item === "number" ? 0 : encodeJson(item).byteLength + 1;
+}

@@ -1,0 +1,81 @@
+/**
+ * Reads the inputs given to `ctx.map`. A list is taken as it is at the call, like the input of a
+ * single task; a generator or a query is read when the inputs are to be stored.
+ */
+
+import { type TakenInput, takeChunk, takeInput } from "../../../task/taken-input.ts";
+import type { RegisteredTask } from "../../../task/task.ts";
+import { untilAborted } from "./until-aborted.ts";
+
+/** How to take inputs. */
+export interface Taking {
+  readonly task: RegisteredTask;
+  /** Number of inputs per task, as a list; `undefined`: a single one. */
+  readonly chunk: number | undefined;
+  readonly bytesMax: number;
+}
+
+/** Iterates over the inputs from an index on. `signal` stops the reading of a source. */
+export type GivenInputs = (first: number, signal?: AbortSignal) => AsyncGenerator<TakenInput, void>;
+
+/** Takes the input or chunk at an index. */
+type Take = (given: never, place: number) => ReturnType<typeof takeInput>;
+
+/** Number of tasks for a list; `undefined` for other iterables. */
+export function countOf(inputs: unknown, chunk = 1): number | undefined {
+  return isList(inputs) ? Math.ceil(inputs.length / chunk) : undefined;
+}
+
+/** Takes the inputs. */
+export function takeInputs(
+  inputs: Iterable<unknown> | AsyncIterable<unknown>,
+  { task, chunk, bytesMax }: Taking,
+): GivenInputs {
+  const take: Take =
+    chunk === undefined
+      ? (given, place) => takeInput(task, given, bytesMax, `[${place}]`)
+      : (given, place) => takeChunk(task, given, bytesMax, `[${place}]`);
+  if (isList(inputs)) {
+    const all = chunk === undefined ? inputs : listsOf(inputs, chunk);
+    const taken = Array.from(all, (given, place) => take(given as never, place));
+    return (first) => checked(taken.slice(first));
+  }
+  return (first, signal) => {
+    const read = untilAborted(inputs, signal as AbortSignal);
+    return checked(takenLater(chunk === undefined ? read : chunksOf(read, chunk), take, first));
+  };
+}
+
+/** A list that contains promises is read like a source, which awaits each of them. */
+function isList(inputs: unknown): inputs is readonly unknown[] {
+  return Array.isArray(inputs) && !inputs.some((input) => input instanceof Promise);
+}
+
+/** Checks inputs that have a schema; the others are ready. */
+async function* checked(
+  all: Iterable<ReturnType<typeof takeInput>> | AsyncIterable<ReturnType<typeof takeInput>>,
+): AsyncGenerator<TakenInput, void> {
+  for await (const taken of all) yield typeof taken === "function" ? await taken() : taken;
+}
+
+async function* takenLater(source: AsyncIterable<unknown>, take: Take, first: number) {
+  let place = 0;
+  for await (const given of source) {
+    if (place >= first) yield take(given as never, place);
+    place += 1;
+  }
+}
+
+function* listsOf(inputs: readonly unknown[], size: number): Generator<readonly unknown[], void> {
+  for (let from = 0; from < inputs.length; from += size) yield inputs.slice(from, from + size);
+}
+
+async function* chunksOf(inputs: AsyncIterable<unknown>, size: number) {
+  let chunk: unknown[] = [];
+  for await (const input of inputs) {
+    if (chunk.push(input) < size) continue;
+    yield chunk;
+    chunk = [];
+  }
+  if (chunk.length > 0) yield chunk;
+}

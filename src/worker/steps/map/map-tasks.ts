@@ -1,0 +1,128 @@
+/** Follows the tasks of one `ctx.map`. There is no counter: their states tell which have ended. */
+import { isDeepStrictEqual } from "node:util";
+import type { Revision } from "../../../store/store.ts";
+import { currentState } from "../../../task/current.ts";
+import type { TaskFailure } from "../../../task/failure.ts";
+import { isFinal } from "../../../task/state.ts";
+import type { MapTally } from "../../../task/step-record.ts";
+import type { TakenInput } from "../../../task/taken-input.ts";
+import type { StoredTask } from "../../../task/task-reader.ts";
+import type { Engine } from "../engine/host.ts";
+import { isUnstarted } from "../kinds/cancel-tasks.ts";
+import { failureIn } from "./chunk-items.ts";
+import { indexInStep, itemsOf, readMany } from "./map-results.ts";
+
+/** Open tasks with at most this many ended ones between them are read together. */
+const GAP_MAX = 50;
+/** Most open tasks that a record lists. */
+const LISTED_MAX = 100;
+
+/** A task that has not ended, with the revision of its state. */
+export interface OpenTask {
+  readonly id: string;
+  readonly revision: Revision;
+}
+
+/** What one read has found. */
+export interface TasksRead {
+  readonly open: readonly OpenTask[];
+  /** None of those had ended by this revision. */
+  readonly seenAt: Revision;
+  /** Whether one of them has not started. */
+  readonly hasUnstarted: boolean;
+  /** Tasks that failed before the workflow was retried manually. */
+  readonly again: readonly StoredTask[];
+}
+
+/** The tasks of one map. Each is read until it has ended, and then counted. */
+export class MapTasks {
+  /** Inputs of the ended tasks, and the failed ones among them; a chunk has several. */
+  inputs: number;
+  failed: number;
+  /** The first failure, by the revision of its task's end. */
+  failure: { readonly error: TaskFailure; readonly revision: Revision } | undefined;
+  /** The end of the last task. */
+  last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
+  /** The tasks that need not run again have the inputs that the handler gives now. */
+  isSame = true;
+  readonly #engine: Engine;
+  readonly #key: string;
+  /** The indexes below `#known` of the tasks that are not counted yet, in order. */
+  readonly #open: Set<number>;
+  #known: number;
+
+  constructor(engine: Engine, key: string, tally: MapTally | undefined) {
+    this.#engine = engine;
+    this.#key = key;
+    this.#open = new Set(tally?.open);
+    this.#known = tally?.known ?? 0;
+    this.inputs = tally?.inputs ?? 0;
+    this.failed = tally?.failed ?? 0;
+  }
+
+  get ended(): number {
+    return this.#known - this.#open.size;
+  }
+
+  /** What spares a replay from reading the ended tasks again. */
+  get tally(): MapTally | undefined {
+    if (this.ended === 0 || this.#open.size > LISTED_MAX) return undefined;
+    return { known: this.#known, open: [...this.#open], inputs: this.inputs, failed: this.failed };
+  }
+
+  /** Reads those of the first `begun` tasks that had not ended. `given`: the inputs, if known. */
+  async read(begun: number, since: Revision, given: readonly TakenInput[]): Promise<TasksRead> {
+    for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
+    const open: OpenTask[] = [];
+    const again: StoredTask[] = [];
+    let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
+    for (const [from, to] of runsOf(this.#open)) {
+      for await (const task of readMany(this.#engine.host, this.#key, since, from, to)) {
+        if (!this.#open.has(indexInStep(task))) continue;
+        if (isFinal(currentState(task.spec, task.state).state)) {
+          if (!(await this.#count(task, given))) again.push(task);
+          continue;
+        }
+        open.push({ id: task.id, revision: task.stateRevision });
+        seenAt = Math.min(seenAt, task.readRevision);
+        hasUnstarted ||= isUnstarted(task);
+      }
+    }
+    return { open, seenAt, hasUnstarted, again };
+  }
+
+  /** Counts an ended task. Returns false if it has to run again instead. */
+  async #count(task: StoredTask, given: readonly TakenInput[]): Promise<boolean> {
+    const { host, journal } = this.#engine;
+    const { spec, stateRevision: revision } = task;
+    const failures: TaskFailure[] = [];
+    let inputs = 0;
+    for await (const item of itemsOf(host, task)) {
+      const failure = failureIn(item);
+      if (failure) failures.push(failure);
+      inputs += 1;
+    }
+    const [error] = failures;
+    if (error && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
+    const index = indexInStep(task);
+    this.#open.delete(index);
+    this.inputs += inputs;
+    this.failed += failures.length;
+    this.isSame &&= isDeepStrictEqual(given[index]?.input, spec.input);
+    if (error && revision < (this.failure?.revision ?? Infinity))
+      this.failure = { error, revision };
+    if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };
+    return true;
+  }
+}
+
+/** Groups ascending indexes into ranges; the end of each is exclusive. */
+function runsOf(indexes: Iterable<number>): [from: number, to: number][] {
+  const runs: [number, number][] = [];
+  for (const index of indexes) {
+    const last = runs.at(-1);
+    if (last && index - last[1] <= GAP_MAX) last[1] = index + 1;
+    else runs.push([index, index + 1]);
+  }
+  return runs;
+}

@@ -1,0 +1,321 @@
+/**
+ * `ctx.map`: a task for each input, or for each chunk of inputs.
+ *
+ * The inputs are stored first (`map-inputs.ts`). Then the tasks start in the order of their inputs,
+ * with at most `open` of them unfinished at a time. Their ids follow from their index, so no
+ * attempt starts a task twice. When the last one has ended, the map's event is recorded.
+ */
+import { AsyncResource } from "node:async_hooks";
+import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
+import { inLanes } from "../../../base/lanes.ts";
+import { madeNow } from "../../../base/made-now.ts";
+import { requireInteger, requireOneOf } from "../../../base/options.ts";
+import { StoreError } from "../../../store/store-errors.ts";
+import type { EnqueueRequest } from "../../../task/enqueuer.ts";
+import { failureOf, type TaskFailure } from "../../../task/failure.ts";
+import type { Position, Remembered } from "../../../task/step-record.ts";
+import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/steps.ts";
+import type { TakenInput } from "../../../task/taken-input.ts";
+import type { RegisteredTask } from "../../../task/task.ts";
+import type { StepFacts } from "../engine/journal.ts";
+import { type Reading, type StepSeed, UNREAD } from "../engine/step.ts";
+import { TASKS_MAX, type Waits } from "../engine/waits.ts";
+import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
+import {
+  childDraft,
+  childId,
+  childRequest,
+  idTaken,
+  lostItsRace,
+  newTask,
+  noRoom,
+  surrounded,
+} from "../kinds/child.ts";
+import { PermitsAbove } from "../kinds/held-above.ts";
+import { redriveChild } from "../kinds/redrive-child.ts";
+import { RetriedStep } from "../kinds/tries.ts";
+import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
+import { MANY_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
+import { indexInStep, MapResults, nameOfOne } from "./map-results.ts";
+import { MapTasks, type OpenTask } from "./map-tasks.ts";
+
+/** Most tasks that are prepared at once. */
+const BLOCK = 1_000;
+
+/** A step that consists of many tasks. */
+export class MapStep extends RetriedStep {
+  readonly kind = "tasks";
+  readonly #inputs: MapInputs;
+  readonly #tasks: MapTasks;
+  readonly #openMax: number;
+  readonly #collects: boolean;
+  /** Number of inputs per task, if several. */
+  readonly #chunk: number | undefined;
+  /** Number of tasks, if the inputs are a list. */
+  readonly #count: number | undefined;
+  /** The request for each task, without its input. */
+  #draft: (() => EnqueueRequest) | undefined;
+  #given: (() => GivenInputs) | undefined;
+  /** The checked inputs, if they are a list. Once stored, they only serve tasks that run again. */
+  #list: readonly TakenInput[] = [];
+  /** Number of tasks, once the inputs are stored. */
+  #total: number | undefined;
+  #begun: number;
+  #open: readonly OpenTask[] = [];
+  /** What it does when it is started. */
+  #next: () => Promise<unknown> = () => this.#startTasks();
+  /** It has lost a race. */
+  #isStopped = false;
+  /** The async context in which the handler requested it, so that traces work. */
+  readonly #around = new AsyncResource("etask.step");
+
+  constructor(
+    seed: StepSeed,
+    task: RegisteredTask,
+    inputs: Iterable<unknown> | AsyncIterable<unknown>,
+    { open = MANY_MAX, failures = "stop", chunk, ...options }: Omit<MapOptions, "as">,
+  ) {
+    super(seed);
+    const { engine, stored, key } = seed;
+    const { host, journal } = engine;
+    const record = stored?.record;
+    const { done, error, failed, generation = 1, tally } = record ?? {};
+    childId(host.attempt.id, nameOfOne(key, 0));
+    this.#inputs = new MapInputs(engine, this);
+    this.#tasks = new MapTasks(engine, key, generation === journal.generation ? tally : undefined);
+    this.#openMax = open;
+    this.#collects = failures === "collect";
+    this.#begun = record?.begun ?? 0;
+    this.#total = record?.total ?? (record?.all === 1 ? this.#begun : undefined);
+    this.#chunk = this.#total === undefined ? chunk : record?.chunk;
+    const reruns = failed && journal.retry?.[error ? "forgets" : "redoes"](key, generation);
+    if (stored && done && !reruns) {
+      this.#end(stored);
+      return;
+    }
+    requireOptions(task, { open, failures, ...(chunk !== undefined && { chunk }) });
+    this.#draft = madeNow(() => childDraft(task, host, options, this.#chunk !== undefined));
+    this.#count = countOf(inputs, this.#chunk);
+    // After a manual retry, failed tasks may get new inputs from a list of the same length.
+    const needsInputs = this.#total === undefined || (reruns && this.#count === this.#total);
+    if (needsInputs) {
+      this.#given = madeNow(() => {
+        if ((this.#count ?? 0) > MANY_MAX) throw tooManyTasks(this.name);
+        return takeInputs(inputs, { task, chunk: this.#chunk, bytesMax: host.resultBytesMax });
+      });
+    }
+    const isSource = needsInputs && this.#count === undefined;
+    this.state = isSource ? this.resumed(record) : needsInputs ? { is: "new" } : UNREAD;
+  }
+
+  override get tally(): { readonly known: number; readonly ended: number } {
+    const isOver = super.tally.ended === 1;
+    const known = isOver ? this.#begun : (this.#total ?? this.#count ?? Number.POSITIVE_INFINITY);
+    return { known, ended: isOver ? known : this.#tasks.ended };
+  }
+
+  /** A list that is wrong fails in the same way in every call, so that needs no record. */
+  override async check(): Promise<void> {
+    try {
+      this.#draft?.();
+      const list: TakenInput[] = [];
+      for await (const input of this.#given?.()(0) ?? []) list.push(input);
+      this.#list = list;
+      if (this.state.is === "new")
+        this.state = this.#total === undefined ? { is: "ready" } : UNREAD;
+    } catch (error) {
+      this.refuse(error);
+    }
+  }
+
+  override start(): void {
+    // A generator that has thrown is used up, so only another call of the handler has a new one.
+    const mayStart = this.failed !== "in this call" && this.claimTry();
+    this.state = { is: mayStart ? "working" : "deferred" };
+    if (mayStart) this.#around.runInAsyncScope(() => this.engine.during(() => this.#work()));
+  }
+
+  override stop(): void {
+    super.stop();
+    this.#isStopped = true;
+    if (this.#total === undefined && this.state.is !== "ended") this.refuse(this.#lostError);
+  }
+
+  override async read({ since, time }: Reading): Promise<void> {
+    const tasks = this.#tasks;
+    const { open, seenAt, hasUnstarted, again } = await tasks.read(this.#begun, since, this.#list);
+    this.#open = open;
+    const given = tasks.isSame ? this.#list : [];
+    if (again.length > 0 && !this.#isStopped) {
+      this.#later(() =>
+        inLanes(again, async (task) => {
+          const { host, journal } = this.engine;
+          const revision = await redriveChild(host, task, given[indexInStep(task)] ?? task.spec);
+          journal.revision = Math.max(journal.revision, revision);
+        }),
+      );
+    } else if (this.#isFailing && hasUnstarted) {
+      const reason = `Another task of the step ${this.name} has failed`;
+      this.#later(() => cancelUnstarted(this.engine, this.key, reason));
+    } else if (this.#hasMore && open.length < this.#openMax) this.#later(() => this.#startTasks());
+    else if (open.length > 0) this.state = { is: "open", seenAt, seenTime: time };
+    else this.state = { is: "arrived", ...tasks.last };
+  }
+
+  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
+    const { inputs, failed, failure, last } = this.#tasks;
+    const unfinished = this.#begun === this.#total ? undefined : lostItsRace(this.name);
+    const error = this.#isFailing ? failure?.error : unfinished;
+    const end = { inputs, failed, time: last.time, ...(position && { position }) };
+    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error } : end);
+  }
+
+  override waitsOn(waits: Waits, wakes: boolean): void {
+    if (this.state.is !== "open") return;
+    if ((!this.#collects && !this.#isFailing) || this.#usesBell) waits.failures = true;
+    // Any end makes room for another task. Otherwise only the last end matters.
+    const needsEnd = wakes || this.#isFailing;
+    const last = needsEnd && !this.#hasMore ? waits.pick(this.#open) : undefined;
+    const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
+    for (const { id, revision } of tasks) waits.tasks.set(id, revision);
+    const count = this.#begun === 1 ? "1 task" : `${this.#begun} tasks`;
+    if (tasks.length > 0) waits.names.add(`${this.name} (${count})`);
+  }
+
+  /** A task has failed, so no further one starts. */
+  get #isFailing(): boolean {
+    return !this.#collects && this.#tasks.failure !== undefined;
+  }
+
+  /** Whether tasks are left to start. */
+  get #hasMore(): boolean {
+    return this.#begun < (this.#total ?? 0) && !this.#isFailing && !this.#isStopped;
+  }
+
+  /** More tasks are open than a sleep can name, so their ends wake it as failures do. */
+  get #usesBell(): boolean {
+    return this.#hasMore && this.#openMax > TASKS_MAX;
+  }
+
+  get #lostError(): StepFailedError {
+    return new StepFailedError(this.name, lostItsRace(this.name));
+  }
+
+  /** Does something once all known events have been delivered, which may make it needless. */
+  #later(next: () => Promise<unknown>): void {
+    this.#next = next;
+    this.state = { is: "paused", until: 0 };
+  }
+
+  async #work(): Promise<void> {
+    try {
+      await this.#next();
+      if (this.#isStopped) await cancelTasks(this.engine, [this.key]);
+      if (this.state.is === "working") this.state = UNREAD;
+    } catch (error) {
+      // A replay might not get the same error from the store.
+      if (error instanceof StoreError || this.engine.isClosed) throw error;
+      // A later attempt may have used the inputs up. Then this write ends the present one.
+      if (error instanceof RecordMalformedError) await this.save(this.#facts());
+      // Recorded, because other tasks may hold the permits in the next attempt.
+      if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
+      else this.refuse(error);
+    }
+  }
+
+  /** Stores the inputs, unless that was done, and starts as many tasks as there is room for. */
+  async #startTasks(): Promise<void> {
+    this.#total ??= await this.#storeInputs();
+    const end = Math.min(this.#begun + this.#openMax - this.#open.length, this.#total ?? 0);
+    while (this.#begun < end && !this.#isStopped && !this.engine.isClosed) {
+      const inputs = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
+      if (!(await this.#startBlock(inputs))) return;
+      this.#begun += inputs.length;
+      const continues = this.#begun < end && !this.#isStopped;
+      if (continues && !this.#inputs.isUsedUp(this.#begun)) continue;
+      await this.#inputs.begun(this.#begun, this.#facts());
+    }
+  }
+
+  /** Returns the number of tasks; `undefined` if the source has failed. */
+  async #storeInputs(): Promise<number | undefined> {
+    const first = this.#begun;
+    const store = (inputs: Iterable<TakenInput> | AsyncIterable<TakenInput>) =>
+      this.#inputs.store(inputs, first, this.#facts);
+    if (this.#count !== undefined) {
+      const list = this.#list.slice(first);
+      this.#list = [];
+      return store(list);
+    }
+    this.#draft?.();
+    const given = this.#given?.() as GivenInputs;
+    const end = await this.tryOnce(({ signal }) => store(given(first, signal)), this.#facts);
+    if (end && "error" in end) await this.#fail(end.error);
+    if (this.#isStopped && !end) this.refuse(this.#lostError);
+    return end && "value" in end ? end.value : undefined;
+  }
+
+  /** Returns whether all of the tasks exist now. */
+  async #startBlock(inputs: readonly TakenInput[]): Promise<boolean> {
+    const { host, journal } = this.engine;
+    const plain = this.#draft?.() as EnqueueRequest;
+    const wakes = this.#usesBell && { wakes: 1 as const };
+    const parent = { ...(plain.parent as NonNullable<typeof plain.parent>), ...wakes };
+    const draft = { ...plain, parent, ...(this.#chunk !== undefined && { chunk: true as const }) };
+    const above = new PermitsAbove(host);
+    // Usually no permit is held above, and there may be thousands of inputs.
+    for (const input of parent.held ? inputs : []) {
+      await above.requireRoom(childRequest(draft, this.key, input));
+    }
+    const request = await surrounded(host, draft, inputs.length);
+    const idOf = (at: number) => childId(host.attempt.id, nameOfOne(this.key, this.#begun + at));
+    if (host.cancel || this.engine.isClosed || this.#isStopped) return false;
+    const answers = await host.start(
+      inputs.map((input, at) => newTask(host, childRequest(request, idOf(at), input), [])),
+    );
+    for (const { revision } of answers) journal.revision = Math.max(journal.revision, revision);
+    const taken = answers.findIndex(({ is }) => is === "taken");
+    if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
+    const isFull = answers.some(({ is }) => is === "no room");
+    if (isFull) this.state = noRoom(host);
+    return !isFull;
+  }
+
+  /** The step's record until it is over. */
+  readonly #facts = (total = this.#total): Partial<StepFacts> => {
+    const { tally } = this.#tasks;
+    return {
+      ...(total === undefined ? this.tries > 0 && { tries: this.tries } : { total }),
+      ...(total !== undefined && this.#chunk !== undefined && { chunk: this.#chunk }),
+      begun: this.#begun,
+      ...(total === this.#begun && { all: 1 }),
+      ...(tally && { tally }),
+    };
+  };
+
+  #fail(error: TaskFailure): Promise<void> {
+    return this.#finish({ inputs: this.#begun, failed: 1, error });
+  }
+
+  async #finish(end: Partial<StepFacts>): Promise<void> {
+    const { tally: _past, ...facts } = this.#facts();
+    const generation = end.failed ? { generation: this.engine.journal.generation } : undefined;
+    this.#end(await this.save({ ...facts, done: 1, ...end, ...generation }));
+  }
+
+  #end(stored: Remembered): void {
+    const { error } = stored.record;
+    const value = error ? undefined : new MapResults(this.engine.host, this.key, stored);
+    this.end(stored, error ? { error: new StepFailedError(this.name, error) } : { value });
+  }
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function requireOptions(task: RegisteredTask, { open, failures, chunk }: MapOptions): void {
+  requireInteger("chunk", chunk ?? 1, 1, MANY_MAX);
+  if (chunk !== undefined && (task.isolate ?? "inline") !== "inline") {
+    throw new InvalidOptionsError(`${task.name} runs isolated, so leave out chunk for it.`);
+  }
+  requireOneOf("failures", failures, ["stop", "collect"]);
+  requireInteger("open", open, 1, MANY_MAX);
+}

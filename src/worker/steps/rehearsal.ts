@@ -1,0 +1,22 @@
+/** How `testApp` makes a worker replay handlers more often than it would in production. */
+
+/** The key of a {@link Rehearsal} among the options of a worker. */
+export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
+
+/** What a worker asks a test about a handler that has requested `steps` steps. */
+export interface Rehearsal {
+  /** Whether to replay it before its next event; it had `before` steps at its last replay. */
+  replays(steps: number, before: number): boolean;
+  /** How long it stays awake while nothing changes, at least. */
+  awakeMs(steps: number): number;
+  /** Starts to observe one call of a handler. */
+  observe(): ObservedCall;
+}
+
+/** One call of a handler whose own I/O is observed. */
+export interface ObservedCall {
+  around<Out>(handler: () => Out): Out;
+  /** Whether its code outside of steps waits for a timer, a file, a program or the network. */
+  readonly doesIo: boolean;
+  end(): void;
+}

@@ -1,0 +1,114 @@
+/**
+ * The engine without a worker, for `runHandler` and for tests. The handler is called once and stays
+ * in memory. Whenever it waits for nothing but steps, the clock jumps to the next timer.
+ */
+import * as timers from "node:timers";
+import { type Clock, systemClock } from "../../base/clock.ts";
+import { createDeferred } from "../../base/deferred.ts";
+import { WaitTimeoutError } from "../../base/errors.ts";
+import { systemRandom } from "../../base/random.ts";
+import type { Store } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempt.ts";
+import type { SpecRecord } from "../../task/records.ts";
+import type { RegisteredTask } from "../../task/task.ts";
+import { resolveTimeout } from "../../task/timeout.ts";
+import { witnessStrays } from "../run/strays.ts";
+import { stepVerdict } from "../run/verdict.ts";
+import type { Host, Pause } from "./engine/host.ts";
+import { Journal } from "./engine/journal.ts";
+import { Workflow } from "./engine/workflow.ts";
+import type { ObservedCall } from "./rehearsal.ts";
+
+/** More jumps than this mean a function that returns `snooze` for ever. */
+const JUMPS_MAX = 100_000;
+const IO_CHECK_MS = 5;
+
+// Taken now, because a test may turn on fake timers later.
+const { setImmediate, setTimeout, clearTimeout } = timers;
+
+/** A call of a handler outside of a worker. */
+export interface Standalone {
+  readonly task: RegisteredTask;
+  readonly spec: SpecRecord;
+  readonly io: ObservedCall;
+  /** Opens an empty store for the history. */
+  openStore(clock: Clock): Store;
+  /** Called when the handler waits, and no timer is left. It must end a step, or throw. */
+  stuck(): void;
+}
+
+/** Runs `call` with a new workflow, and returns what it returns. */
+export async function runStandalone<Out>(
+  alone: Standalone,
+  call: (workflow: Workflow) => Promise<Out>,
+): Promise<Out> {
+  const failed = createDeferred<never>();
+  const state = { isCalling: true, skippedMs: 0, jumps: 0 };
+  const clock: Clock = {
+    ...systemClock,
+    now: () => Date.now() + state.skippedMs,
+    nextTurn: (action) => void setImmediate(action),
+  };
+  const wait = async ({ ms, rests, wakeup }: Pause) => {
+    if (!rests || alone.io.doesIo) {
+      const real = rests ? IO_CHECK_MS : Math.min(ms, 2 ** 31 - 1);
+      const timer =
+        Number.isFinite(ms) || rests ? setTimeout(() => wakeup.ring(), real) : undefined;
+      await wakeup.wait();
+      clearTimeout(timer);
+    } else if (!Number.isFinite(ms)) alone.stuck();
+    else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
+    else throw new WaitTimeoutError(`The handler has not ended after ${JUMPS_MAX} timers.`);
+    return false;
+  };
+  const store = alone.openStore(clock);
+  const host = hostOf(alone, { store, clock, wait, fail: failed.reject }, state);
+  const workflow = new Workflow(host, new Journal(host));
+  const forgetStrays = witnessStrays(() => {});
+  try {
+    const ended = alone.io.around(() => call(workflow));
+    state.isCalling = false;
+    return await Promise.race([ended, failed.promise]);
+  } finally {
+    workflow.close(false);
+    alone.io.end();
+    forgetStrays();
+  }
+}
+
+function hostOf(
+  { task, spec }: Standalone,
+  { clock, ...own }: Pick<Host, "store" | "wait" | "fail"> & { readonly clock: Clock },
+  state: { readonly isCalling: boolean },
+): Host {
+  const { id, name, queue, priority, createdAt: at } = spec;
+  const attempt: Attempt = {
+    ...{ id, fence: 0, bytes: 0, ready: { id, name }, position: { queue, priority, sequence: "" } },
+    state: { state: "running", attempt: 1, at, takenAt: at },
+  };
+  const nothing = () => {};
+  const unused = () => {
+    throw new Error("A handler without a worker neither starts tasks nor sleeps.");
+  };
+  return {
+    ...own,
+    ...{ attempt, spec, middleware: [], resultBytesMax: 262_144, guardsMax: 25 },
+    ...{ aborted: undefined, cancel: undefined, isStopping: false, besideOlder: false },
+    ...{ timedOut: nothing, runs: nothing, delivers: nothing, leftBehind: nothing },
+    ...{ start: unused, nextSequence: unused, beforeSleep: unused, leave: unused },
+    world: { clock, random: systemRandom },
+    giveUp: new AbortController().signal,
+    timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
+    get isCalling() {
+      return state.isCalling;
+    },
+    commit: async (part) => (await own.store.commit([part]))[0]?.revision ?? 0,
+    judge: async (end, tries, retry) => {
+      const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
+      return stepVerdict({ ...facts, step: { tries, retry } }, end, false);
+    },
+    claimTry: () => true,
+    restMs: () => Number.POSITIVE_INFINITY,
+    resume: () => undefined,
+  };
+}

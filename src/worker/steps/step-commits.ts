@@ -1,0 +1,178 @@
+/**
+ * Commits the writes of a workflow under its attempt's fence.
+ *
+ * The first write also notes in the task's state that there are steps. This may change the form of
+ * the task (`task/form.ts`): it moves into a batch of its own, which only workers that know steps
+ * rescue. It also moves the attempt's fence, so other writes wait for it.
+ *
+ * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
+ * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is
+ * known before the event is delivered. The same goes for the tasks above this one: when one of them
+ * is cancelled or has ended, the cancel of this task is only a matter of time.
+ */
+import { inLanes } from "../../base/lanes.ts";
+import { encodeState } from "../../broker/moves/move-writes.ts";
+import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
+import { PART_OPS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../../store/limits.ts";
+import { keyAbsent, type Part, put } from "../../store/part.ts";
+import type { PartResult, Revision } from "../../store/store.ts";
+import { tasksAbove } from "../../task/above.ts";
+import { type Attempt, attemptHolds, withSteps } from "../../task/attempt.ts";
+import { deadlineWrites } from "../../task/deadline-entries.ts";
+import { decodeSpec } from "../../task/decode.ts";
+import { AttemptStaleError } from "../../task/failure.ts";
+import { formOf } from "../../task/form.ts";
+import { ADMISSION_KEY, handKey, taskKey } from "../../task/keyspace.ts";
+import type { HandRecord, SpecRecord } from "../../task/records.ts";
+import { overKey } from "../../task/step-keys.ts";
+import { readOr } from "../../task/task-reader.ts";
+import type { NewTask, Started } from "./engine/host.ts";
+import type { StepsRun, StepsWorker } from "./steps-run.ts";
+
+/** Most tasks in one commit; leaves room for parts that the store adds. */
+const TOGETHER_MAX = 90;
+
+/** The commits of one attempt's steps. */
+export class StepCommits {
+  /** A guard has found that this task or one above it is cancelled, or one above has ended. */
+  foundCancel = false;
+  /** Most guards that a part for {@link commit} may have. */
+  readonly guardsMax: number;
+  readonly #with: StepsWorker;
+  readonly #run: StepsRun;
+  /** The keys whose presence means a cancel. */
+  readonly #cancelKeys: readonly string[];
+  #marking: Promise<unknown> | undefined;
+
+  constructor(worker: StepsWorker, run: StepsRun) {
+    this.#with = worker;
+    this.#run = run;
+    const above = tasksAbove(run.spec ?? run.attempt.ready);
+    const cancels = [run.attempt.id, ...above].map((task) => taskKey(task, "cancel"));
+    this.#cancelKeys = [...cancels, ...above.map(overKey)];
+    this.guardsMax = PART_OPS_MAX - 1 - this.#cancelKeys.length;
+  }
+
+  /** @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task. */
+  async commit(part: Part): Promise<Revision> {
+    return (await this.#held(part, (held) => this.#unlessCancelled(held))) ?? this.#lose();
+  }
+
+  /**
+   * Creates tasks, each in a part of its own. A single one may be taken by this worker in the same
+   * part. Throws like {@link commit}.
+   */
+  async start(tasks: readonly NewTask[]): Promise<readonly Started[]> {
+    const { store, world, giveUp, next } = this.#with;
+    const [only] = tasks;
+    if (only && tasks.length === 1) {
+      const { guards, writes, witness } = only.part;
+      const part = { guards, writes, ...(witness !== undefined && { witness }) };
+      const revision = await this.#held(part, (held) => next().commit(held, this.#send));
+      if (revision !== undefined) return [{ is: "created", revision }];
+    }
+    // The task's state must say that there are steps before the first one starts.
+    await this.commit({ guards: [], writes: [] });
+    const { attempt } = this.#run;
+    const answers = await inLanes([...chunksOf(tasks)], (chunk) => {
+      const parts = chunk.map(({ part, specKey }): Part => {
+        const guards = [attemptHolds(attempt), ...part.guards];
+        return { ...part, guards, otherwise: [specKey, ADMISSION_KEY] };
+      });
+      return commitUntilKnown(store, parts, world, giveUp);
+    });
+    return answers.flat().map(({ applied, revision, reads: [spec, noRoom] }): Started => {
+      if (applied) return { is: "created", revision };
+      if (!spec) return noRoom ? { is: "no room", revision } : this.#lose();
+      const isOurs = readOr(spec, decodeSpec)?.parent?.id === attempt.id;
+      return { is: isOurs ? "existed" : "taken", revision };
+    });
+  }
+
+  /** Commits a part under the fence. Returns its revision; `undefined` if it was refused. */
+  async #held(part: Part, send: (part: Part) => Promise<PartResult>) {
+    while (this.#marking) await this.#marking;
+    const { attempt } = this.#run;
+    const held = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
+    if (attempt.state.steps === 1) {
+      if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
+      const { applied, revision } = await send(held);
+      return applied ? revision : undefined;
+    }
+    const marked = this.#mark(attempt, held, send);
+    this.#marking = this.#run.marks(marked).then(() => {
+      this.#marking = undefined;
+    });
+    await this.#marking;
+    return (await marked)?.heldAt;
+  }
+
+  async #mark(
+    attempt: Attempt,
+    part: Part,
+    send: (part: Part) => Promise<PartResult>,
+  ): Promise<Attempt | undefined> {
+    const { hands, worker, store } = this.#with;
+    const { id, position } = attempt;
+    const spec = this.#run.spec as SpecRecord;
+    const marked = { ...attempt.state, ...withSteps(attempt) };
+    const form = formOf(spec, marked);
+    const moves = form !== formOf(spec, attempt.state);
+    const hand = moves ? hands.begin() : (attempt.state.hand as number);
+    const state = { ...marked, hand };
+    const taken: HandRecord = { queues: { [position.queue]: [id] } };
+    const witness = taskKey(id, "state");
+    const writes = [
+      put(witness, encodeState(spec, state)),
+      ...(moves ? [put(handKey(worker, hand), form.encode(taken))] : []),
+      ...(moves ? deadlineWrites(spec, form) : []),
+      ...part.writes,
+    ];
+    const { applied, revision } = await send({ guards: part.guards, writes, witness });
+    if (!applied) return undefined;
+    if (moves) {
+      hands.taken(hand, 1);
+      const rest = hands.ended(attempt.state.hand as number, false);
+      if (rest.length > 0) store.commit(rest).catch(() => {});
+    }
+    return { ...attempt, state, heldAt: revision };
+  }
+
+  async #unlessCancelled(part: Part): Promise<PartResult> {
+    if (this.foundCancel || this.#run.wish) return this.#send(part);
+    const otherwise = this.#cancelKeys;
+    const guards = [...part.guards, ...otherwise.map((key) => keyAbsent(key))];
+    const result = await this.#send({ ...part, guards, otherwise });
+    if (result.applied || !otherwise.some((_, index) => result.reads[index])) return result;
+    this.foundCancel = true;
+    return this.#send(part);
+  }
+
+  readonly #send = async (part: Part): Promise<PartResult> => {
+    const { store, world, giveUp } = this.#with;
+    const [result] = await commitUntilKnown(store, [part], world, giveUp);
+    return result as PartResult;
+  };
+
+  #lose(): never {
+    this.#run.lose("step");
+    throw new AttemptStaleError(`This attempt no longer holds task ${this.#run.attempt.id}.`);
+  }
+}
+
+/** Splits a list into chunks that fit one commit each. */
+function* chunksOf(tasks: readonly NewTask[]): Generator<readonly NewTask[], void> {
+  let chunk: NewTask[] = [];
+  let bytes = 0;
+  for (const task of tasks) {
+    const size = partBytes(task.part) + 1_000;
+    if (chunk.length === TOGETHER_MAX || (chunk.length > 0 && bytes + size > TOGETHER_BYTES_MAX)) {
+      yield chunk;
+      chunk = [];
+      bytes = 0;
+    }
+    chunk.push(task);
+    bytes += size;
+  }
+  if (chunk.length > 0) yield chunk;
+}

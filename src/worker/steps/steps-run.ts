@@ -1,0 +1,56 @@
+/** What `attempt-steps.ts` needs of an attempt and of its worker. */
+import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Attempt } from "../../task/attempt.ts";
+import type { AbortReason } from "../../task/failure.ts";
+import type { CancelRecord, RetryRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
+import type { Hands } from "../take/hands.ts";
+import type { NextTaker } from "../take/next-taker.ts";
+import type { Seat } from "../take/seat.ts";
+import type { AwakeHandlers } from "./awake-handlers.ts";
+import type { StepsWorld } from "./engine/host.ts";
+import type { Rehearsal } from "./rehearsal.ts";
+import type { StepNews } from "./step-news.ts";
+
+/** The attempt whose handler requests steps; see `run/attempt-run.ts`. */
+export interface StepsRun {
+  readonly attempt: Attempt;
+  readonly spec: SpecRecord | undefined;
+  readonly signal: AbortSignal;
+  readonly aborted: AbortReason | undefined;
+  readonly wish: CancelRecord | undefined;
+  readonly isCalling: boolean;
+  readonly seat: Seat | undefined;
+  readonly timeout: TimeoutRecord | undefined;
+  marks(done: Promise<Attempt | undefined>): Promise<void>;
+  stepsAt(percent: number, goesOn: boolean): boolean;
+  leave(outcome: Outcome): void;
+  lose(what: string): void;
+  delivers(): void;
+  runs(ownCode: boolean): void;
+  timedOut(): void;
+}
+
+/** The worker of that attempt. */
+export interface StepsWorker extends StepsWorld {
+  readonly worker: string;
+  readonly hands: Hands;
+  readonly awake: AwakeHandlers;
+  readonly news: StepNews;
+  readonly rehearsal: Rehearsal | undefined;
+  /** Takes tasks that start here. */
+  next(): Pick<NextTaker, "commit">;
+  /** Whether a worker of an older version takes tasks from a queue. */
+  hasOlderPeer(queue: string): boolean;
+}
+
+/** What the worker has decided for that attempt. */
+export interface StepsPolicy {
+  /** How long its handler stays awake while it waits for steps and nothing changes. */
+  readonly patienceMs: number;
+  /** A place in the queue for the next task that it starts. */
+  nextSequence(): string;
+  /** The outcome after `tries` failures, by the policy of a step or else that of the task. */
+  verdict(end: unknown, tries: number, retry: RetryRecord | undefined): Outcome;
+  /** Wakes the task, whose next call of the handler is to stay awake for `awakeMs`. */
+  wake(awakeMs: number): void;
+}
