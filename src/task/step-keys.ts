@@ -94,9 +94,12 @@ export function racesRange(id: string): KeyRange {
   return inputsRange(id, "~race");
 }
 
-/** Whether the key of a record, as the engine knows it, is that of a race. No step has a tilde. */
+/** Part of the key of each race, as the engine knows it, and of no step's key. */
+export const RACE_MARK = "!";
+
+/** Whether such a key is that of a race. */
 export function isRaceKey(key: string): boolean {
-  return key.includes("~");
+  return key.includes(RACE_MARK);
 }
 
 /** `mail/{id}#/~sent/{digest}`: a signal with this name and id was accepted. */

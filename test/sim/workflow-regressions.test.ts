@@ -39,8 +39,9 @@ test("regressions: a task that starts while its workflow ends is not tried again
   class SlowStart extends PassingStore {
     override async commit(parts: readonly Part[]) {
       const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+      const results = await this.below.commit(parts);
       if (keys.some((key) => /^task\/t\/.*#spec$/.test(key))) await world.clock.sleep(1_000);
-      return this.below.commit(parts);
+      return results;
     }
   }
   const app = await world.app([flaky, flow], { decorate: (store) => new SlowStart(store) });

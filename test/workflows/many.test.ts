@@ -87,30 +87,70 @@ test("many: only so many are open, and failures can be collected", async () => {
   expect(most).toBeLessThanOrEqual(5);
 });
 
-test("many: the first failure is that of the step, at once", async () => {
-  await using world = createWorld();
-  const ran: number[] = [];
-  const slow = defineTask({
-    name: "slow",
-    run: async (n: number, ctx) => {
-      ran.push(n);
-      if (n === 1) throw new Error("no");
-      await world.clock.sleep(600_000, ctx.signal);
-    },
-  });
-  const all = defineTask({ name: "all", run: async (_input, ctx) => ctx.map(slow, [0, 1, 2, 3]) });
-  const app = await world.app([all, slow]);
-  await app.createWorker({ concurrency: 4 }).start();
-  const handle = await all.delay(undefined, { id: "a" });
-  const begun = world.clock.now();
-  const end = await world.drive(handle.settle());
-  expect(end).toMatchObject({ state: "failed", error: { message: expect.stringMatching("no") } });
-  expect(world.clock.now() - begun).toBeLessThan(10_000);
-  const open = async () =>
-    (await app.tasks.list({ prefix: "a/", state: ["running", "pending", "scheduled"] })).items;
-  await world.until(async () => (await open()).length === 0);
-  expect((await app.tasks.get("a/slow.00000"))?.state).toBe("cancelled");
-});
+test.each([
+  [2, "5s"],
+  [2, 0],
+  [10_000, "5s"],
+] as const)(
+  "many: after a failure none starts, and the step fails when the others have ended (open %i, awake %s)",
+  async (open, awake) => {
+    await using world = createWorld();
+    const [began, ended]: [number[], number[]] = [[], []];
+    const slow = defineTask({
+      name: "slow",
+      queue: "slow",
+      run: async (n: number, ctx) => {
+        began.push(n);
+        await world.clock.sleep(n === 1 ? 1_000 : 60_000, ctx.signal);
+        if (n === 1) throw new Error("no");
+        ended.push(n);
+      },
+    });
+    const all = defineTask({
+      name: "all",
+      run: async (_input, ctx) => ctx.map(slow, Array(8).keys(), { open }),
+    });
+    const app = await world.app([all, slow]);
+    await app.createWorker({ awake }).start();
+    await app.createWorker({ queues: ["slow"], concurrency: 2 }).start();
+    const end = await world.drive((await all.delay(undefined, { id: "a" })).settle());
+    expect(end).toMatchObject({ state: "failed", error: { message: expect.stringMatching("no") } });
+    expect(ended).toEqual(began.filter((n) => n !== 1));
+    // A task that exists already may get the free slot before the workflow hears of the failure.
+    expect(began.length).toBeLessThanOrEqual(open === 2 ? 2 : 3);
+    expect(ended).toContain(0);
+  },
+);
+
+test.each([
+  [2, "5s"],
+  [2, 0],
+  [20, "5s"],
+  [20, 0],
+] as const)(
+  "many: any end makes room for the next task (open %i, awake %s)",
+  async (open, awake) => {
+    await using world = createWorld();
+    let done = 0;
+    const node = defineTask({
+      name: "node",
+      run: async (n: number, ctx) => {
+        // All but one of the first ones are slow.
+        await world.clock.sleep(n < open - 1 ? 3_000_000 : 10_000, ctx.signal);
+        done += 1;
+      },
+    });
+    const rollout = defineTask({
+      name: "rollout",
+      run: (_: undefined, ctx) => ctx.map(node, Array(open + 9).keys(), { open }),
+    });
+    const app = await world.app([node, rollout]);
+    await app.createWorker({ concurrency: 30, awake, drain: 0 }).start();
+    await rollout.delay(undefined);
+    await world.clock.advance(101_000);
+    expect(done).toBe(10);
+  },
+);
 
 test("many: the results of a chunk may be larger together than one result", async () => {
   await using world = createWorld();

@@ -199,9 +199,9 @@ test("map inputs: a source that fails for good is a fact until a retry by hand",
   const flow = defineTask({
     name: "flow",
     run: async (_input: undefined, ctx) => {
-      const made = await ctx.map(rows.work, source()).catch(() => undefined);
+      const made = await ctx.map(rows.work, source()).catch((error: Error) => error);
       await ctx.sleep("a while", "1m");
-      if (!made) throw new FinalError("Nothing was done.");
+      if (made instanceof Error) throw new FinalError("Nothing was done.", { cause: made });
       return made.count;
     },
   });

@@ -201,7 +201,6 @@ export class AttemptSteps implements Host {
 
   async wait({ waits, ms, rests, wakeup }: Pause): Promise<boolean> {
     const { clock } = this.world;
-    if (rests) this.#rest();
     const until = clock.monotonic() + ms;
     const tellMs = await this.journal.patiently(() => this.#progress.awake(this.#steps));
     const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
@@ -275,8 +274,8 @@ export class AttemptSteps implements Host {
     return this.workflow?.steps.values() ?? [];
   }
 
-  /** Gives up the slot. The worker may end the rest early, if too many handlers are in memory. */
-  #rest(): void {
+  /** The worker may end the rest early, if too many handlers are in memory. */
+  rest(): void {
     if (this.#endRest) return;
     this.#isTired = false;
     const tire = () => {

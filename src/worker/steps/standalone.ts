@@ -94,7 +94,7 @@ function hostOf(
     ...own,
     ...{ attempt, spec, middleware: [], resultBytesMax: 262_144, guardsMax: 25 },
     ...{ aborted: undefined, cancel: undefined, isStopping: false, besideOlder: false },
-    ...{ timedOut: nothing, runs: nothing, delivers: nothing, leftBehind: nothing },
+    ...{ timedOut: nothing, runs: nothing, delivers: nothing, rest: nothing, leftBehind: nothing },
     ...{ start: unused, nextSequence: unused, beforeSleep: unused, leave: unused },
     world: { clock, random: systemRandom },
     giveUp: new AbortController().signal,

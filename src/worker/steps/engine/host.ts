@@ -41,7 +41,7 @@ export interface Pause {
   readonly waits: Waits;
   /** Its longest duration; may be `Infinity`. */
   readonly ms: number;
-  /** The handler needs no slot meanwhile. */
+  /** The handler waits for nothing but steps. */
   readonly rests: boolean;
   /** Ends the wait when it rings. */
   readonly wakeup: Wakeup;
@@ -82,6 +82,8 @@ export interface Host extends StepsWorld {
   delivers(): void;
   /** How much longer a handler may stay awake that has been idle for `idleMs`. */
   restMs(idleMs: number): number;
+  /** The handler gives up its slot, because it waits for nothing but steps. */
+  rest(): void;
   /** Resolves to whether the open steps should be read again. */
   wait(pause: Pause): Promise<boolean>;
   /** If the handler has given up its slot: resolves to whether it has one again. */

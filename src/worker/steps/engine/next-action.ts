@@ -39,11 +39,13 @@ export interface RunStatus {
 }
 
 export type Action<S> =
-  | { readonly do: "check" | "start" | "start tasks"; readonly steps: readonly S[] }
+  | { readonly do: "check" | "start"; readonly steps: readonly S[] }
+  /** A handler that `rests` gives up its slot first, so that one of these tasks may get it. */
+  | { readonly do: "start tasks"; readonly steps: readonly S[]; readonly rests: boolean }
   | { readonly do: "read"; readonly steps: readonly S[]; readonly since: Revision }
   | { readonly do: "record"; readonly step: S; readonly cause: "timer" | "arrival" }
   | { readonly do: "deliver" | "postpone"; readonly step: S }
-  /** Until something changes, at most for `ms`. A handler that `rests` gives up its slot. */
+  /** Until something changes, at most for `ms`. */
   | { readonly do: "wait"; readonly ms: number; readonly rests: boolean }
   | { readonly do: "flush" | "sleep" | "release" | "cancel" };
 
@@ -165,7 +167,7 @@ function idle<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: nu
   }
   if (run.journal !== "saved") return FLUSH;
   const tasks = inState(steps, "ready").filter(({ kind }) => kind === "task");
-  if (tasks.length > 0) return { do: "start tasks", steps: tasks };
+  if (tasks.length > 0) return { do: "start tasks", steps: tasks, rests: restMs > 0 };
   if (!isBusy && releases) return { do: "release" };
   const times = steps.map(({ state, timer }) => (state.is === "paused" ? state.until : timer?.due));
   const waits = [holdMs, restMs, ...times.map((time = now) => time - now)];

@@ -1,6 +1,7 @@
 /** The handler's side of a workflow: it requests steps, and receives their events. */
 import { nextTurn } from "../../../base/clock.ts";
 import type { AbortReason } from "../../../task/failure.ts";
+import { RACE_MARK } from "../../../task/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
 
 import { StepMisusedError } from "../../../task/steps.ts";
@@ -42,6 +43,7 @@ export abstract class Requests implements Engine {
   hasCountedLap = false;
   readonly #root = new Scope();
   readonly #races = new Map<string, Step>();
+  readonly #raceCounts = new Map<string, number>();
   readonly #late: LateBranches;
   /** The keys of failed steps, by the errors that the handler has received for them. */
   readonly #failed = new WeakMap<object, string>();
@@ -124,10 +126,9 @@ export abstract class Requests implements Engine {
 
   /** Accepts a race. Races with the same `identity` are numbered. */
   requestRace(identity: string, create: (seed: StepSeed) => Step): Promise<unknown> {
-    let key = `${this.prefix}~${identity}`;
-    for (let count = 1; this.#races.has(key); count += 1) {
-      key = `${this.prefix}~${identity}-${count}`;
-    }
+    const count = this.#raceCounts.get(identity) ?? 0;
+    this.#raceCounts.set(identity, count + 1);
+    const key = `${this.prefix}${RACE_MARK}${identity}-${count}`;
     const stored = this.history.records.get(key);
     const facts: StepFacts = { kind: "function" };
     const race = create({ engine: this, scope: this.scope, name: "ctx.race", key, stored, facts });

@@ -142,6 +142,7 @@ export class Workflow extends Requests {
   async #perform(action: Action<Step>): Promise<unknown> {
     const slot = runsUserCode(action) ? this.host.resume() : undefined;
     if (slot) return (await slot) || this.#leave({ kind: "released" });
+    if ("rests" in action && action.rests) this.host.rest();
     switch (action.do) {
       case "check":
         return inLanes(action.steps, async (step) => step.check?.());

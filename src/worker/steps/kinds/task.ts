@@ -162,7 +162,7 @@ export class TaskStep extends Step {
     if (state.is === "blocked" && !this.#isChained(waits)) {
       // The handler must start it, so it wakes when these steps have ended.
       const open = this.#source?.steps.filter((step) => step.state.is !== "closed") ?? [];
-      for (const step of open) waits.needs(this, step);
+      for (const step of open) waits.needs(this.#source as StepSource, step);
     } else if (wakes && state.is !== "paused") {
       waits.names.add(this.name);
       waits.tasks.set(this.#id, this.hasStarted ? this.#revision : undefined);

@@ -194,7 +194,7 @@ export class MapStep extends RetriedStep {
 
   /** More tasks are open than a sleep can name, so their ends wake it as failures do. */
   get #usesBell(): boolean {
-    return this.#hasMore && this.#openMax > TASKS_MAX;
+    return this.#hasMore && this.#openMax > TASKS_MAX && this.#openMax < (this.#total ?? 0);
   }
 
   get #lostError(): StepFailedError {
