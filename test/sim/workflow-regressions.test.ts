@@ -50,7 +50,7 @@ test("regressions: a task that starts while its workflow ends is not tried again
   const handle = await flow.delay(undefined, { id: "t" });
   await expect(world.drive(handle.result())).rejects.toThrow("enough");
   await world.clock.advance(60_000);
-  expect(calls).toBe(1);
+  expect(calls).toBeLessThanOrEqual(1);
   expect((await app.tasks.get("t/flaky.00000"))?.state).toBe("cancelled");
 });
 

@@ -241,10 +241,10 @@ export class AttemptSteps implements Host {
     return regain();
   }
 
-  replays(revision: Revision): boolean {
+  replays(revision: Revision, isSafe: () => boolean): boolean {
     const { rehearsed, workflow } = this;
     if (!rehearsed || !workflow || revision <= this.#replayed.revision) return false;
-    if (rehearsed.call.doesIo) return false;
+    if (rehearsed.call.doesIo || !isSafe()) return false;
     const steps = workflow.steps.size;
     if (!this.#with.rehearsal?.replays(steps, this.#replayed.steps)) return false;
     this.#replayed = { revision, steps };

@@ -71,22 +71,20 @@ export class History {
    */
   deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
     return new Promise((resolve) => {
-      // No timer or I/O runs between two callbacks that are queued together.
-      this.#clock.nextTurn(() => {
+      const turn = () => {
+        this.isInTurn = !this.isInTurn;
+        this.failures = this.isInTurn ? failures : [];
+        if (!this.isInTurn) return resolve();
         this.last = latest(this.last, event.position);
         this.revision = Math.max(this.revision, event.revision);
         this.#time = Math.max(this.#time, event.time);
         this.turn += 1;
-        this.isInTurn = true;
-        this.failures = failures;
         this.moved();
         settle();
-      });
-      this.#clock.nextTurn(() => {
-        this.isInTurn = false;
-        this.failures = [];
-        resolve();
-      });
+      };
+      // The first call begins the turn and the second ends it. No timer or I/O runs in between.
+      this.#clock.nextTurn(turn);
+      this.#clock.nextTurn(turn);
     });
   }
 }

@@ -89,7 +89,7 @@ export interface Host extends StepsWorld {
   /** If the handler has given up its slot: resolves to whether it has one again. */
   resume(): Promise<boolean> | undefined;
   /** Called before a new event is delivered. Returns true if the handler is called again instead. */
-  replays?(revision: Revision): boolean;
+  replays?(revision: Revision, isSafe: () => boolean): boolean;
   /** Called before the task sleeps. Resolves to further fields of the outcome. */
   beforeSleep(): Promise<{ readonly share?: number }>;
   /** Ends the attempt, and abandons the handler where it waits. */

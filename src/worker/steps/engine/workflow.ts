@@ -196,8 +196,9 @@ export class Workflow extends Requests {
   }
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
-    const mayReplay = step.kind !== "race" && !this.isWorking && this.journal.state === "saved";
-    if (mayReplay && this.host.replays?.(event.revision)) return;
+    const isSafe = () =>
+      this.journal.state === "saved" && ![...this.open].some(({ state }) => state.is === "working");
+    if (step.kind !== "race" && this.host.replays?.(event.revision, isSafe)) return;
     this.host.runs(true);
     await this.deliver(step, event);
   }
