@@ -1,0 +1,132 @@
+/** Plays the program of one seed in one mode on both sides, and compares. */
+
+import { createSeededRandom } from "../../src/testing/seeded-random.ts";
+import type { Lateness } from "./agenda.ts";
+import { compare, lineText } from "./compare.ts";
+import { generate } from "./generate.ts";
+import { type Observation, playEngine, type Setting } from "./play-engine.ts";
+import { type Prediction, playModel } from "./play-model.ts";
+import { type Program, textOf } from "./program.ts";
+
+export const MODES = [
+  "long",
+  "awake",
+  "asleep",
+  "stop",
+  "cancel",
+  "downtime",
+  "crash",
+  "retry",
+] as const;
+export type Mode = (typeof MODES)[number];
+
+const HOUR_MS = 3_600_000;
+/** How much later than the model the engine may take each step. Measured: never more than this. */
+const LATENCY_MS = 10;
+/** How long the engine is watched after the last thing that the model expects. */
+const AFTERMATH_MS = 300;
+
+export interface Verdict {
+  /** `unfit`: the mode does not apply, as a retry to a program that does not fail. */
+  readonly kind: "same" | "different" | "ambiguous" | "unfit";
+  /** The seed, the mode, the program and the differences; `full` adds both traces. */
+  report(full?: boolean): string;
+}
+
+function settingOf(mode: Mode, calm: Prediction, next: () => number): Setting | undefined {
+  const pick = <const T>(choices: readonly T[]) =>
+    choices[Math.floor(next() * choices.length)] as T;
+  const awake = pick([0, 5_000, 5_000]);
+  const end = calm.lines.find(({ what }) => what === "outcome")?.at ?? calm.lastAt;
+  const anywhere = 1 + Math.floor(next() * end);
+  switch (mode) {
+    case "long":
+      return { awake: HOUR_MS };
+    case "awake":
+      return { awake: 5_000 };
+    case "asleep":
+      return { awake: 0 };
+    case "stop":
+      return { awake, stopAt: anywhere };
+    case "cancel":
+      return { awake, cancelAt: anywhere };
+    case "downtime":
+      return { awake, downtime: { from: anywhere, until: anywhere + pick([300, 2_000, 6_000]) } };
+    case "crash": {
+      const from = pick([0, ...calm.lines.map(({ at }) => at).filter((at) => at <= end)]);
+      return { awake, crash: { from, skip: pick([0, 0, 1, 2]), at: pick(["before", "after"]) } };
+    }
+    case "retry":
+      if (calm.state !== "failed") return undefined;
+      return { awake, retryAt: calm.lastAt + pick([300, 700, 2_000]) };
+  }
+}
+
+function latenessOf({ crash, downtime }: Setting, gap: Observation["gap"]): Lateness {
+  const latency = LATENCY_MS;
+  // Whether a map or a canvas goes on during a downtime is left open.
+  if (downtime) return { latency, gap: downtime };
+  return gap ? { latency, gap, crash: crash !== undefined } : { latency };
+}
+
+function programOf(mode: Mode, random: ReturnType<typeof createSeededRandom>): Program {
+  // A replay repeats plain waits, so where there are replays they must not decide anything.
+  const plain =
+    mode !== "cancel" && mode !== "retry" && random.next() < (mode === "long" ? 0.5 : 0.1);
+  return generate(random, { plain, timed: !plain || mode === "long", failing: mode === "retry" });
+}
+
+export async function check(seed: number, mode: Mode): Promise<Verdict> {
+  const random = createSeededRandom(seed * MODES.length + MODES.indexOf(mode));
+  const program = programOf(mode, random);
+  const setting = settingOf(mode, await playModel(program), random.next);
+  const head = `seed ${seed}, mode ${mode}, ${JSON.stringify(setting)}\n${textOf(program)}`;
+  if (setting === undefined) return { kind: "unfit", report: () => `${head}\nIt does not fail.` };
+  const predict = (gap: Observation["gap"]) =>
+    program.timed ? playModel(program, setting, latenessOf(setting, gap)) : playModel(program);
+  const ambiguous: Verdict = { kind: "ambiguous", report: () => `${head}\nIt is ambiguous.` };
+  let model = await predict(undefined);
+  if (model.ambiguous) return ambiguous;
+  let known: Observation["gap"];
+  const engine = await playEngine(program, setting, async (gap) => {
+    if (gap !== known) [known, model] = [gap, await predict(gap)];
+    return model.lastAt + AFTERMATH_MS;
+  });
+  if (engine.gap !== known) model = await predict(engine.gap);
+  if (model.ambiguous) return ambiguous;
+  // For a program that is not timed, a downtime is no more than a crash.
+  const downAt = program.timed ? undefined : setting.downtime?.from;
+  const crashAt = setting.crash ? engine.gap?.from : downAt;
+  const differences = compare(model.lines, engine.lines, { timed: program.timed, crashAt });
+  const section = (title: string, lines: readonly string[]) => [title, ...lines].join("\n  ");
+  return {
+    kind: differences.length > 0 ? "different" : "same",
+    report: (full) =>
+      [
+        head,
+        ...(engine.gap ? [`The worker left: ${JSON.stringify(engine.gap)}`] : []),
+        ...(full ? [section("Model:", model.lines.map(lineText))] : []),
+        ...(full ? [section("Engine:", engine.lines.map(lineText))] : []),
+        section(differences.length > 0 ? "Differences:" : "No differences.", differences),
+      ].join("\n"),
+  };
+}
+
+export type Tally = Record<Verdict["kind"], number>;
+
+/** Compares `runs` programs from `seed` on. One that cannot be compared gives way to the next. */
+export async function checkMany(
+  seed: number,
+  runs: number,
+  mode: Mode,
+  onCompared: (verdict: Verdict) => void,
+): Promise<Tally> {
+  const tally = { same: 0, different: 0, ambiguous: 0, unfit: 0 };
+  for (let next = seed; tally.same + tally.different < runs; next++) {
+    if (next - seed > 20 * runs + 20) throw new Error(`Hardly any program fits the mode ${mode}.`);
+    const verdict = await check(next, mode);
+    tally[verdict.kind] += 1;
+    if (verdict.kind === "same" || verdict.kind === "different") onCompared(verdict);
+  }
+  return tally;
+}

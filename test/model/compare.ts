@@ -1,0 +1,77 @@
+/** Finds the differences between what the model predicts and what the engine has done. */
+
+import type { Line } from "./interpret.ts";
+
+const keyOf = ({ round, id, what, detail }: Line) =>
+  `${round > 0 ? "after the retry: " : ""}${id} ${what} ${detail}`.trim();
+
+export function lineText(line: Line): string {
+  return `${line.at}${line.slack ? `..${line.at + line.slack}` : ""} ms: ${keyOf(line)}`;
+}
+
+/** Work that is told to stop before an engine must have started it may never start. */
+function mayNotStart(model: readonly Line[]): (line: Line) => boolean {
+  const stopsAtOnce = ({ id, round, at, slack = 0 }: Line) =>
+    model.some(
+      (line) =>
+        line.what === "abort" &&
+        line.id === id &&
+        line.round === round &&
+        line.at >= at &&
+        line.at <= at + slack,
+    );
+  const starts = model.filter((line) => line.what === "start" && stopsAtOnce(line));
+  return (line) =>
+    starts.some(({ id, round, at }) => id === line.id && round === line.round && line.at >= at);
+}
+
+/** The functions that were running when the worker died, or whose end it was about to record. */
+function runningAt(engine: readonly Line[], time: number): Set<string> {
+  const count = (id: string, what: string, before: number) =>
+    engine.filter((line) => line.id === id && line.what === what && line.at < before).length;
+  const ids = engine.map(({ id }) => id).filter((id) => id.startsWith("f"));
+  return new Set(ids.filter((id) => count(id, "start", time + 1) > count(id, "end", time)));
+}
+
+/**
+ * Each line of the model must be there once, within its slack, and no other. What the handler
+ * notes may be there once for each replay, and must be the same each time (rule 1).
+ */
+export function compare(
+  model: readonly Line[],
+  engine: readonly Line[],
+  { timed, crashAt }: { readonly timed: boolean; readonly crashAt?: number | undefined },
+): string[] {
+  const optional = mayNotStart(model);
+  const repeats = crashAt === undefined ? new Set() : runningAt(engine, crashAt);
+  const aborted = new Set(model.filter(({ what }) => what === "abort").map(({ id }) => id));
+  const differences: string[] = [];
+  for (const key of new Set([...model, ...engine].map(keyOf))) {
+    const expected = model.filter((line) => keyOf(line) === key);
+    const found = engine.filter((line) => keyOf(line) === key);
+    const { id, what } = (expected[0] ?? found[0]) as Line;
+    const replayed = what === "saw" || what === "finally";
+    const disturbed = repeats.has(id) && what !== "saw";
+    const lax = disturbed || expected.some(optional);
+    // After a crash nobody is left to finish a function that had been told to stop.
+    const mayLack = expected.some(optional) || (disturbed && aborted.has(id));
+    for (const line of mayLack && !replayed ? [] : expected.slice(found.length)) {
+      differences.push(`only in the model: ${lineText(line)}`);
+    }
+    const most = replayed ? Number.POSITIVE_INFINITY : expected.length + (disturbed ? 1 : 0);
+    for (const line of found.slice(expected.length === 0 ? 0 : most)) {
+      differences.push(`only in the engine: ${lineText(line)}`);
+    }
+    if (!timed || (lax && !replayed)) continue;
+    for (const [index, line] of found.entries()) {
+      const due = expected[replayed ? 0 : index];
+      if (due === undefined || (what === "finally" && index > 0)) continue;
+      if (line.at < due.at || line.at > due.at + (due.slack ?? 0)) {
+        differences.push(`at ${line.at} ms in the engine: ${lineText(due)}`);
+      } else if (what === "saw" && crashAt === undefined && line.at !== found[0]?.at) {
+        differences.push(`another ctx.now() in a replay: ${lineText(line)}`);
+      }
+    }
+  }
+  return [...new Set(differences)];
+}

@@ -1,0 +1,206 @@
+/** Makes a random program from a seed. */
+
+import type { Random } from "../../src/base/random.ts";
+import type { TryOptions } from "./api.ts";
+import type { Leaf, Node, Part, Program, Work } from "./program.ts";
+
+/** Times at which the engine changes its ways. */
+const THRESHOLDS = [10, 20, 250, 250, 500, 500, 1_000, 1_000, 5_000];
+const ODD_NAMES = ["a/b", "ü 日 🙂", " ", "..", "%2F#?", "\n", "__proto__", '"', "x".repeat(990)];
+const SIGNALS = ["yes", "no"];
+
+export interface Flavour {
+  /** Whether there are waits that are no steps. */
+  readonly plain: boolean;
+  /** See {@link Program.timed}. */
+  readonly timed: boolean;
+  /** For a manual retry: more failures, and no work that outlives its workflow. */
+  readonly failing: boolean;
+}
+
+class Generator {
+  readonly #random: Random;
+  readonly #flavour: Flavour;
+  #ids = 0;
+  #leaves = 0;
+  #inChild = false;
+  waits = 0;
+
+  constructor(random: Random, flavour: Flavour) {
+    this.#random = random;
+    this.#flavour = flavour;
+  }
+
+  chance(share: number): boolean {
+    return this.#random.next() < share;
+  }
+
+  int(min: number, max: number): number {
+    return min + Math.floor(this.#random.next() * (max - min + 1));
+  }
+
+  pick<const T>(choices: readonly T[]): T {
+    return choices[this.int(0, choices.length - 1)] as T;
+  }
+
+  some<T>(min: number, max: number, make: () => T): T[] {
+    return Array.from({ length: this.int(min, max) }, make);
+  }
+
+  ms(): number {
+    return this.chance(0.4) ? this.pick(THRESHOLDS) + this.int(-1, 1) : this.int(30, 1_500);
+  }
+
+  id(letter: string): string {
+    this.#ids += 1;
+    return `${letter}${this.#ids}`;
+  }
+
+  work(id = this.id("w"), failShare = 0.12): Work {
+    const { failing, timed } = this.#flavour;
+    const fails = timed && this.chance(failShare * (failing ? 2 : 1));
+    return {
+      id,
+      ms: this.chance(0.1) ? 0 : this.ms(),
+      ...(fails && { fails: this.pick([1, 1, 2, 9]) }),
+      ...(fails && failing && this.chance(0.8) && { heals: true }),
+      ...(!failing && this.chance(0.2) && { stubborn: true }),
+    };
+  }
+
+  tryOptions(work: Work): TryOptions {
+    const soft = Math.max(10, this.ms());
+    const limited = this.#flavour.timed && this.chance(0.15);
+    return {
+      ...(this.chance(work.fails || limited ? 0.5 : 0.05) && {
+        retry: { attempts: this.int(2, 3), backoff: "constant", delay: this.ms() },
+      }),
+      ...(limited && { timeout: this.chance(0.5) ? soft : { soft, hard: soft + this.ms() } }),
+    };
+  }
+
+  leaf(depth: number, without: readonly Leaf["kind"][] = []): Leaf {
+    const kinds = [
+      ...(["step", "step", "step", "step", "step", "run", "run", "sleep", "sleep"] as const),
+      ...(["sleep", "wait", "wait", "wait", "map", "chained", "canvas", "child"] as const),
+    ].filter((kind) => {
+      if (kind === "wait" && (this.#inChild || !this.#flavour.timed)) return false;
+      return !without.includes(kind) && (kind !== "child" || depth > 0);
+    });
+    const kind = this.pick(kinds);
+    const id = this.id(kind === "step" ? "f" : "s");
+    const base = { id, name: this.chance(0.1) ? `${this.pick(ODD_NAMES)}${id}` : id };
+    const works = (min: number, max: number) => this.some(min, max, () => this.work());
+    this.#leaves += 1;
+    switch (kind) {
+      case "step":
+      case "run": {
+        const snooze = this.chance(0.08) && { snooze: this.ms() };
+        const work = { ...this.work(id, 0.25), ...snooze };
+        return { ...base, kind, work, options: this.tryOptions(work) };
+      }
+      case "sleep":
+        return { ...base, kind, ms: this.ms() };
+      case "wait": {
+        this.waits += 1;
+        const timeout = this.chance(0.65) && { timeout: this.ms() };
+        return { ...base, kind, signal: this.pick(["yes", ...SIGNALS]), ...timeout };
+      }
+      case "chained":
+        return { ...base, kind, works: works(2, 3) };
+      case "canvas":
+        return { ...base, kind, form: this.pick(["chain", "group", "chord"]), works: works(3, 3) };
+      case "map": {
+        const options = {
+          ...(this.chance(0.6) && { open: this.int(1, 2) }),
+          ...(this.chance(0.3) && { chunk: 2 }),
+          ...(this.chance(0.5) && { failures: this.pick(["stop", "collect", "collect"]) }),
+        };
+        return { ...base, kind, works: works(this.chance(0.1) ? 0 : 2, 4), options };
+      }
+      case "child": {
+        const outer = this.#inChild;
+        this.#inChild = true;
+        const nodes = [this.leaf(0), this.node(depth - 1)];
+        this.#inChild = outer;
+        return { ...base, kind, body: { id: this.id("n"), kind: "sequence", nodes } };
+      }
+    }
+  }
+
+  /** A node without a step. */
+  stepless(): Node {
+    const throws = this.#flavour.timed && this.chance(0.3);
+    return { id: this.id("n"), kind: throws ? "throw" : "value" };
+  }
+
+  listRace(id: string, kind: "ctx.race" | "Promise.race", depth: number): Node {
+    // The rules say what becomes of a bare wait in a Promise.race only if a step wins it.
+    const allBare = this.chance(0.6);
+    const without: Leaf["kind"][] = ["chained"];
+    if (!allBare && kind === "Promise.race") without.push("wait");
+    const parts = this.some(2, 3, () =>
+      allBare || this.chance(0.4)
+        ? { bare: this.leaf(depth, without) }
+        : { helper: this.node(depth) },
+    );
+    if (this.chance(0.6)) return { id, kind, parts };
+    const part = this.int(0, parts.length - 1);
+    const chosen = parts[part] as Part;
+    const isTask = "bare" in chosen && !["step", "sleep", "wait"].includes(chosen.bare.kind);
+    const early = (isTask && kind === "ctx.race") || this.chance(0.15);
+    const between = this.chance(0.3) ? this.stepless() : this.leaf(0);
+    return { id, kind, parts, again: { part, between, early } };
+  }
+
+  node(depth: number): Node {
+    const { plain, timed } = this.#flavour;
+    if (plain && this.chance(0.2)) return { id: this.id("n"), kind: "plain", ms: this.ms() };
+    if (depth <= 0 || this.#leaves >= 7 || this.chance(0.2)) return this.leaf(depth);
+    const id = this.id("n");
+    const inner = () => this.node(depth - 1);
+    const calm = ["sequence", "then", "finally", "Promise.all", "ctx.all"] as const;
+    const kind = this.pick([
+      ...calm,
+      "Promise.allSettled",
+      ...(timed ? (["catch", "catch", "catch", "wrap", "Promise.any", "sequence"] as const) : []),
+      ...(timed ? (["branches", "branches", "branches", "branches"] as const) : []),
+      ...(timed ? (["ctx.race", "ctx.race", "Promise.race"] as const) : []),
+    ]);
+    const orStepless = (share: number) => (this.chance(share) ? this.stepless() : inner());
+    switch (kind) {
+      case "sequence":
+      case "then":
+        return { id, kind, nodes: [inner(), orStepless(0.1)] };
+      case "catch":
+      case "finally":
+        return { id, kind, body: inner(), handler: orStepless(0.3) };
+      case "wrap":
+        return { id, kind, body: inner() };
+      case "branches":
+        return { id, kind, nodes: this.some(2, 3, () => orStepless(0.06)) };
+      case "ctx.race":
+      case "Promise.race":
+        return this.listRace(id, kind, depth - 1);
+      default: {
+        const part = () =>
+          this.chance(0.5) ? { bare: this.leaf(depth - 1) } : { helper: inner() };
+        return { id, kind, parts: this.some(2, 3, part) };
+      }
+    }
+  }
+}
+
+export function generate(random: Random, flavour: Flavour): Program {
+  const make = new Generator(random, flavour);
+  const body: Node = { id: "n0", kind: "sequence", nodes: make.some(1, 3, () => make.node(3)) };
+  const signals = make
+    .some(make.waits, make.waits * 2 + Math.min(make.waits, 1), () => ({
+      at: make.chance(0.3) ? make.int(1, 200) : make.int(200, 4_000),
+      name: make.pick(["yes", ...SIGNALS]),
+      value: make.id("v"),
+      ...(make.chance(0.4) && { id: make.pick(["a", "b"]) }),
+    }))
+    .sort((a, b) => a.at - b.at);
+  return { body, signals, timed: flavour.timed };
+}

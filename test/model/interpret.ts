@@ -1,0 +1,256 @@
+/** Runs a program as the handler of a workflow, the same way on the model and on the engine. */
+
+import { type Ctx, type MapResults, names, type Try } from "./api.ts";
+import type { Canvas, Leaf, ListRace, Node, Part, Work } from "./program.ts";
+
+/** Something that was observed. */
+export interface Line {
+  /** The work or node that it is about. */
+  readonly id: string;
+  /** `saw` and `finally` come from the handler, so a replay repeats them. */
+  readonly what: "start" | "abort" | "end" | "saw" | "finally" | "outcome";
+  readonly detail: string;
+  /** For `saw` this is `ctx.now()`. */
+  readonly at: number;
+  /** 0, or 1 after a manual retry. */
+  readonly round: number;
+  /** In the model's trace: how much later it may be in the engine's. */
+  readonly slack?: number;
+}
+
+export interface Host {
+  readonly tasks: Readonly<Record<"job" | "child" | Canvas, unknown>>;
+  readonly timed: boolean;
+  /** What works remember outside the store: the end of a snooze, the tries after a retry. */
+  readonly memory: Map<string, number>;
+  round(): number;
+  now(): number;
+  /** Waits. If it `heeds` the signal of its try, it rejects when that aborts. */
+  wait(ms: number, signal?: AbortSignal, heeds?: boolean): Promise<void>;
+  snooze(ms: number): unknown;
+  promiseRace(parts: readonly unknown[]): Promise<unknown>;
+  note(id: string, what: Line["what"], detail: string, at?: number): void;
+}
+
+/** The input and the result of a task. It does the first of the works, and passes on the rest. */
+export interface Token {
+  readonly works: readonly Work[];
+  readonly text: string;
+}
+
+export interface ChildInput {
+  readonly body: Node;
+  readonly text: string;
+}
+
+/** What a program can tell of an error: the failure at its root. */
+export function describe(error: unknown): string {
+  const {
+    code,
+    message = "",
+    cause,
+  } = error as { code?: string; message?: string; cause?: unknown };
+  if (code === "SCOPE_CLOSED") return code;
+  const own = /boom \w+/.exec(message)?.[0];
+  if (own !== undefined) return own;
+  if (cause !== undefined) return describe(cause);
+  if (/promises were rejected/.test(message)) return "none succeeded";
+  const stopped = code === "ATTEMPT_TIMEOUT" || /time(d )?out|took longer|stopped/i.test(message);
+  return stopped ? "stopped" : `unexpected ${code}: ${message}`;
+}
+
+async function perform(host: Host, work: Work, text: string, one: Try) {
+  const { id, ms, fails = 0, snooze } = work;
+  const { signal } = one;
+  if (snooze !== undefined) {
+    const until = host.memory.get(id) ?? host.now() + snooze;
+    host.memory.set(id, until);
+    if (host.now() < until) return { snoozed: host.snooze(until - host.now()) };
+  }
+  // The rules leave open whether a snooze counts as a try, and how a manual retry counts.
+  const attempt = host.round() === 0 ? one.attempt : (host.memory.get(`${id} tries`) ?? 0) + 1;
+  if (host.round() > 0) host.memory.set(`${id} tries`, attempt);
+  const label = snooze === undefined ? `try ${attempt}` : "after its snooze";
+  const onAbort = () => host.note(id, "abort", label);
+  host.note(id, "start", `${label} with ${text}`);
+  signal.addEventListener("abort", onAbort);
+  try {
+    await host.wait(ms, signal, !work.stubborn);
+  } catch {
+    throw new Error("stopped");
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+    host.note(id, "end", label);
+  }
+  const failing = snooze === undefined ? attempt <= fails : fails > 0;
+  if (failing && !(work.heals && host.round() > 0)) throw new Error(`boom ${id}`);
+  return undefined;
+}
+
+/** The handler of a task without steps. The second part of a group skips one work. */
+export async function runJob(host: Host, token: Token, one: Try, skip = 0): Promise<unknown> {
+  const [work, ...works] = token.works.slice(skip) as [Work, ...Work[]];
+  const pause = await perform(host, work, token.text, one);
+  return pause ? pause.snoozed : { works, text: work.id };
+}
+
+async function shown(value: unknown): Promise<string> {
+  if (typeof value !== "object" || value === null) return String(value);
+  if ("text" in value) return String(value.text);
+  if ("toArray" in value) {
+    const results = value as MapResults;
+    return `${results.failed} of ${results.count} failed`;
+  }
+  if ("reason" in value) return describe(value.reason);
+  // The keys of a group may come back in any order.
+  const entries = Object.entries(value).sort(([a], [b]) => a.localeCompare(b));
+  return `[${await Promise.all(entries.map(([, each]) => shown(each)))}]`;
+}
+
+/** One call of a handler. Each node gets the text that the one before it has produced. */
+class Call {
+  readonly #host: Host;
+  readonly #ctx: Ctx;
+  #seen = 0;
+
+  constructor(host: Host, ctx: Ctx) {
+    this.#host = host;
+    this.#ctx = ctx;
+  }
+
+  async evaluate(node: Node, text: string): Promise<string> {
+    const [host, ctx] = [this.#host, this.#ctx];
+    if ("name" in node) return this.#observe(node.id, this.#request(node, text));
+    switch (node.kind) {
+      case "value":
+        return node.id;
+      case "throw":
+        throw new Error(`boom ${node.id}`);
+      case "plain":
+        return host.wait(node.ms).then(() => text);
+      case "sequence": {
+        let last = text;
+        for (const each of node.nodes) last = await this.evaluate(each, last);
+        return last;
+      }
+      case "then": {
+        const [first, second] = node.nodes as [Node, Node];
+        const head = "name" in first ? this.#request(first, text) : this.evaluate(first, text);
+        return head.then(async (value) => this.evaluate(second, await shown(value)));
+      }
+      case "catch":
+        try {
+          return await this.evaluate(node.body, text);
+        } catch (error) {
+          return await this.evaluate(node.handler, describe(error));
+        }
+      case "finally":
+        try {
+          return await this.evaluate(node.body, text);
+        } finally {
+          if (host.round() === 0) host.note(node.id, "finally", "");
+          await this.evaluate(node.handler, text);
+        }
+      case "wrap":
+        return this.evaluate(node.body, text).catch((cause: unknown) => {
+          throw new Error("wrapped", { cause });
+        });
+      case "branches": {
+        const branches = node.nodes.map((each) => [each.id, () => this.evaluate(each, text)]);
+        return this.#observe(node.id, ctx.race(Object.fromEntries(branches)));
+      }
+      case "ctx.race":
+      case "Promise.race":
+        return this.#listRace(node, text);
+      case "ctx.all":
+        return this.#observe(node.id, ctx.all(this.#parts(node.parts, text)));
+      case "Promise.all":
+        return this.#observe(node.id, Promise.all(this.#parts(node.parts, text)));
+      case "Promise.any":
+        return this.#observe(node.id, Promise.any(this.#parts(node.parts, text)));
+      case "Promise.allSettled":
+        return this.#observe(node.id, Promise.allSettled(this.#parts(node.parts, text)));
+    }
+  }
+
+  async #listRace(node: ListRace & { id: string }, text: string): Promise<string> {
+    const parts = this.#parts(node.parts, text);
+    const { again } = node;
+    const chosen = again && parts[again.part];
+    const later = again?.early ? chosen?.then((value) => value) : chosen;
+    if (again?.early) later?.catch(() => {});
+    const race = node.kind === "ctx.race" ? this.#ctx.race(parts) : this.#host.promiseRace(parts);
+    const won = await this.#observe(node.id, race);
+    if (!again || !later) return won;
+    await this.evaluate(again.between, won);
+    return this.#observe(`${node.id}b`, later);
+  }
+
+  #parts(parts: readonly Part[], text: string): Promise<unknown>[] {
+    return parts.map((part) => {
+      if ("bare" in part) return this.#request(part.bare, text);
+      const promise = this.evaluate(part.helper, text);
+      names.set(promise, part.helper.id);
+      return promise;
+    });
+  }
+
+  /** Awaits a promise, and notes what came of it, after how many steps, and `ctx.now()`. */
+  async #observe(id: string, promise: Promise<unknown>): Promise<string> {
+    const host = this.#host;
+    const note = (detail: string) => {
+      // What a replay after a manual retry shows of losers and of the time is left open.
+      if (detail === "SCOPE_CLOSED" || host.round() > 0) return;
+      if (!id.startsWith("n")) this.#seen += 1;
+      const place = host.timed && !id.startsWith("n") ? ` as number ${this.#seen}` : "";
+      host.note(id, "saw", `${detail}${place}`, this.#ctx.now());
+    };
+    try {
+      const text = await shown(await promise);
+      note(text);
+      return text;
+    } catch (error) {
+      note(describe(error));
+      throw error;
+    }
+  }
+
+  #request(leaf: Leaf, text: string): Promise<unknown> {
+    const [host, ctx] = [this.#host, this.#ctx];
+    const { tasks } = host;
+    const as = leaf.name;
+    switch (leaf.kind) {
+      case "step": {
+        const work = async (one: Try) =>
+          (await perform(host, leaf.work, text, one))?.snoozed ?? leaf.id;
+        return ctx.step(as, work, leaf.options);
+      }
+      case "run":
+        return ctx.run(tasks.job, { works: [leaf.work], text }, { as, ...leaf.options });
+      case "chained": {
+        let input: unknown = { works: leaf.works, text };
+        for (const { id } of leaf.works) input = ctx.run(tasks.job, input, { as: `${as}-${id}` });
+        return input as Promise<unknown>;
+      }
+      case "canvas":
+        return ctx.run(tasks[leaf.form], { works: leaf.works, text }, { as });
+      case "child":
+        return ctx.run(tasks.child, { body: leaf.body, text }, { as });
+      case "map": {
+        const inputs = leaf.works.map((work) => ({ works: [work], text }));
+        return ctx.map(tasks.job, inputs, { as, ...leaf.options });
+      }
+      case "sleep":
+        return ctx.sleep(as, leaf.ms);
+      case "wait": {
+        const timeout = leaf.timeout !== undefined && { timeout: leaf.timeout };
+        return ctx.waitFor({ name: leaf.signal }, { as, ...timeout });
+      }
+    }
+  }
+}
+
+/** The handler of a workflow. */
+export function runFlow(host: Host, { body, text }: ChildInput, ctx: Ctx): Promise<string> {
+  return new Call(host, ctx).evaluate(body, text);
+}

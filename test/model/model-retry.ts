@@ -1,0 +1,33 @@
+/** Rule 10, and the exception of rule 6: what a manual retry forgets. */
+
+import type { Ending } from "./api.ts";
+import type { Fact } from "./simulation.ts";
+
+export const errorOf = ({ outcome }: Fact): unknown =>
+  outcome && "error" in outcome ? outcome.error : undefined;
+
+const causes = (error: unknown): unknown[] =>
+  error instanceof Error ? [error, ...causes(error.cause)] : [];
+
+export function forget(facts: readonly Fact[], ending: Ending): void {
+  const fatal = causes(ending.state === "failed" ? ending.error : undefined);
+  const handled = facts
+    .filter((fact) => fact.place !== undefined && !fact.winner && errorOf(fact) === undefined)
+    .map(({ after }) => after);
+  const runsAgain = (error: unknown) =>
+    (error as { code?: string } | undefined)?.code === "STEP_FAILED" &&
+    (fatal.includes(error) || !handled.includes(error));
+  const stillLost = ({ lostIn }: Fact) => lostIn !== undefined && !reopened(lostIn);
+  const reopened = (race: Fact): boolean =>
+    causes(errorOf(race)).some(runsAgain) && !stillLost(race);
+  const forgotten = facts.filter((fact) => {
+    if (stillLost(fact)) return false;
+    if (fact.winner) return reopened(fact);
+    // A deadline that was never delivered is set again, to the same time.
+    return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.place === undefined);
+  });
+  for (const fact of facts) if (fact.lostIn && forgotten.includes(fact.lostIn)) delete fact.lostIn;
+  for (const fact of forgotten) {
+    Object.assign(fact, { outcome: undefined, place: undefined, winner: undefined });
+  }
+}

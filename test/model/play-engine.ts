@@ -1,0 +1,193 @@
+/** Plays a program on the real engine, with a store in memory and a virtual clock. */
+
+import { chain, group } from "../../src/canvas/index.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
+import { snooze } from "../../src/task/outcome.ts";
+import { defineTask } from "../../src/task/task.ts";
+import { dropSessions } from "../support/sessions.ts";
+import { TroubledStore } from "../support/troubled-store.ts";
+import { createWorld, type World } from "../support/world.ts";
+import type { Ctx, Ending } from "./api.ts";
+import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } from "./interpret.ts";
+import { type Fate, outcomeText } from "./play-model.ts";
+import type { Program } from "./program.ts";
+
+const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
+
+export interface Setting extends Fate {
+  /** The worker's option, in milliseconds. */
+  readonly awake: number;
+  /** The worker stops gracefully, and another one starts. */
+  readonly stopAt?: number;
+  /** From `from` on, the worker makes `skip` commits, and dies before or after the next. */
+  readonly crash?: { readonly from: number; readonly skip: number; at: "before" | "after" };
+}
+
+export interface Observation {
+  readonly lines: readonly Line[];
+  /** From the stop until the worker had left, or the moment of the crash. */
+  readonly gap: { readonly from: number; readonly until: number } | undefined;
+}
+
+/** Tasks without steps have a queue and a worker of their own, which nothing disturbs. */
+function defineTasks(base: Omit<Host, "tasks">) {
+  const queue = "jobs";
+  const job = defineTask({
+    name: "job",
+    queue,
+    run: (token: Token, ctx) => runJob(host, token, ctx) as Promise<Token>,
+  });
+  const other = defineTask({
+    name: "other",
+    queue,
+    run: (token: Token, ctx) => runJob(host, token, ctx, 1) as Promise<Token>,
+  });
+  const child = defineTask({
+    name: "flow",
+    run: (input: ChildInput, ctx): Promise<string> => runFlow(host, input, ctx as unknown as Ctx),
+  });
+  const both = group({ left: job, right: other });
+  const tasks = { job, child, chain: chain(job, job), group: both, chord: chain(job, both) };
+  const host: Host = { ...base, tasks };
+  return { child, all: [job, other, child] };
+}
+
+class Stage {
+  readonly lines: Line[] = [];
+  round = 0;
+  readonly #world: World;
+  readonly #timed: boolean;
+  readonly #began: number;
+  readonly #memory = new Map<string, number>();
+
+  constructor(world: World, timed: boolean) {
+    this.#world = world;
+    this.#timed = timed;
+    this.#began = world.clock.now();
+  }
+
+  get now(): number {
+    return this.#world.clock.now() - this.#began;
+  }
+
+  note(id: string, what: Line["what"], detail: string, time = this.#world.clock.now()): void {
+    this.lines.push({ id, what, detail, at: time - this.#began, round: this.round });
+  }
+
+  /** A process. Once its store is away it is dead, and nothing that it does is noted. */
+  async open(beat: boolean) {
+    const { clock, storage } = this.#world;
+    const store = new TroubledStore(storage.open());
+    const { child, all } = defineTasks({
+      timed: this.#timed,
+      memory: this.#memory,
+      round: () => this.round,
+      now: () => clock.now(),
+      snooze: (ms) => snooze(ms),
+      promiseRace: (parts) => Promise.race(parts),
+      note: (id, what, detail, at) => store.away || this.note(id, what, detail, at),
+      wait: async (ms, signal, heeds) => {
+        if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
+      },
+    });
+    const app = await this.#world.app(all, { store, ...(!beat && { beat }) });
+    return { app, store, child };
+  }
+
+  /** A worker for workflows, which has not started yet. */
+  async worker(awake: number) {
+    const { app, store } = await this.open(false);
+    const worker = app.createWorker({ ...WORKER, awake });
+    const kill = () => {
+      store.away = true;
+      return dropSessions(this.#world, worker.id);
+    };
+    return { worker, store, kill };
+  }
+
+  /** Whether a function is running. */
+  get busy(): boolean {
+    const count = (what: string) =>
+      this.lines.filter((line) => line.what === what && line.id.startsWith("f")).length;
+    return count("start") > count("end");
+  }
+}
+
+/** Plays until the time `until`, and for a while longer if the workflow has not ended by then. */
+export async function playEngine(
+  program: Program,
+  setting: Setting,
+  until: (gap: Observation["gap"]) => Promise<number>,
+): Promise<Observation> {
+  const world = createWorld();
+  const { clock } = world;
+  const { awake, cancelAt, downtime, retryAt, stopAt, crash } = setting;
+  const stage = new Stage(world, program.timed);
+  const steady = await stage.open(true);
+  const first = await stage.worker(awake);
+  const replaced = downtime || crash || stopAt !== undefined;
+  const second = replaced ? await stage.worker(awake) : undefined;
+  await world.drive(steady.app.createWorker({ ...WORKER, queues: ["jobs"] }).start());
+  await world.drive(first.worker.start());
+  if (stage.now !== 0) throw new Error("The model assumes that starting takes no time.");
+
+  let gap: Observation["gap"];
+  let ended = false;
+  const errors: unknown[] = [];
+  const act = (action: () => Promise<unknown>) =>
+    void action().catch((error: { code?: string }) => {
+      if (error.code !== "TASK_ENDED" && error.code !== "STORE_CLOSED") errors.push(error);
+    });
+  const at = (time: number | undefined, action: () => Promise<unknown>) =>
+    time !== undefined && clock.after(time, () => act(action));
+  if (crash) {
+    let left = crash.skip;
+    first.store.trouble = () => {
+      if (stage.now < crash.from || left-- !== 0) return undefined;
+      gap = { from: stage.now, until: stage.now };
+      act(() => first.kill().then(() => second?.worker.start()));
+      return { at: crash.at, error: new StoreUnavailableError("The process has died.", "no") };
+    };
+  }
+  const handle = await world.drive(steady.child.delay({ body: program.body, text: "input" }));
+  const follow = async () => {
+    const end = await handle.settle();
+    const ending = end.state === "succeeded" ? { ...end, value: end.result } : (end as Ending);
+    stage.note("workflow", "outcome", outcomeText(ending));
+    ended = true;
+  };
+  act(follow);
+  for (const { at: time, name, value, id } of program.signals) {
+    at(time, () => handle.signal<string>({ name }, value, id === undefined ? {} : { id }));
+  }
+  at(cancelAt, () => handle.cancel());
+  at(retryAt, async () => {
+    // If it has not ended, the comparison says so.
+    if (!ended) return;
+    [stage.round, ended] = [1, false];
+    await handle.retry();
+    await follow();
+  });
+  at(stopAt, async () => {
+    const from = stage.now;
+    gap = { from, until: from };
+    await Promise.all([first.worker.stop(), second?.worker.start()]);
+    gap = { from, until: stage.now };
+  });
+  // A graceful stop would let the running functions go on into the downtime.
+  at(downtime?.from, () => (stage.busy ? first.kill() : first.worker.stop()));
+  at(downtime?.until, async () => second?.worker.start());
+
+  // A stop or a crash on the way may put off the end.
+  for (let end = await until(gap); stage.now < end; end = await until(gap)) {
+    await clock.advance(end - stage.now);
+  }
+  const patience = stage.now + (program.timed ? 2_000 : 300_000);
+  while (!ended && stage.now < patience) await clock.advance(500);
+  const observation = { lines: [...stage.lines], gap };
+  first.store.trouble = undefined;
+  first.store.away = false;
+  await world[Symbol.asyncDispose]();
+  if (errors.length > 0) throw errors[0];
+  return observation;
+}

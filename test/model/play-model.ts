@@ -1,0 +1,114 @@
+/** Plays a program on the model. */
+
+import { Agenda, type Lateness } from "./agenda.ts";
+import type { Ctx, Ending } from "./api.ts";
+import type { Token } from "./interpret.ts";
+import { type ChildInput, describe, type Host, type Line, runFlow, runJob } from "./interpret.ts";
+import { Workflow } from "./model.ts";
+import { Snooze, type Task } from "./model-work.ts";
+import type { Program } from "./program.ts";
+import { promiseRace, Simulation } from "./simulation.ts";
+
+/** What happens to a workflow from outside, beside its signals. */
+export interface Fate {
+  readonly cancelAt?: number;
+  /** No worker for workflows in this time. Other tasks keep theirs. */
+  readonly downtime?: { readonly from: number; readonly until: number };
+  /** A manual retry, at a time when the workflow has failed. */
+  readonly retryAt?: number;
+}
+
+export interface Prediction {
+  readonly lines: readonly Line[];
+  readonly ambiguous: boolean;
+  readonly state: Ending["state"] | "waiting";
+  /** When the last thing happens in an engine, at the latest. */
+  readonly lastAt: number;
+}
+
+export function outcomeText(ending: Ending): string {
+  if (ending.state === "cancelled") return ending.state;
+  return `${ending.state}: ${"value" in ending ? ending.value : describe(ending.error)}`;
+}
+
+/** Tasks of the model. A canvas is a workflow that runs its parts. */
+function tasksOf(host: () => Host): Host["tasks"] {
+  const job: Task = { work: (input, one) => runJob(host(), input as Token, one) };
+  const other: Task = { work: (input, one) => runJob(host(), input as Token, one, 1) };
+  const flow = (run: (input: unknown, ctx: Ctx<Task>) => unknown): Task => ({ flow: run });
+  const both = (input: unknown, ctx: Ctx<Task>) =>
+    ctx.all([ctx.run(job, input, { as: "left" }), ctx.run(other, input, { as: "right" })]);
+  const first = (input: unknown, ctx: Ctx<Task>) => ctx.run(job, input, { as: "first" });
+  return {
+    job,
+    child: flow((input, ctx) => runFlow(host(), input as ChildInput, ctx)),
+    chain: flow((input, ctx) => ctx.run(job, first(input, ctx), { as: "second" })),
+    group: flow(both),
+    chord: flow((input, ctx) => both(first(input, ctx), ctx)),
+  };
+}
+
+export async function playModel(
+  program: Program,
+  { cancelAt, downtime, retryAt }: Fate = {},
+  lateness?: Lateness,
+): Promise<Prediction> {
+  const agenda = new Agenda(lateness);
+  const sim = new Simulation(agenda);
+  const lines: Line[] = [];
+  let round = 0;
+  const host: Host = {
+    tasks: tasksOf(() => host),
+    timed: program.timed,
+    memory: new Map(),
+    round: () => round,
+    now: () => agenda.now,
+    snooze: (ms) => new Snooze(ms),
+    promiseRace,
+    note: (id, what, detail, at = agenda.now) =>
+      lines.push({ id, what, detail, at, round, slack: agenda.now - at + agenda.delay }),
+    wait: (ms, signal, heeds) =>
+      new Promise((resolve, reject) => {
+        const callOff = agenda.after(ms, resolve, signal);
+        if (!heeds) return;
+        signal?.addEventListener("abort", callOff);
+        signal?.addEventListener("abort", reject);
+      }),
+  };
+  const root = new Workflow(sim);
+  const start = () =>
+    root.start(
+      (ctx) => runFlow(host, { body: program.body, text: "input" }, ctx),
+      (ending) => host.note("workflow", "outcome", outcomeText(ending)),
+    );
+  start();
+  for (const { at, name, value, id } of program.signals) {
+    agenda.at(at, () => root.signal(name, value, id));
+  }
+  if (cancelAt !== undefined) agenda.at(cancelAt, () => root.cancel());
+  if (retryAt !== undefined) {
+    agenda.at(retryAt, () => {
+      round = 1;
+      start();
+    });
+  }
+  if (downtime) {
+    let lost: (() => void)[] = [];
+    agenda.at(downtime.from, () => {
+      sim.up = false;
+      lost = sim.workflows.flatMap((workflow) => workflow.loseWorker());
+    });
+    agenda.at(downtime.until, () => {
+      sim.resume();
+      for (const again of lost) again();
+    });
+  }
+  await sim.run();
+  const lastAt = Math.max(0, ...lines.map(({ at, slack = 0 }) => at + slack));
+  return {
+    lines,
+    ambiguous: program.timed && agenda.ambiguous,
+    state: root.ending?.state ?? "waiting",
+    lastAt: root.ending ? lastAt : Math.max(lastAt, agenda.now),
+  };
+}

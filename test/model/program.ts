@@ -1,0 +1,103 @@
+/** Random programs as data, and as text for people. */
+
+import type { MapOptions, TryOptions } from "./api.ts";
+
+/** What a function or a task does. */
+export interface Work {
+  readonly id: string;
+  readonly ms: number;
+  /** This many tries throw at their end. */
+  readonly fails?: number;
+  /** It no longer fails after a manual retry. */
+  readonly heals?: true;
+  /** It ignores its signal. */
+  readonly stubborn?: true;
+  /** It first snoozes for so long. */
+  readonly snooze?: number;
+}
+
+export type Combinator = "Promise.all" | "Promise.any" | "Promise.allSettled" | "ctx.all";
+
+/** One request of a step. Its promise can be passed around bare. */
+export type Leaf = { readonly id: string; readonly name: string } & (
+  | { readonly kind: "step"; readonly work: Work; readonly options: TryOptions }
+  | { readonly kind: "run"; readonly work: Work; readonly options: TryOptions }
+  | { readonly kind: "chained"; readonly works: readonly Work[] }
+  | { readonly kind: "canvas"; readonly form: Canvas; readonly works: readonly Work[] }
+  | { readonly kind: "child"; readonly body: Node }
+  | { readonly kind: "map"; readonly works: readonly Work[]; options: Omit<MapOptions, "as"> }
+  | { readonly kind: "sleep"; readonly ms: number }
+  | { readonly kind: "wait"; readonly signal: string; readonly timeout?: number }
+);
+
+export type Canvas = "chain" | "group" | "chord";
+
+/** A part of a combinator or a list race: a bare step, or an async helper. */
+export type Part = { readonly bare: Leaf } | { readonly helper: Node };
+
+export interface ListRace {
+  readonly kind: "ctx.race" | "Promise.race";
+  readonly parts: readonly Part[];
+  /** After the race, `between` runs, and then this part is awaited. */
+  readonly again?: { readonly part: number; readonly between: Node; readonly early: boolean };
+}
+
+export type Node =
+  | Leaf
+  | ({ readonly id: string } & (
+      | { readonly kind: "value" | "throw" }
+      | { readonly kind: "plain"; readonly ms: number }
+      | { readonly kind: "sequence" | "then"; readonly nodes: readonly Node[] }
+      | { readonly kind: "catch" | "finally"; readonly body: Node; readonly handler: Node }
+      | { readonly kind: "wrap"; readonly body: Node }
+      | { readonly kind: Combinator; readonly parts: readonly Part[] }
+      | { readonly kind: "branches"; readonly nodes: readonly Node[] }
+      | ListRace
+    ));
+
+export interface Sending {
+  readonly at: number;
+  readonly name: string;
+  readonly value: string;
+  readonly id?: string;
+}
+
+export interface Program {
+  readonly body: Node;
+  readonly signals: readonly Sending[];
+  /** False: nothing in it depends on time, so neither times nor orders are compared. */
+  readonly timed: boolean;
+}
+
+const json = (value: unknown) => JSON.stringify(value).replaceAll(/"(\w+)":/g, "$1: ");
+const indent = (lines: readonly string[]) => lines.map((line) => `  ${line}`);
+const block = (head: string, lines: readonly string[]) => [`${head} {`, ...indent(lines), "}"];
+
+function linesOfPart(part: Part): string[] {
+  return "bare" in part ? linesOf(part.bare) : block("async helper", linesOf(part.helper));
+}
+
+function linesOf(node: Node): string[] {
+  const head = `${node.id}: ${node.kind}`;
+  if ("name" in node) {
+    const { id, kind: _, name, ...rest } = node;
+    const named = name === id ? head : `${head} as ${json(name.slice(0, 30))}`;
+    return node.kind === "child" ? block(named, linesOf(node.body)) : [`${named} ${json(rest)}`];
+  }
+  if ("nodes" in node) return block(head, node.nodes.flatMap(linesOf));
+  if ("handler" in node) {
+    return [...block("try", linesOf(node.body)), ...block(head, linesOf(node.handler))];
+  }
+  if ("body" in node) return block(`${head} errors as a cause`, linesOf(node.body));
+  if (!("parts" in node)) return ["ms" in node ? `${head} wait of ${node.ms} ms` : head];
+  const lines = block(head, node.parts.flatMap(linesOfPart));
+  if (!("again" in node) || node.again === undefined) return lines;
+  const { part, between, early } = node.again;
+  const how = early ? ", which has had a .then since before the race" : "";
+  return [...lines, ...block("and then", [...linesOf(between), `await part ${part}${how}`])];
+}
+
+/** The program as text. */
+export function textOf({ body, signals }: Program): string {
+  return [...linesOf(body), ...signals.map((one) => `signal ${json(one)}`)].join("\n");
+}

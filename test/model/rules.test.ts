@@ -1,0 +1,145 @@
+/** The model and the comparison themselves, against cases that were worked out from the rules. */
+
+import { expect, test } from "vitest";
+import { compare } from "./compare.ts";
+import type { Line } from "./interpret.ts";
+import { type Fate, playModel } from "./play-model.ts";
+import type { Leaf, Node, Sending, Work } from "./program.ts";
+
+const step = (id: string, ms: number, more: Partial<Work> = {}, options = {}): Leaf => ({
+  id,
+  name: id,
+  kind: "step",
+  work: { id, ms, ...more },
+  options,
+});
+const sleep = (id: string, ms: number): Leaf => ({ id, name: id, kind: "sleep", ms });
+const wait = (id: string, timeout = 900): Leaf => ({
+  id,
+  name: id,
+  kind: "wait",
+  signal: "yes",
+  timeout,
+});
+const sequence = (...nodes: Node[]): Node => ({ id: "n1", kind: "sequence", nodes });
+const branches = (...nodes: Node[]): Node => ({ id: "n2", kind: "branches", nodes });
+const yes = (at: number, value: string, id?: string): Sending => ({
+  at,
+  name: "yes",
+  value,
+  ...(id && { id }),
+});
+const broken = { fails: 9, heals: true } as const;
+
+/** The lines of some kinds, as text. */
+async function play(body: Node, kinds: string, signals: Sending[] = [], fate: Fate = {}) {
+  const { lines, ambiguous } = await playModel({ body, signals, timed: true }, fate);
+  expect(ambiguous).toBe(false);
+  return lines
+    .filter(({ what }) => kinds.includes(what))
+    .map(({ at, id, what, detail }) => `${at} ${what === "outcome" ? detail : `${id} ${what}`}`);
+}
+
+test("model: a downtime changes when a wait ends, but not how (rule 3)", async () => {
+  const fate = { downtime: { from: 50, until: 2_000 } };
+  expect(await play(wait("s"), "outcome", [yes(899, "v")], fate)).toEqual(["2000 succeeded: v"]);
+  expect(await play(wait("s"), "outcome", [yes(901, "v")], fate)).toEqual([
+    "2000 succeeded: undefined",
+  ]);
+});
+
+test("model: an id counts once, and a wait that has lost takes nothing (rule 4)", async () => {
+  const twice = [yes(10, "first", "a"), yes(20, "same", "a"), yes(30, "other", "b")];
+  expect(await play(sequence(wait("s1"), wait("s2")), "outcome", twice)).toEqual([
+    "30 succeeded: other",
+  ]);
+  const parts = [{ bare: wait("s1") }, { bare: sleep("s2", 5) }];
+  for (const kind of ["ctx.race", "Promise.race"] as const) {
+    const body = sequence({ id: "n", kind, parts }, wait("s3"));
+    expect(await play(body, "outcome", [yes(10, "v")])).toEqual(["10 succeeded: v"]);
+  }
+});
+
+test("model: a function has its own tries and timeout (rule 5)", async () => {
+  const options = { retry: { attempts: 2, backoff: "constant", delay: 100 }, timeout: 30 };
+  const parts = [
+    { bare: step("f1", 50, {}, options) },
+    { helper: sequence(sleep("s", 60), step("f2", 5)) },
+  ];
+  expect(await play({ id: "n", kind: "Promise.all", parts }, "start outcome")).toEqual([
+    "0 f1 start",
+    "60 f2 start",
+    "130 f1 start",
+    "160 failed: stopped",
+  ]);
+});
+
+test("model: a loser stops, and its finally starts nothing (rules 6, 7)", async () => {
+  const loser: Node = { id: "n", kind: "finally", body: step("f1", 90), handler: step("f2", 5) };
+  const body = sequence(branches(loser, sleep("s1", 40)), sleep("s2", 100));
+  expect(await play(body, "start abort finally outcome")).toEqual([
+    "0 f1 start",
+    "40 f1 abort",
+    "40 n finally",
+    "140 succeeded: undefined",
+  ]);
+});
+
+test("model: after a cancel only a running function's result is delivered (rule 8)", async () => {
+  const stubborn = step("f1", 100, { stubborn: true });
+  const caught: Node = { id: "n", kind: "catch", body: step("f1", 100), handler: step("f2", 5) };
+  const cancelled = (body: Node) => play(body, "start outcome", [], { cancelAt: 50 });
+  expect(await cancelled(stubborn)).toEqual(["0 f1 start", "100 succeeded: f1"]);
+  expect(await cancelled(sequence(stubborn, step("f2", 5)))).toEqual([
+    "0 f1 start",
+    "100 cancelled",
+  ]);
+  expect(await cancelled(caught)).toEqual(["0 f1 start", "50 cancelled"]);
+});
+
+test("model: a manual retry keeps a failure that was handled (rule 10)", async () => {
+  const retried = (handler: Node) => {
+    const pay: Node = { id: "n", kind: "catch", body: step("card", 10, broken), handler };
+    return play(sequence(pay, step("ship", 10, broken)), "start", [], { retryAt: 500 });
+  };
+  expect((await retried(step("wallet", 10))).slice(3)).toEqual(["500 ship start"]);
+  expect((await retried({ id: "n3", kind: "value" })).slice(2)).toEqual([
+    "500 card start",
+    "510 ship start",
+  ]);
+});
+
+test("model: a retry reopens only a race that a failure has won (rule 6)", async () => {
+  const reopened = branches(step("f1", 200, broken), sleep("s", 600));
+  expect(await play(reopened, "outcome", [], { retryAt: 500 })).toEqual([
+    "200 failed: boom f1",
+    "600 succeeded: [s,undefined]",
+  ]);
+  const decided = sequence(branches(step("f1", 200), sleep("s", 50)), step("f2", 10, broken));
+  expect(await play(decided, "start", [], { retryAt: 500 })).toEqual([
+    "0 f1 start",
+    "50 f2 start",
+    "500 f2 start",
+  ]);
+});
+
+test("model: a program is ambiguous if two events are closer than the latency", async () => {
+  const ambiguous = async (ms: number, latency: number) => {
+    const body = branches(sleep("s1", 250), sleep("s2", ms));
+    return (await playModel({ body, signals: [], timed: true }, {}, { latency })).ambiguous;
+  };
+  expect([await ambiguous(250, 0), await ambiguous(251, 0)]).toEqual([true, false]);
+  expect([await ambiguous(251, 10), await ambiguous(300, 10)]).toEqual([true, false]);
+});
+
+test("model: the comparison finds what is missing, repeated, early or late", () => {
+  const line: Line = { id: "f1", what: "start", detail: "", at: 100, round: 0, slack: 10 };
+  const count = (...times: number[]) =>
+    compare(
+      [line],
+      times.map((at) => ({ ...line, at })),
+      { timed: true },
+    ).length;
+  expect([count(100), count(110)]).toEqual([0, 0]);
+  expect([count(), count(100, 100), count(99), count(111)]).toEqual([1, 1, 1, 1]);
+});

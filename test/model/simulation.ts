@@ -1,0 +1,191 @@
+/** The bookkeeping of the model: steps, scopes, and the loop that lets things happen. */
+
+import type { Agenda } from "./agenda.ts";
+import type { Workflow } from "./model.ts";
+import type { Outcome } from "./model-work.ts";
+
+/** What is known of a step for good. */
+export interface Fact {
+  outcome?: Outcome | undefined;
+  /** When it ended, and its place among all that the store has accepted. */
+  at?: number;
+  stamp?: number;
+  /** Its place in the history, once it has been delivered. */
+  place?: number | undefined;
+  /** The deadline of a sleep or a wait. */
+  due?: number;
+  /** The branch that has won, if this is a race. */
+  winner?: string | undefined;
+  /** The race that it has lost. */
+  lostIn?: Fact;
+  /** The failure in response to which it was requested. */
+  readonly after: unknown;
+  /** What has succeeded of a map. */
+  readonly results: Map<number, unknown>;
+  child?: Workflow;
+}
+
+/** A signal that has been accepted. */
+export interface Letter {
+  readonly name: string;
+  readonly value: unknown;
+  readonly stamp: number;
+  readonly at: number;
+}
+
+/** The workflow, or a branch of a race. */
+export class Scope {
+  /** It has lost before a manual retry: its history is replayed, but nothing in it starts. */
+  lost: boolean;
+  readonly #parent: Scope | undefined;
+  #closed = false;
+
+  constructor(parent?: Scope) {
+    this.#parent = parent;
+    this.lost = parent?.lost ?? false;
+  }
+
+  get closed(): boolean {
+    return this.#closed || this.#parent?.closed === true;
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  within(other: Scope): boolean {
+    return this === other || this.#parent?.within(other) === true;
+  }
+}
+
+const stepsByPromise = new WeakMap<object, Step>();
+
+/** A step as one call of the handler knows it. */
+export class Step {
+  readonly kind: "function" | "task" | "sleep" | "wait" | "race";
+  readonly fact: Fact;
+  readonly scope: Scope;
+  readonly stop = new AbortController();
+  /** What the handler gets. It notices who waits for it. */
+  readonly promise: Promise<unknown>;
+  /** The same for a race, which does not count as waiting. */
+  readonly quiet: Promise<unknown>;
+  /** Tasks that take its result as their input. */
+  readonly followers: ((outcome: Outcome) => void)[] = [];
+  /** Whether its event is still to be delivered. */
+  open = true;
+  settled = false;
+  awaited = false;
+  /** A wait that has lost a race, and has not been awaited since. */
+  resting = false;
+  /** The name of the signal that it waits for. */
+  signal: string | undefined;
+  deliver = (): void => void this.settle(this.fact.outcome as Outcome);
+  #source: Step | undefined;
+  #resolve: (outcome: Outcome) => void = () => {};
+
+  constructor(kind: Step["kind"], fact: Fact, scope: Scope) {
+    [this.kind, this.fact, this.scope] = [kind, fact, scope];
+    this.quiet = new Promise((resolve, reject) => {
+      this.#resolve = (outcome) =>
+        "value" in outcome ? resolve(outcome.value) : reject(outcome.error);
+    });
+    this.quiet.catch(() => {});
+    const then: Promise<unknown>["then"] = (onValue, onError) => {
+      [this.awaited, this.resting] = [true, false];
+      return this.quiet.then(onValue, onError);
+    };
+    this.promise = { then } as Promise<unknown>;
+    stepsByPromise.set(this.promise, this);
+  }
+
+  static of(promise: unknown): Step | undefined {
+    return stepsByPromise.get(promise as object);
+  }
+
+  settle(outcome: Outcome): this {
+    [this.open, this.settled] = [false, true];
+    this.#resolve(outcome);
+    return this;
+  }
+
+  fail(error: unknown): this {
+    return this.settle({ error });
+  }
+
+  /** Calls `begin` with the input. If that is another step, waits for it and shares its failure. */
+  withInput(given: unknown, end: (outcome: Outcome) => void, begin: (input: unknown) => void) {
+    this.#source = Step.of(given);
+    if (this.#source === undefined) return begin(given);
+    const follow = (outcome: Outcome) => ("value" in outcome ? begin(outcome.value) : end(outcome));
+    const { outcome } = this.#source.fact;
+    if (outcome) follow(outcome);
+    else this.#source.followers.push(follow);
+  }
+
+  /** Whether this is the failure of the step that its input comes from. */
+  passesOn(error: unknown): boolean {
+    const outcome = this.#source?.fact.outcome;
+    return outcome !== undefined && "error" in outcome && outcome.error === error;
+  }
+}
+
+/** `Promise.race`, with the first heuristic: a bare wait that loses takes no signal. */
+export function promiseRace(parts: readonly unknown[]): Promise<unknown> {
+  const rest = () => {
+    for (const step of parts.map(Step.of)) if (step && !step.awaited) step.resting = true;
+  };
+  const race = Promise.race(parts.map((part) => Step.of(part)?.quiet ?? part));
+  race.then(rest, rest);
+  return race;
+}
+
+/** All workflows of one program, and whether they have a worker. */
+export class Simulation {
+  readonly agenda: Agenda;
+  readonly workflows: Workflow[] = [];
+  /** False during a downtime: nothing is delivered, and no function or handler starts. */
+  up = true;
+  readonly #starts: (() => void)[] = [];
+  readonly #stamps: number[] = [];
+
+  constructor(agenda: Agenda) {
+    this.agenda = agenda;
+  }
+
+  /** The next place in the order of the store. */
+  stamp(): number {
+    return this.#stamps.push(this.agenda.now);
+  }
+
+  /** The place of a deadline that has passed: before the first thing that is stamped after it. */
+  stampAt(due: number): number {
+    return this.#stamps.filter((at) => at <= due).length + due / (this.agenda.now + 1);
+  }
+
+  /** Rule 5: a try starts when there is a worker, and after the events that are known. */
+  whenUp(start: () => void): void {
+    this.#starts.push(start);
+  }
+
+  /** Ends a downtime. Nothing orders the tries of one workflow and the events of another. */
+  resume(): void {
+    this.up = true;
+    const live = this.workflows.filter(({ ending }) => !ending);
+    const due = this.#starts.length > 0 && live.some(({ hasEvent }) => hasEvent);
+    if (due && live.length > 1) this.agenda.ambiguous = true;
+  }
+
+  /** Runs until nothing more can happen. Rule 3: handlers come to rest between two events. */
+  async run(): Promise<void> {
+    for (;;) {
+      await new Promise((resolve) => setImmediate(resolve));
+      // Nothing orders the events of different workflows.
+      const due = this.up ? this.workflows.filter(({ hasEvent }) => hasEvent) : [];
+      if (due.length > 1) this.agenda.ambiguous = true;
+      if (this.up && this.workflows.some((workflow) => workflow.deliverOne())) continue;
+      if (this.up && this.#starts.length > 0) this.#starts.shift()?.();
+      else if (!this.agenda.next()) return;
+    }
+  }
+}
