@@ -26,6 +26,8 @@ export function forget(facts: readonly Fact[], ending: Ending): void {
     // A deadline that was never delivered is set again, to the same time.
     return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.place === undefined);
   });
+  // An open wait gets its whole timeout again, unless its race is reopened.
+  for (const fact of forgotten) if (fact.races && !fact.races.some(reopened)) delete fact.due;
   for (const fact of facts) if (fact.lostIn && forgotten.includes(fact.lostIn)) delete fact.lostIn;
   for (const fact of forgotten) {
     Object.assign(fact, { outcome: undefined, place: undefined, winner: undefined });

@@ -152,7 +152,7 @@ export class Workflow {
     for (const follow of step.followers) follow(step.fact.outcome);
   }
 
-  /** Rule 2: a deadline counts from the first request, also after a manual retry. */
+  /** Rule 2: a deadline counts from the first request. */
   #timer(step: Step, ms: number): void {
     const { agenda } = this.#sim;
     step.fact.due ??= agenda.now + ms;
@@ -180,6 +180,7 @@ export class Workflow {
       waitFor: (signal, { as, timeout }) =>
         this.#request("wait", as, (step) => {
           step.signal = signal.name;
+          step.fact.races ??= [];
           if (timeout !== undefined) this.#timer(step, timeout);
         }).promise,
       map: (task, inputs, options) =>
@@ -223,6 +224,7 @@ export class Workflow {
     race.deliver = () => {
       race.open = false;
       for (const { name, scope, settled } of entries) {
+        for (const step of this.#steps) if (step.scope.within(scope)) step.fact.races?.push(fact);
         if (name !== fact.winner) this.#close(scope, fact);
         else void settled.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
       }
@@ -253,6 +255,7 @@ export class Workflow {
     }
     race.deliver = () => {
       race.open = false;
+      for (const loser of losers()) loser.fact.races?.push(fact);
       for (const loser of losers().filter(({ awaited }) => !awaited)) {
         loser.resting = true;
         if (loser.kind !== "task") continue;

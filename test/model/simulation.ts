@@ -18,6 +18,8 @@ export interface Fact {
   winner?: string | undefined;
   /** The race that it has lost. */
   lostIn?: Fact;
+  /** Set for a wait for a signal: the decided races in which it took part. */
+  races?: Fact[];
   /** The failure in response to which it was requested. */
   readonly after: unknown;
   /** What has succeeded of a map. */

@@ -52,6 +52,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   spec: SpecRecord | undefined;
   /** Size of the spec's record in bytes. */
   specBytes: number;
+  /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
+  handlerCalledAt = 0;
   isCalling = false;
   /** The time limits of the handler, and of each function of its steps. */
   timeout: TimeoutRecord | undefined;
@@ -108,6 +110,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.specBytes = attempt.bytes;
     this.#with = world;
     this.#events = events;
+  }
+
+  /** Notes that the handler is about to be called. */
+  calls(): void {
+    this.handlerCalledAt = this.#with.world.clock.monotonic();
+    this.isCalling = true;
   }
 
   /** Writes the progress that the handler reports. */

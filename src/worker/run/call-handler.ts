@@ -28,7 +28,7 @@ export function callHandler(
   const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
   let context = first;
   const call = (given: unknown) => {
-    run.isCalling = true;
+    run.calls();
     try {
       if (task.mapError) return runTask(task, given, context);
       return task.run(given as never, context as never);

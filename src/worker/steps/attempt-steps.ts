@@ -101,6 +101,10 @@ export class AttemptSteps implements Host {
     return this.run.aborted;
   }
 
+  get calledAt(): number {
+    return this.run.handlerCalledAt;
+  }
+
   get isCalling(): boolean {
     return this.run.isCalling;
   }

@@ -99,6 +99,7 @@ function hostOf(
     world: { clock, random: systemRandom },
     giveUp: new AbortController().signal,
     timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
+    calledAt: clock.monotonic(),
     get isCalling() {
       return state.isCalling;
     },

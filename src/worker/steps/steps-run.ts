@@ -18,6 +18,7 @@ export interface StepsRun {
   readonly signal: AbortSignal;
   readonly aborted: AbortReason | undefined;
   readonly wish: CancelRecord | undefined;
+  readonly handlerCalledAt: number;
   readonly isCalling: boolean;
   readonly seat: Seat | undefined;
   readonly timeout: TimeoutRecord | undefined;

@@ -56,6 +56,8 @@ export interface Host extends StepsWorld {
   readonly timeout: TimeoutRecord | undefined;
   /** Why the attempt was told to stop. */
   readonly aborted: AbortReason | undefined;
+  /** When the handler was called, by the monotonic clock. */
+  readonly calledAt: number;
   /** The handler has just been called and has not awaited anything yet. */
   readonly isCalling: boolean;
   /** The worker knows of the task's `own` cancel, or a write has `found` one here or above. */

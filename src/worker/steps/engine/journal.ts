@@ -125,7 +125,7 @@ export class Journal {
       const stored = races.get(key) as Remembered;
       this.#keep(key, {
         ...stored,
-        record: this.note(key, { kind: "function", askedAfter: START }),
+        record: this.note(key, { kind: "function", late: 0, askedAfter: START }),
       });
     }
   }

@@ -57,7 +57,8 @@ export abstract class Requests implements Engine {
     this.host = host;
     this.journal = journal;
     this.prefix = prefix;
-    this.history = new History(clock, journal.recordsOf(prefix), this.#takenAt);
+    const { takenAt = clock.now() } = host.attempt.state;
+    this.history = new History(clock, journal.recordsOf(prefix), takenAt);
     this.looseFailures = new LooseFailures(host.attempt);
     this.#late = new LateBranches(this.history, journal, (key) => {
       const race = this.#races.get(key);
@@ -159,7 +160,8 @@ export abstract class Requests implements Engine {
   whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
     const isLate = !history.isInTurn && !host.isCalling;
-    const late = before?.late ?? (isLate ? Math.max(1, host.world.clock.now() - this.#takenAt) : 0);
+    const sinceCall = () => Math.max(1, Math.ceil(host.world.clock.monotonic() - host.calledAt));
+    const late = before?.late ?? (isLate ? sinceCall() : 0);
     return {
       late,
       ...(late > 0 && { after: before?.after ?? history.revision }),
@@ -244,10 +246,6 @@ export abstract class Requests implements Engine {
       this.host.delivers();
       step.settle(result);
     });
-  }
-
-  get #takenAt(): number {
-    return this.host.attempt.state.takenAt ?? this.host.world.clock.now();
   }
 
   #add(step: Step): Promise<unknown> {
