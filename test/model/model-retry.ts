@@ -9,6 +9,9 @@ export const errorOf = ({ outcome }: Fact): unknown =>
 const causes = (error: unknown): unknown[] =>
   error instanceof Error ? [error, ...causes(error.cause)] : [];
 
+const hasCollectedFailures = ({ outcome }: Fact): boolean =>
+  outcome !== undefined && "value" in outcome && Object(outcome.value).failed > 0;
+
 export function forget(facts: readonly Fact[], ending: Ending): void {
   const fatal = causes(ending.state === "failed" ? ending.error : undefined);
   const handled = facts
@@ -23,6 +26,7 @@ export function forget(facts: readonly Fact[], ending: Ending): void {
   const forgotten = facts.filter((fact) => {
     if (stillLost(fact)) return false;
     if (fact.winner) return reopened(fact);
+    if (hasCollectedFailures(fact)) return true;
     // A deadline that was never delivered is set again, to the same time.
     return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.place === undefined);
   });

@@ -70,10 +70,13 @@ export interface Context {
 const CONTEXT = new AsyncLocalStorage<Context>();
 let users = 0;
 
-/** Keeps contexts available until the returned function is called. */
+/** Keeps contexts available until the returned function is called, once or more. */
 export function useContexts(): () => void {
+  let isReleased = false;
   users += 1;
   return () => {
+    if (isReleased) return;
+    isReleased = true;
     users -= 1;
     if (users === 0) CONTEXT.disable();
   };

@@ -14,10 +14,13 @@ import {
 } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Requests } from "../engine/requests.ts";
-import { runIn, type Scope } from "../engine/scope.ts";
+import { runIn, type Scope, useContexts } from "../engine/scope.ts";
 import { type Result, Step, type StepSeed } from "../engine/step.ts";
 import { listenTo } from "../heuristics/awaited.ts";
 import { cancelTasks } from "./cancel-tasks.ts";
+
+/** How long a loser may continue with I/O of its own after the end of its handler. */
+const UNWIND_MS_MAX = 60_000;
 
 interface Branch {
   readonly name: string;
@@ -128,7 +131,20 @@ class RaceStep extends Step {
       for (const step of scope?.steps ?? []) this.engine.abandon(step);
     }
     super.settle(result);
-    if (stored) this.#cancelLosers(stored);
+    if (!stored) return;
+    this.#cancelLosers(stored);
+    this.#unwindLosers();
+  }
+
+  /** A loser's later steps must reject even if the handler has ended, or its `finally` never runs. */
+  #unwindLosers(): void {
+    const parts = this.#losers.flatMap(({ scope, result, part }) =>
+      scope && !result ? [part] : [],
+    );
+    if (parts.length === 0) return;
+    const release = useContexts();
+    const cancel = this.engine.host.world.clock.after(UNWIND_MS_MAX, release);
+    Promise.allSettled(parts).then(cancel).then(release);
   }
 
   get #losers(): readonly Branch[] {
