@@ -62,6 +62,19 @@ export const systemClock: Clock = {
   },
 };
 
+/**
+ * The real clock, with the timers that were in place when this module was loaded. It keeps working
+ * when a test turns on fake timers, and its timers keep the process alive.
+ */
+export const unfakedClock: Clock = ((after, cancel, immediately) => ({
+  ...systemClock,
+  after: (ms, action) => {
+    const timer = after(action, Math.max(0, ms));
+    return () => cancel(timer);
+  },
+  nextTurn: (action) => void immediately(action),
+}))(setTimeout, clearTimeout, setImmediate);
+
 /** Resolves in the next turn of the event loop. */
 export function nextTurn(clock: Pick<Clock, "nextTurn">): Promise<void> {
   return new Promise((resolve) => clock.nextTurn(resolve));

@@ -42,7 +42,7 @@ import {
   leftOut,
   nextStep,
   runsInTheWay,
-  type Step,
+  type ScheduleStep,
 } from "../schedule/next-step.ts";
 import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { advancePart, callOf, joinPart, runPart } from "../schedule/run-part.ts";
@@ -213,7 +213,7 @@ class Ticker implements ActingSink {
   /** `undefined` if a middleware refused. */
   async #enqueue(
     stored: StoredSchedule,
-    { next, run }: Step & { kind: "run" },
+    { next, run }: ScheduleStep & { kind: "run" },
     signal: AbortSignal,
   ): Promise<PartResult | undefined> {
     const { middleware = [], clock } = this.#world;
@@ -253,7 +253,7 @@ class Ticker implements ActingSink {
    */
   async #refused(
     stored: StoredSchedule,
-    step: Step,
+    step: ScheduleStep,
     { reads }: PartResult,
   ): Promise<Followed | undefined> {
     const { name } = stored;
@@ -275,7 +275,7 @@ class Ticker implements ActingSink {
 
   async #claimed(
     stored: StoredSchedule,
-    run: Step & { kind: "run" },
+    run: ScheduleStep & { kind: "run" },
     claim: Entry,
   ): Promise<Followed | undefined> {
     const now = this.#world.clock.now();
@@ -318,7 +318,7 @@ class Ticker implements ActingSink {
     return gone;
   }
 
-  #tell(schedule: string, step: Step): void {
+  #tell(schedule: string, step: ScheduleStep): void {
     if (step.kind === "run") {
       const { tick, id } = step.run;
       const lateMs = this.#world.clock.now() - tick;

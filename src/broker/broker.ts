@@ -15,6 +15,7 @@ import type {
   RedriveOptions,
   RedriveReceipt,
   Reschedule,
+  SignalArguments,
   TaskControl,
 } from "../task/control.ts";
 import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/enqueuer.ts";
@@ -25,7 +26,6 @@ import { parseWith } from "../task/input.ts";
 import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/middleware.ts";
 import { requireId } from "../task/names.ts";
 import { Registry } from "../task/registry.ts";
-import type { SendSignalOptions, Signal } from "../task/steps.ts";
 import { inputOf } from "../task/task-payloads.ts";
 import type { StoredTask } from "../task/task-reader.ts";
 import { Consumer, type TakenTask } from "./consumer.ts";
@@ -259,12 +259,7 @@ export class Broker implements TaskControl {
    *
    * @throws TaskNotFoundError, TaskEndedError, NotJsonError or PayloadTooLargeError.
    */
-  async signal(
-    id: string,
-    signal: Signal | string,
-    value?: unknown,
-    options: SendSignalOptions = {},
-  ): Promise<Revision> {
+  async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {
     const sent = signalOf(signal, value, options, this.#payloadBytesMax);
     return sendSignal(this.#store, this.#world.clock, this.#nextSequence, requireId(id), sent);
   }

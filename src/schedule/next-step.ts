@@ -24,7 +24,7 @@ const MISSED_COUNTED_MAX = 1_000;
 export type SkipReason = "missed" | "overlap" | "buffer-full" | "replaced" | ClaimKind;
 
 /** One step; `next` is the record after it. */
-export type Step =
+export type ScheduleStep =
   | { readonly kind: "run"; readonly next: ScheduleRecord; readonly run: RunRecord }
   | {
       readonly kind: "advance";
@@ -61,7 +61,7 @@ export function nextStep(
   record: ScheduleRecord,
   runs: readonly RunNow[],
   now: number,
-): Step | undefined {
+): ScheduleStep | undefined {
   if (record.paused) return undefined;
   const known = { ...record, runs: runs.map(runRecord) };
   const [first, ...others] = record.buffered;
@@ -86,14 +86,14 @@ function caughtUpFrom({ definition }: ScheduleRecord, tick: number, now: number)
   return Math.min(onTime, now - catchUp);
 }
 
-function skipMissed(record: ScheduleRecord, tick: number, from: number): Step {
+function skipMissed(record: ScheduleRecord, tick: number, from: number): ScheduleStep {
   const skipped = ticksFrom(record.definition.rhythm, tick, from, MISSED_COUNTED_MAX);
   const after = { ...advanced(record, from - 1), reckonedAt: from - 1 };
   const next = { ...after, skipped: record.skipped + skipped.length };
   return { kind: "advance", next, skipped, why: "missed" };
 }
 
-function overlapped(record: ScheduleRecord, tick: number): Step {
+function overlapped(record: ScheduleRecord, tick: number): ScheduleStep {
   const { buffered } = record;
   switch (record.definition.overlap) {
     case "bufferOne":
@@ -112,12 +112,12 @@ function buffer(
   record: ScheduleRecord,
   buffered: readonly number[],
   replaced: readonly number[] = [],
-): Step {
+): ScheduleStep {
   const next = { ...record, buffered, skipped: record.skipped + replaced.length };
   return { kind: "advance", next, skipped: replaced, why: "replaced" };
 }
 
-function skip(record: ScheduleRecord, tick: number, why: SkipReason): Step {
+function skip(record: ScheduleRecord, tick: number, why: SkipReason): ScheduleStep {
   return {
     kind: "advance",
     next: { ...record, skipped: record.skipped + 1 },
@@ -129,14 +129,14 @@ function skip(record: ScheduleRecord, tick: number, why: SkipReason): Step {
 /** The step in place of a run whose claim another task has. It creates no task. */
 export function leftOut(
   { runs, fired, skipped }: ScheduleRecord,
-  { next, run }: Step & { kind: "run" },
-): Step & { kind: "advance" } {
+  { next, run }: ScheduleStep & { kind: "run" },
+): ScheduleStep & { kind: "advance" } {
   const record = { ...next, runs, fired, skipped: skipped + 1 };
   const why = claimOfRuns(next.definition)?.kind ?? "unique";
   return { kind: "advance", next: record, skipped: [run.tick], why };
 }
 
-function runOf(name: string, record: ScheduleRecord, tick: number): Step {
+function runOf(name: string, record: ScheduleRecord, tick: number): ScheduleStep {
   const run = { tick, id: tickId(name, tick) };
   return { kind: "run", next: withRun(record, run), run };
 }

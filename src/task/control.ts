@@ -74,12 +74,15 @@ export interface TaskControl {
   /** See `TaskHandle.edit`. */
   edit(id: string, input: unknown): Promise<Revision>;
   /** See `TaskHandle.signal`. */
-  signal(
-    id: string,
-    signal: Signal | string,
-    value?: unknown,
-    options?: SendSignalOptions,
-  ): Promise<Revision>;
+  signal(...sent: SignalArguments): Promise<Revision>;
   /** See `TaskHandle.retry`. */
   retry(id: string, options?: RedriveOptions): Promise<RedriveReceipt>;
 }
+
+/** What sending a signal to a task takes. */
+export type SignalArguments = [
+  id: string,
+  signal: Signal | string,
+  value?: unknown,
+  options?: SendSignalOptions,
+];

@@ -1,5 +1,5 @@
 /** The names of steps and signals, and what is derived from them. */
-import { createHash } from "node:crypto";
+import { digestOf } from "../base/digest.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
 import type { SpecRecord } from "./records.ts";
@@ -11,6 +11,7 @@ const NAME_LENGTH_MAX = 1_000;
 const PLAIN = /^[A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99}$/;
 /** How much of any other name stays readable in its key. */
 const READABLE_MAX = 30;
+const HASH_LENGTH = 20;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a signal. */
 export function requireSignalName(name: unknown): string {
@@ -35,12 +36,7 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
   const isInId = kind === "task" || kind === "tasks";
   if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
   const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
-  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name)}`;
-}
-
-/** 80 bits of a hash of a JSON value, as hexadecimal digits. */
-export function digestOf(value: unknown): string {
-  return sha256(value).slice(0, 20);
+  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
 }
 
 /**
@@ -48,10 +44,6 @@ export function digestOf(value: unknown): string {
  * or retried with another input, has other steps and so other ids.
  */
 export function idOfFunction({ id, createdAt, sequence, input }: SpecRecord, key: string): string {
-  const hex = sha256([id, createdAt, sequence, input, key]);
-  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, "$1-$2-8$3-8$4-$5");
-}
-
-function sha256(value: unknown): string {
-  return createHash("sha256").update(JSON.stringify(value)).digest("hex");
+  const hex = digestOf([id, createdAt, sequence, input, key]);
+  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
 }

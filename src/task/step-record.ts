@@ -157,14 +157,14 @@ export interface PassedSteps {
 }
 
 /** The recorded steps of a task by name, as of one revision. */
-export interface Journal {
+export interface StoredSteps {
   readonly steps: ReadonlyMap<string, Remembered>;
   readonly passed: PassedSteps;
   readonly revision: Revision;
 }
 
 /** Reads the recorded steps of a task, now or as of a revision. */
-export async function readJournal(store: Store, id: string, at?: Revision): Promise<Journal> {
+export async function readJournal(store: Store, id: string, at?: Revision): Promise<StoredSteps> {
   const { steps, revision } = await readRange(store, stepRange(id), at);
   return { steps, passed: takePassed(steps), revision };
 }
@@ -174,7 +174,7 @@ export function readRaces(
   store: Store,
   id: string,
   at?: Revision,
-): Promise<Omit<Journal, "passed">> {
+): Promise<Omit<StoredSteps, "passed">> {
   return readRange(store, racesRange(id), at);
 }
 

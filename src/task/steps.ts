@@ -160,8 +160,8 @@ export interface TaskSteps {
     parts: Parts,
   ): Promise<{ -readonly [Part in keyof Parts]: Awaited<Parts[Part]> }>;
   /**
-   * Calls all functions, and returns the name and value of the first one to settle. The steps of the
-   * others stop, however deeply they are nested, and reject with a `ScopeClosedError`.
+   * Calls all functions, and returns the name and value of the first one to settle. The steps of
+   * the others stop, however deeply they are nested, and reject with a `ScopeClosedError`.
    */
   race<Branches extends Readonly<Record<string, () => unknown>>>(
     branches: Branches,

@@ -6,7 +6,7 @@ import { failureOf } from "../task/failure.ts";
 import type { Position } from "../task/step-record.ts";
 import { StepFailedError } from "../task/steps.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
-import { type Result, Step, type StepSeed } from "../worker/steps/engine/step.ts";
+import type { Result, Step, StepWork } from "../worker/steps/engine/step.ts";
 
 const MISSING: Readonly<Record<string, string>> = {
   signal: "a signal, which nobody sends here",
@@ -15,17 +15,22 @@ const MISSING: Readonly<Record<string, string>> = {
 };
 
 /** A step that ends as soon as its result is computed, before any timer. */
-class GivenStep extends Step {
+class GivenWork implements StepWork {
+  readonly step: Step;
   readonly kind = "function";
   #compute: (() => Promise<unknown>) | undefined;
   #result: Result = { value: undefined };
 
+  constructor(step: Step) {
+    this.step = step;
+  }
+
   /** Lets it end with what `compute` returns, once `input` has resolved. */
-  give(input: unknown, compute: (input: never) => Promise<unknown>): this {
+  give(input: unknown, compute: (input: never) => Promise<unknown>): void {
     const ready = (take: () => Promise<unknown>) => {
       this.#compute = take;
-      this.state = { is: "ready" };
-      this.engine.ring();
+      this.step.state = { is: "ready" };
+      this.step.engine.loop.ring();
     };
     if (!(input instanceof Promise)) ready(() => compute(input as never));
     else {
@@ -34,24 +39,23 @@ class GivenStep extends Step {
         (error) => ready(() => Promise.reject(error)),
       );
     }
-    return this;
   }
 
-  override start(): void {
-    this.state = { is: "working" };
-    this.engine.during(async () => {
+  start(): void {
+    this.step.state = { is: "working" };
+    this.step.engine.loop.during(async () => {
       this.#result = await (this.#compute as () => Promise<unknown>)().then(
         (value) => ({ value }),
         (error) => ({ error }),
       );
-      this.state = { is: "arrived", revision: 1, time: 0 };
+      this.step.state = { is: "arrived", revision: 1, time: 0 };
     });
   }
 
-  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
-    const time = this.engine.host.world.clock.now();
+  async record(_cause: unknown, position: Position | undefined): Promise<void> {
+    const time = this.step.engine.host.world.clock.now();
     const event = { position: position as Position, revision: 1, time, result: this.#result };
-    this.state = { is: "ended", ...event };
+    this.step.state = { is: "ended", ...event };
   }
 }
 
@@ -59,14 +63,14 @@ class GivenStep extends Step {
 export class GivenSteps {
   readonly #steps: Readonly<Record<string, unknown>>;
   /** Steps that do not end by themselves, with their kinds. */
-  readonly #open = new Map<GivenStep, string>();
+  readonly #open = new Map<GivenWork, string>();
 
   constructor(steps: Readonly<Record<string, unknown>>) {
     this.#steps = steps;
   }
 
-  readonly substitute: Substitute = (seed: StepSeed, input, create) => {
-    const { name, facts } = seed;
+  readonly substitute: Substitute = (step: Step, input, create) => {
+    const { name, facts } = step;
     const { kind } = facts;
     const isGiven = Object.hasOwn(this.#steps, name);
     const given = this.#steps[name];
@@ -75,21 +79,22 @@ export class GivenSteps {
     const real = kind === "task" ? undefined : create();
     const neverComes = kind === "signal" && given === undefined;
     if (isGiven && neverComes && real?.timer) return real;
-    const step = new GivenStep(seed);
-    if (!isGiven || neverComes) this.#open.set(step, kind);
-    else if (kind === "tasks") step.give(input, (call) => resultsOf(name, given, call));
-    else step.give(input, (value) => resultOf(name, given, value));
-    return step;
+    const work = new GivenWork(step);
+    if (!isGiven || neverComes) this.#open.set(work, kind);
+    else if (kind === "tasks") work.give(input, (call) => resultsOf(name, given, call));
+    else work.give(input, (value) => resultOf(name, given, value));
+    return work;
   };
 
   /** Called when nothing else can happen. @throws InvalidOptionsError naming the missing result. */
   readonly stuck = (): void => {
     const awaited = [...this.#open].filter(
-      ([{ interest, state }]) => interest === "awaited" && state.is === "blocked",
+      ([{ step }]) => step.interest === "awaited" && step.state.is === "blocked",
     );
-    const [silent] = awaited.find(([{ name }]) => Object.hasOwn(this.#steps, name)) ?? [];
+    const [silent] = awaited.find(([{ step }]) => Object.hasOwn(this.#steps, step.name)) ?? [];
     if (silent) return void silent.give(undefined, async () => undefined);
-    const [{ name = "" } = {}, kind = ""] = awaited[0] ?? [];
+    const [work, kind = ""] = awaited[0] ?? [];
+    const name = work?.step.name;
     const names = Object.keys(this.#steps).join(", ") || "none";
     throw new InvalidOptionsError(
       `The handler waits for the step ${name}, ${MISSING[kind]}. Give runHandler its result, as ` +

@@ -1,11 +1,11 @@
-import type { Clock } from "../base/clock.ts";
+import { type Clock, systemClock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { parseWith } from "../task/input.ts";
 import { runTask } from "../task/run-task.ts";
+import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
-import { runStandalone } from "../worker/steps/standalone.ts";
 import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 
@@ -52,7 +52,7 @@ export async function runHandler(
   const given = new GivenSteps(steps);
   const alone = {
     task,
-    spec: { ...place, input: own, createdAt: Date.now() },
+    spec: { ...place, input: own, createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,

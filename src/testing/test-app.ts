@@ -215,7 +215,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   }
 }
 
-/** Handlers are replayed after each step, as they may be anywhere else, unless they stay `awake`. */
+/** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */
 async function startWorker(app: App, given: TestAppOptions["worker"] = {}): Promise<void> {
   if (given === false || app.registry.names.length === 0) return;
   const options = { awake: 0, ...given, [REHEARSAL]: rehearsal(!given.awake) };

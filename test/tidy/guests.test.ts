@@ -63,7 +63,14 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   backend: ["task-history", "task-pages"],
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-errors"],
-  worker: ["waiting-kinds"],
+  worker: [
+    "run/standalone",
+    "steps/engine/methods",
+    "steps/engine/scope",
+    "steps/engine/step",
+    "steps/rehearsal",
+    "waiting-kinds",
+  ],
   beat: ["beat-view", "written-ahead"],
 };
 

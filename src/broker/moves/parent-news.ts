@@ -54,7 +54,7 @@ export interface ParentNews {
   readonly writes: readonly Write[];
 }
 
-/** What the end of step `id` with state `to` adds for its parent. `refills`: it makes room in a map. */
+/** What the end of step `id` adds for its parent. `refills`: it makes room in a map. */
 export function parentNews(
   id: string,
   to: StateRecord,

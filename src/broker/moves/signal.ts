@@ -11,6 +11,7 @@
  * mail, so Beat checks from time to time whether the mail is still needed.
  */
 import type { Clock } from "../../base/clock.ts";
+import { digestOf } from "../../base/digest.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { IdSource } from "../../base/ids.ts";
 import { requireKnownKeys, shown } from "../../base/options.ts";
@@ -28,7 +29,7 @@ import type { MailRecord } from "../../task/mail.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/ready-keys.ts";
 import { isFinal } from "../../task/state.ts";
 import { bellKey, mailKey, mailRange, sentKey } from "../../task/step-keys.ts";
-import { digestOf, requireSignalName } from "../../task/step-names.ts";
+import { requireSignalName } from "../../task/step-names.ts";
 import type { SendSignalOptions, Signal } from "../../task/steps.ts";
 import { inputOf } from "../../task/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/task-reader.ts";

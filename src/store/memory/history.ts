@@ -17,7 +17,7 @@ const BATCH_EVENTS_MAX = 1_000;
  * The newest entries are kept separately, so that reading them never visits deleted ones. Revisions
  * have no gaps, so a revision's place in the log is arithmetic.
  */
-export class History {
+export class MemoryHistory {
   #revision: Revision = FIRST_REVISION;
   #compacted: Revision = 0;
   readonly #newest = new OrderedMap<Entry>();

@@ -14,7 +14,7 @@ import type {
   Store,
   WatchBatch,
 } from "../store.ts";
-import { History } from "./history.ts";
+import { MemoryHistory } from "./history.ts";
 import { LeaseBook } from "./lease-book.ts";
 import { MemoryStore } from "./memory-store.ts";
 
@@ -34,7 +34,7 @@ export interface MemoryStorageOptions {
  * the same way. The data live in this thread only and end with it.
  */
 export class MemoryStorage {
-  readonly #history = new History();
+  readonly #history = new MemoryHistory();
   readonly #leases: LeaseBook;
   readonly #listeners = new Set<ChangeListener>();
 

@@ -9,6 +9,7 @@ import type { TaskSteps } from "../../task/steps.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import type { HandlerOutput } from "./handler-output.ts";
 
 /**
  * The context that the handler of one attempt gets. Its members are created when they are first
@@ -66,8 +67,8 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
-  get #output(): AttemptRun | undefined {
-    return this.#isOver && this.#prefix === "" ? undefined : this.#run;
+  get #output(): HandlerOutput | undefined {
+    return this.#isOver && this.#prefix === "" ? undefined : this.#run.output;
   }
 
   get worker(): string {

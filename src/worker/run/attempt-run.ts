@@ -8,9 +8,8 @@ import { type Attempt, type HeldAttempt, withSteps } from "../../task/attempt.ts
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import { stepInBatch } from "../../task/batch.ts";
 import type { AbortReason } from "../../task/failure.ts";
-import { readLogRecords, requireLogText } from "../../task/log.ts";
 import type { AttemptReport } from "../../task/middleware.ts";
-import type { CancelRecord, LogRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
+import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
 import type { RegisteredTask } from "../../task/task.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
@@ -18,10 +17,8 @@ import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import type { Seat } from "../take/seat.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
-import { LogWriter } from "./log-writer.ts";
-import { ProgressReporter } from "./progress-reporter.ts";
+import { HandlerOutput } from "./handler-output.ts";
 import type { Suspicion } from "./strays.ts";
-import { Told } from "./told.ts";
 
 /** Dependencies of an {@link AttemptRun}. */
 export interface AttemptRunWorld {
@@ -83,8 +80,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   readonly #events: AttemptRunEvents;
   readonly #abort = new AttemptAbort();
   #agent: string | undefined;
-  #progress: ProgressReporter | undefined;
-  #log: LogWriter | undefined;
+  #output: HandlerOutput | undefined;
   #steps: AttemptSteps | undefined;
   /** Whether all steps that are tasks have ended; known after {@link close}. */
   stepsEnded = false;
@@ -94,7 +90,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   #closed = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
-  #told: Told | undefined;
   #handlerDone: Deferred<void> | undefined;
   #cut: ((outcome: Outcome) => void) | undefined;
 
@@ -118,72 +113,30 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.isCalling = true;
   }
 
-  /** Writes the progress that the handler reports. */
-  get progress(): ProgressReporter {
-    const { store, world } = this.#with;
-    if (!this.#progress) {
-      const stale = () => this.lose("progress");
-      this.#progress = new ProgressReporter(store, world, this, stale);
-      if (this.#closed) this.#progress.close();
+  /** The handler's log and progress. */
+  get output(): HandlerOutput {
+    if (!this.#output) {
+      this.#output = new HandlerOutput(this.#with, this);
+      if (this.#closed) this.#output.closeProgress();
     }
-    return this.#progress;
+    return this.#output;
   }
 
   /** Notes which agent has the task. Readers see it if the call lasts, and in the outcome. */
   calledAt(agent: string): void {
     if (this.#closed) return;
     this.#agent = agent;
-    this.progress.calledAt(agent);
-  }
-
-  /** Adds text to the task's log. */
-  log(text: string): void {
-    requireLogText(text);
-    if (this.#closed || this.#isTold()) return;
-    const events = { stale: () => this.lose("log"), told: () => this.#toldInLog() };
-    this.#log ??= new LogWriter({ ...this.#with, ...events }, this);
-    this.#log.add(text);
-  }
-
-  /** Takes a report of progress by the handler; see `TaskContext.progress`. */
-  report(percent: number, detail: unknown): void {
-    this.progress.set(percent, detail, this.#isReported());
-  }
-
-  /** Takes a report relative to the last one; see `TaskContext.advance`. */
-  advance(delta: number, detail: unknown): void {
-    this.progress.advance(delta, detail, this.#isReported());
-  }
-
-  /** Whether the handler repeats what it wrote in an earlier call. */
-  #isTold(): boolean {
-    // A function is called only when it has something new to do, and each input of a chunk once.
-    if (this.workflow?.call || this.spec?.chunk) return false;
-    this.#told ??= new Told(this.attempt.state);
-    return this.#told.repeats(this.workflow?.history.revision ?? 0);
-  }
-
-  /** The same for progress. A crash loses the count of reports, but not how far the handler was. */
-  #isReported(): boolean {
-    const { call, history } = this.workflow ?? {};
-    return this.#isTold() || (!call && history?.isReplaying === true);
-  }
-
-  #toldInLog(): LogRecord["told"] {
-    if (!this.workflow || !this.#told) return undefined;
-    const { history, journal } = this.workflow;
-    const { told = 0, toldAt = 0 } = this.#told.upTo(history.revision) ?? {};
-    return { told, toldAt, generation: journal.generation };
+    this.output.progress.calledAt(agent);
   }
 
   /** Reads what earlier attempts have recorded, before the handler is called. */
   async recall(): Promise<void> {
     const { journal } = this.steps;
-    const { id, state } = this.attempt;
-    const readLog = () => journal.patiently(() => readLogRecords(this.#with.store, id));
-    const [log] = await Promise.all([state.logged && state.steps ? readLog() : [], journal.load()]);
-    this.#told = new Told(state);
-    this.#told.recall(log, journal.generation);
+    const { logged, steps } = this.attempt.state;
+    await Promise.all([
+      journal.load(),
+      logged && steps && journal.patiently(() => this.output.recall()),
+    ]);
   }
 
   /** The steps of the attempt. */
@@ -203,7 +156,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   beginWorkflow(prefix: string, isOver: boolean): Workflow {
     const workflow = this.steps.begin(prefix, isOver);
     if (isOver) return workflow;
-    this.#log?.touch();
+    this.#output?.usesSteps();
     if (this.#closed) this.#abandon(workflow);
     return workflow;
   }
@@ -211,8 +164,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** In tests: abandons the call of the handler, which is then called again. */
   replays(): void {
     const { history } = this.steps.endCall(true) as Workflow;
-    this.#told?.again(history.revision);
-    this.#progress?.again();
+    this.#output?.again(history.revision);
   }
 
   /**
@@ -232,12 +184,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * false if it does not count, because the handler reports its progress itself.
    */
   stepsAt(percent: number, goesOn: boolean): boolean {
-    return this.progress.setBySteps(percent, goesOn);
+    return this.output.progress.setBySteps(percent, goesOn);
   }
 
   /** The handler is about to receive an event. */
   delivers(): void {
-    this.#told?.delivers();
+    this.#output?.delivers();
   }
 
   /** Starts the time limits afresh, or stops them while the handler waits for steps. */
@@ -261,13 +213,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * steps, what the next call need not write again, and which agent had the task.
    */
   ending(): Attempt {
-    const { attempt, workflow } = this;
-    const told = workflow && this.#told?.upTo(workflow.history.revision);
-    if (!this.#log && !this.#keeps && !told && this.#agent === undefined) return attempt;
-    const logged = this.#log && { logged: 1 as const };
+    const { attempt } = this;
+    const output = this.#output?.facts;
+    if (!output && !this.#keeps && this.#agent === undefined) return attempt;
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
     const steps = this.#keeps ? withSteps(attempt) : undefined;
-    return { ...attempt, state: { ...attempt.state, ...logged, ...agent, ...steps, ...told } };
+    return { ...attempt, state: { ...attempt.state, ...output, ...agent, ...steps } };
   }
 
   /**
@@ -276,29 +227,26 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    */
   close(outcome: Outcome): readonly Write[] | Promise<readonly Write[]> {
     this.#closed = true;
-    const progress = this.#progress?.close() ?? [];
+    const progress = this.#output?.closeProgress() ?? [];
     if (this.#steps) return this.#closeSteps(this.#steps, outcome, progress);
-    return this.#log ? this.#log.close().then((log) => [...progress, ...log]) : progress;
+    return this.#output?.closeLog(false)?.then((log) => [...progress, ...log]) ?? progress;
   }
 
   async #closeSteps(steps: AttemptSteps, outcome: Outcome, progress: readonly Write[]) {
     const { workflow } = steps;
     if (workflow) this.#abandon(workflow);
-    if (workflow?.isWorking) this.abort("cancelled");
+    if (workflow?.loop.isWorking) this.abort("cancelled");
     const kept = await steps.close(outcome);
     await this.#marking;
     this.stepsEnded = steps.journal.areTasksOver;
     this.#keeps = kept.length > 0;
-    if (workflow && !["asleep", "released", "succeeded"].includes(outcome.kind)) {
-      this.#told?.failed();
-      this.#log?.touch();
-    }
-    return [...progress, ...((await this.#log?.close()) ?? []), ...kept];
+    const hasFailed = !["asleep", "released", "succeeded"].includes(outcome.kind);
+    return [...progress, ...((await this.#output?.closeLog(hasFailed)) ?? []), ...kept];
   }
 
   /** The handler counts as ended once it waits for a step, because that never continues. */
   #abandon(workflow: Workflow): void {
-    workflow.left.then(() => this.#ended());
+    workflow.loop.left.then(() => this.#ended());
     workflow.close(false);
   }
 
@@ -332,7 +280,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
       const ended = () => {
         this.#ended();
         // If its task went to sleep meanwhile, the handler was left behind too early.
-        if (this.workflow?.isClosed) this.workflow.stir();
+        if (this.workflow?.isClosed) this.workflow.loop.stir();
       };
       handler().then(
         (outcome) => {
@@ -350,7 +298,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether its code does something, rather than to wait for a step or for its batch. */
   get isActive(): boolean {
     if (this.handlerEnded || this.batch?.gathers) return false;
-    return !this.workflow?.rests || this.#steps?.rehearsed?.call.doesIo === true;
+    return !this.workflow?.loop.rests || this.#steps?.rehearsed?.call.doesIo === true;
   }
 
   /** Resolves when the handler has ended or was abandoned at a step. */
@@ -368,7 +316,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   #ended(): void {
     // A function that continues after its timeout keeps the permits, like a handler that does.
-    const zombies = this.workflow?.zombies;
+    const zombies = this.workflow?.loop.zombies;
     if (zombies) return void zombies.then(() => this.#ended());
     this.handlerEnded = true;
     this.#handlerDone?.resolve();
@@ -376,7 +324,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   end(outcome: Outcome): void {
-    if (this.workflow?.rests) this.#ended();
+    if (this.workflow?.loop.rests) this.#ended();
     this.#cut?.(this.#steps?.chunk?.cut(outcome) ?? outcome);
   }
 

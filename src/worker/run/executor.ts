@@ -70,16 +70,10 @@ import { callHandler, checkedInput } from "./call-handler.ts";
 import { resultOfLast } from "./last-step.ts";
 import { LeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
-import { isCanvas, patienceOf } from "./patience.ts";
+import { patienceOf, playsCanvas } from "./patience.ts";
 import { Suspicion } from "./strays.ts";
-import {
-  judgedNow,
-  retryAtVerdict,
-  snoozeVerdict,
-  stepVerdict,
-  totalTimeoutVerdict,
-  verdictOf,
-} from "./verdict.ts";
+import { stepOutcome, unfinished } from "./unfinished.ts";
+import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from "./verdict.ts";
 
 /** Dependencies of an {@link Executor}. */
 export interface ExecutorWorld
@@ -145,7 +139,7 @@ export class Executor {
     try {
       const outcome = await this.#decide(run);
       run.stopTimers();
-      if (outcome.kind === "asleep" && !isCanvas(attempt)) this.leftBehind.note(attempt);
+      if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.leftBehind.note(attempt);
       if (run.handlerEnded) seat.leave();
       else if (run.kill) this.#kill(run, seat);
       else if (this.#becomesZombie(run)) seat.leave();
@@ -235,12 +229,7 @@ export class Executor {
       patienceMs: patienceOf(run, this.#with),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.leftBehind.wake(run.attempt, awakeMs),
-      verdict: (end, tries, retry) => {
-        const timedOut = run.aborted === "timeout" && !run.overall;
-        if (run.aborted !== undefined && !timedOut) return this.#unfinished(run, end);
-        const judged = { ...judgedNow(run, this.#with), step: { tries, retry } };
-        return stepVerdict(judged, end, timedOut && run.spec?.chunk === true);
-      },
+      verdict: (end, tries, retry) => stepOutcome(run, this.#with, end, { tries, retry }),
     });
   }
 
@@ -261,7 +250,7 @@ export class Executor {
     const begin = this.#with.middleware.length === 0 ? this.#attempt : this.#surrounded;
     const together = async (batch: TaskBatch) => {
       if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
-      return run.aborted ? this.#unfinished(run, run.signal.reason) : begin.call(this, run);
+      return run.aborted ? unfinished(run, this.#with, run.signal.reason) : begin.call(this, run);
     };
     if (!run.aborted) {
       const { batch } = run;
@@ -292,7 +281,7 @@ export class Executor {
       const attempt = () => this.#attempt(run, context);
       return await aroundAttempt(middleware, context, attempt, promise, pass);
     } catch (error) {
-      return this.#unfinished(run, error);
+      return unfinished(run, this.#with, error);
     }
   }
 
@@ -312,7 +301,7 @@ export class Executor {
       const last = goesOn ? await resultOfLast(run, task, spec, this.#with) : undefined;
       if (goesOn && !last) await run.recall();
       // An abort that came while the spec was read must keep the handler from starting.
-      if (run.aborted) return this.#unfinished(run, run.signal.reason);
+      if (run.aborted) return unfinished(run, this.#with, run.signal.reason);
       if (isOver(spec, world.clock)) return totalTimeoutVerdict(judged());
       if (startsLate(run.attempt, this.#with)) return { kind: "released" };
       if (last) return { kind: "succeeded", result: resultOf(spec.name, last.result, max) };
@@ -333,7 +322,7 @@ export class Executor {
     } catch (error) {
       const { store, world } = this.#with;
       if (run.spec?.limits) await pauseLimit(store, world, run.spec, error);
-      const outcome = this.#unfinished(run, run.workflow?.misuse ?? error);
+      const outcome = unfinished(run, this.#with, run.workflow?.misuse ?? error);
       if (outcome.kind === "failed") run.workflow?.failedBy(error);
       return outcome;
     }
@@ -343,13 +332,6 @@ export class Executor {
     const { world, settings } = this.#with;
     const { record } = settings.of(run.attempt.position.queue);
     armLimits(run, world, record, () => judgedNow(run, this.#with));
-  }
-
-  #unfinished(run: AttemptRun, thrown: unknown): Outcome {
-    if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
-    if (run.wish) return { kind: "cancelled", cancel: cancelFacts(run.wish) };
-    if (run.overall) return totalTimeoutVerdict(judgedNow(run, this.#with));
-    return verdictOf(judgedNow(run, this.#with), thrown, run.aborted === "timeout");
   }
 
   /** Kills a handler whose attempt is over; its slot is free when it has ended. */
@@ -404,6 +386,3 @@ export class Executor {
     publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#with.worker, what });
   }
 }
-
-/** Reasons to stop a handler after which its task is given back as if it had not started. */
-const GIVEN_BACK: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);

@@ -22,11 +22,11 @@ export function patienceOf(
   const isCounted = concurrency !== undefined || order === "strict";
   const isSingle = position.idle === true || isSuspect(ready);
   const sharesSlot = batch !== undefined || spec?.chunk === true;
-  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || isCanvas(attempt);
+  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || playsCanvas(attempt);
   return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
 }
 
 /** Whether the handler of an attempt is our own code, which plays a canvas. */
-export function isCanvas({ ready }: Attempt): boolean {
+export function playsCanvas({ ready }: Attempt): boolean {
   return kindOf(ready.name) !== ready.name;
 }

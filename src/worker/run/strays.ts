@@ -2,7 +2,7 @@
  * Names the task that caused an unhandled error while workers run in this process.
  *
  * An error from a step is recognized by itself. It belongs to its task and ends no process
- * (`steps/engine/loose-failures.ts`). Any other unhandled error leaves the process in an unknown state,
+ * (`loose-failures.ts`). Any other unhandled error leaves the process in an unknown state,
  * and the program decides what happens: by its own listeners, by `--unhandled-rejections`, or by
  * Node's default, which ends the process. BullMQ does the same, and Temporal ends its thread unless
  * it knows the task. So nothing here keeps a process alive: other rejections are raised again

@@ -14,7 +14,7 @@ import { taskKey } from "../../task/keyspace.ts";
 import type { RetryRecord, SpecRecord } from "../../task/records.ts";
 import { bellKey } from "../../task/step-keys.ts";
 import { pauseLimit } from "../take/pause-limit.ts";
-import type { Host, NewTask, Pause, Started } from "./engine/host.ts";
+import type { NewTask, Pause, Started, StepsHost } from "./engine/host.ts";
 import { Journal } from "./engine/journal.ts";
 import type { Step } from "./engine/step.ts";
 import { TASKS_MAX } from "./engine/waits.ts";
@@ -35,14 +35,14 @@ const TIMER_MS_MAX = 86_400_000;
 const SLACK_MS = 1_000;
 
 /** Hosts the calls of a handler in one attempt. */
-export class AttemptSteps implements Host {
-  readonly store: Host["store"];
-  readonly world: Host["world"];
+export class AttemptSteps implements StepsHost {
+  readonly store: StepsHost["store"];
+  readonly world: StepsHost["world"];
   readonly giveUp: AbortSignal;
-  readonly middleware: Host["middleware"];
+  readonly middleware: StepsHost["middleware"];
   readonly resultBytesMax: number;
   readonly guardsMax: number;
-  readonly nextSequence: Host["nextSequence"];
+  readonly nextSequence: StepsHost["nextSequence"];
   readonly run: StepsRun;
   readonly policy: StepsPolicy;
   readonly journal: Journal;
@@ -81,11 +81,11 @@ export class AttemptSteps implements Host {
     onAbort(run.signal, () => {
       // A function has a time limit of its own.
       if (run.aborted !== "timeout") this.workflow?.abort(run.aborted ?? "cancelled");
-      this.workflow?.ring();
+      this.workflow?.loop.ring();
     });
   }
 
-  get attempt(): Host["attempt"] {
+  get attempt(): StepsHost["attempt"] {
     return this.run.attempt;
   }
 
@@ -93,11 +93,11 @@ export class AttemptSteps implements Host {
     return this.run.spec as SpecRecord;
   }
 
-  get timeout(): Host["timeout"] {
+  get timeout(): StepsHost["timeout"] {
     return this.run.timeout;
   }
 
-  get aborted(): Host["aborted"] {
+  get aborted(): StepsHost["aborted"] {
     return this.run.aborted;
   }
 
@@ -109,7 +109,7 @@ export class AttemptSteps implements Host {
     return this.run.isCalling;
   }
 
-  get cancel(): Host["cancel"] {
+  get cancel(): StepsHost["cancel"] {
     if (this.run.wish) return "own";
     return this.#commits.foundCancel ? "found" : undefined;
   }
@@ -130,7 +130,7 @@ export class AttemptSteps implements Host {
     return workflow;
   }
 
-  /** Ends the current call of the handler, before the next one. Returns its steps, if it had any. */
+  /** Ends the current call of the handler. Returns its steps, if it had any. */
   endCall(continues = false): Workflow | undefined {
     const { workflow } = this;
     this.workflow = undefined;
@@ -284,7 +284,7 @@ export class AttemptSteps implements Host {
     this.#isTired = false;
     const tire = () => {
       this.#isTired = true;
-      this.workflow?.ring();
+      this.workflow?.loop.ring();
     };
     const leave = this.#with.awake.begin({ queue: this.attempt.position.queue, tire });
     this.#endRest = () => {

@@ -95,9 +95,10 @@ export class StepProgress {
 }
 
 /** The sum over all steps, with those that a canvas will still ask for. */
-function tallyOf(asked: Iterable<Step>, spec: SpecRecord | undefined): Step["tally"] {
+function tallyOf(asked: Iterable<Step>, spec: SpecRecord | undefined) {
   const sum = { known: 0, ended: 0, tasks: 0, lists: 0, longest: 1 };
-  for (const { tally, kind } of asked) {
+  for (const { work, kind, hasEnded } of asked) {
+    const tally = work.tally?.() ?? { known: 1, ended: hasEnded ? 1 : 0 };
     sum.known += tally.known;
     sum.ended += tally.ended;
     sum[kind === "tasks" ? "lists" : "tasks"] += 1;

@@ -11,6 +11,7 @@ import type { AbortReason } from "../../../task/failure.ts";
 import type { Middleware } from "../../../task/middleware.ts";
 import type { RetryRecord, SpecRecord, TimeoutRecord } from "../../../task/records.ts";
 import type { Journal, StepFacts } from "./journal.ts";
+import type { Loop } from "./loop.ts";
 import type { Step } from "./step.ts";
 import type { Waits } from "./waits.ts";
 
@@ -48,7 +49,7 @@ export interface Pause {
 }
 
 /** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
-export interface Host extends StepsWorld {
+export interface StepsHost extends StepsWorld {
   readonly attempt: Attempt;
   readonly spec: SpecRecord;
   readonly nextSequence: IdSource;
@@ -90,7 +91,7 @@ export interface Host extends StepsWorld {
   wait(pause: Pause): Promise<boolean>;
   /** If the handler has given up its slot: resolves to whether it has one again. */
   resume(): Promise<boolean> | undefined;
-  /** Called before a new event is delivered. Returns true if the handler is called again instead. */
+  /** Called before an event is delivered. Returns true if the handler is replayed instead. */
   replays?(revision: Revision, isSafe: () => boolean): boolean;
   /** Called before the task sleeps. Resolves to further fields of the outcome. */
   beforeSleep(): Promise<{ readonly share?: number }>;
@@ -104,8 +105,9 @@ export interface Host extends StepsWorld {
 
 /** What a step may use of its workflow. */
 export interface Engine {
-  readonly host: Host;
+  readonly host: StepsHost;
   readonly journal: Journal;
+  readonly loop: Pick<Loop, "stir" | "ring" | "during" | "lingers">;
   /** The steps that are not closed, in the order in which they were requested. */
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */
@@ -114,14 +116,6 @@ export interface Engine {
   whereNow(): Omit<StepFacts, "kind">;
   /** The keys of the steps whose failures an error is, or was caused by. */
   failuresIn(error: unknown): string[];
-  /** Tells the loop that the handler's own code has done something. */
-  stir(): void;
-  /** Lets the loop decide again. */
-  ring(): void;
-  /** Runs work in the background. The handler stays in memory until it has ended. */
-  during(work: () => Promise<void>): void;
-  /** Notes a function that continues after its time was up. */
-  lingers(call: Promise<unknown>): void;
   /** Rejects an open step, because its scope is closed. */
   abandon(step: Step): void;
 }

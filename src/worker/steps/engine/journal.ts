@@ -32,7 +32,7 @@ import {
   type StepRecord,
 } from "../../../task/step-record.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/task-reader.ts";
-import type { Host } from "./host.ts";
+import type { StepsHost } from "./host.ts";
 import { ManualRetry } from "./manual-retry.ts";
 import { START } from "./position.ts";
 
@@ -84,7 +84,7 @@ export class Journal {
   retry: ManualRetry | undefined;
   /** The task has no history, or that has been read. */
   isLoaded: boolean;
-  readonly #host: Host;
+  readonly #host: StepsHost;
   readonly #records = new Map<string, Remembered>();
   /** The same by the prefix of their keys: that of an input of a chunk, otherwise `""`. */
   readonly #byInput = new Map<string, Map<string, Remembered>>();
@@ -95,7 +95,7 @@ export class Journal {
   #passed: PassedSteps = { steps: {} };
   #hasNewFindings = false;
 
-  constructor(host: Host) {
+  constructor(host: StepsHost) {
     this.#host = host;
     this.generation = host.attempt.state.generation ?? 1;
     this.revision = host.attempt.fence;

@@ -18,51 +18,73 @@ import type {
 import type { RegisteredTask } from "../../../task/task.ts";
 import { isTask } from "../../../task/task-module.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
-import { FunctionStep } from "../kinds/function.ts";
+import { FunctionWork } from "../kinds/function.ts";
 import { Races } from "../kinds/race.ts";
-import { type StepSource, TaskStep } from "../kinds/task.ts";
-import { WaitStep } from "../kinds/wait.ts";
-import { MapStep } from "../map/map.ts";
+import { type StepSource, TaskWork } from "../kinds/task.ts";
+import { WaitWork } from "../kinds/wait.ts";
+import { MapWork } from "../map/map.ts";
 import type { StepNature } from "./misuse.ts";
-import type { Requests } from "./requests.ts";
-import type { Step, StepSeed } from "./step.ts";
+import type { Step, StepWork } from "./step.ts";
+import type { Workflow } from "./workflow.ts";
 
 const RUN_OPTIONS = ["as", ...optionsFor("step")];
 const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
 
-/** Creates a step in place of the usual one, or leaves that to `create`. */
-export type Substitute = (seed: StepSeed, input: unknown, create: () => Step) => Step;
+/** Creates the work of a step in place of the usual one, or leaves that to `create`. */
+export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
 
-/** The methods for one call of a handler. `substitute` is for `runHandler`. */
-export function stepMethods(flow: Requests, substitute?: Substitute): TaskSteps {
-  const now = () => flow.host.world.clock.now();
-  const steps = new WeakMap<object, Step>();
-  const stepOf = (part: unknown) => (part instanceof Promise ? steps.get(part) : undefined);
+/** Requests steps, and knows them by their promises. */
+class Requester {
+  readonly races: Races;
+  readonly #flow: Workflow;
+  readonly #substitute: Substitute | undefined;
+  readonly #steps = new WeakMap<object, Step>();
   /** The tasks behind each `ctx.all` that can be the input of another task. */
-  const joins = new WeakMap<object, StepSource>();
-  const races = new Races(flow, stepOf);
-  const request = (
-    name: string,
-    nature: StepNature,
-    create: (seed: StepSeed) => Step,
-    input?: unknown,
-  ) =>
-    flow.request(name, nature, (seed) => {
-      const step = substitute ? substitute(seed, input, () => create(seed)) : create(seed);
-      steps.set(step.promise, step);
-      races.saw(step);
-      return step;
+  readonly #joins = new WeakMap<object, StepSource>();
+
+  constructor(flow: Workflow, substitute: Substitute | undefined) {
+    this.#flow = flow;
+    this.#substitute = substitute;
+    this.races = new Races(flow, this.stepOf);
+  }
+
+  readonly stepOf = (part: unknown): Step | undefined =>
+    part instanceof Promise ? this.#steps.get(part) : undefined;
+
+  request(name: string, nature: StepNature, create: (step: Step) => StepWork, input?: unknown) {
+    return this.#flow.request(name, nature, (step) => {
+      const work = this.#substitute?.(step, input, () => create(step)) ?? create(step);
+      this.#steps.set(step.promise, step);
+      this.races.saw(step);
+      return work;
     }) as Promise<never>;
-  const sourceOf = (input: unknown): StepSource | undefined => {
+  }
+
+  /** Notes the promise of a `ctx.all`. */
+  joined(promise: Promise<unknown>, parts: object): void {
+    const steps = Object.values(parts).map((part) => this.stepOf(part)?.work);
+    if (!steps.every((work) => work instanceof TaskWork)) return;
+    const shape = Array.isArray(parts) ? { list: 1 as const } : { names: Object.keys(parts) };
+    this.#joins.set(promise, { steps, ...shape });
+  }
+
+  /** The tasks behind a promise that is given as an input. */
+  sourceOf(input: unknown): StepSource | undefined {
     if (!(input instanceof Promise)) return undefined;
-    const step = steps.get(input);
-    const source = step instanceof TaskStep ? { steps: [step] } : joins.get(input);
+    const work = this.stepOf(input)?.work;
+    const source = work instanceof TaskWork ? { steps: [work] } : this.#joins.get(input);
     if (source) return source;
     throw new InvalidOptionsError(
       "The input of ctx.run is a promise, and neither one of ctx.run nor of a ctx.all of these. " +
         "Write await before it.",
     );
-  };
+  }
+}
+
+/** The methods for one call of a handler. `substitute` is for `runHandler`. */
+export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps {
+  const now = () => flow.host.world.clock.now();
+  const steps = new Requester(flow, substitute);
   return flow.looseFailures.watch({
     now: () => flow.history.time,
     step: (name, work, options: StepOptions = {}) => {
@@ -71,57 +93,57 @@ export function stepMethods(flow: Requests, substitute?: Substitute): TaskSteps 
       }
       if (typeof work !== "function") throw misused("ctx.step a function after its name", work);
       requireKnownKeys("ctx.step", options, ["retry", "timeout"]);
-      return request(name, { kind: "function" }, (seed) => new FunctionStep(seed, work, options));
+      const create = (step: Step) => new FunctionWork(step, work, options);
+      return steps.request(name, { kind: "function" }, create);
     },
     run: (given: unknown, input?: unknown, options: RunOptions = {}) => {
       const task = withOptions(requireTask("ctx.run", given), options);
       requireKnownKeys("ctx.run", options, RUN_OPTIONS);
       const { as = task.name, ...rest } = options;
-      const create = (seed: StepSeed) => new TaskStep(seed, task, input, rest, sourceOf(input));
-      return request(as, { kind: "task", of: kindOf(task.name) ?? task.name }, create, input);
+      const create = (step: Step) => new TaskWork(step, task, input, rest, steps.sourceOf(input));
+      return steps.request(as, natureOf("task", task), create, input);
     },
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
       if (!isSource(inputs)) throw misused("ctx.map a list or an iterable after the task", inputs);
       requireKnownKeys("ctx.map", options, MAP_OPTIONS);
       // The map waits for steps among its inputs, even if a replay does not read them again.
-      for (const step of Array.isArray(inputs) ? inputs.map(stepOf) : []) {
+      for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
         if (step) step.isInput = true;
       }
       const { as = task.name, ...rest } = options;
-      const create = (seed: StepSeed) => new MapStep(seed, task, inputs, rest);
-      const nature = { kind: "tasks", of: kindOf(task.name) ?? task.name } as const;
-      return request(as, nature, create, { inputs, ...rest });
+      const create = (step: Step) => new MapWork(step, task, inputs, rest);
+      return steps.request(as, natureOf("tasks", task), create, { inputs, ...rest });
     },
     all: (parts) => {
-      const promise = all(parts, stepOf);
-      const tasks = Object.values(parts).map(stepOf);
-      if (tasks.every((step) => step instanceof TaskStep)) {
-        const shape = Array.isArray(parts) ? { list: 1 as const } : { names: Object.keys(parts) };
-        joins.set(promise, { steps: tasks, ...shape });
-      }
+      const promise = all(parts, steps.stepOf);
+      steps.joined(promise, parts);
       return promise as Promise<never>;
     },
-    race: (parts: unknown) => races.race(parts) as Promise<never>,
+    race: (parts: unknown) => steps.races.race(parts) as Promise<never>,
     sleep: (name, time) => {
       if (time === undefined) {
         throw misused('ctx.sleep a name and a time, as in ctx.sleep("cool down", "1h")', name);
       }
-      const create = (seed: StepSeed) => new WaitStep(seed, undefined, () => dueOf(time, now()));
-      return request(name, { kind: "time" }, create);
+      const create = (step: Step) => new WaitWork(step, undefined, () => dueOf(time, now()));
+      return steps.request(name, { kind: "time" }, create);
     },
     waitFor: (signal: Signal, options: SignalOptions = {}) => {
       if (typeof options !== "object") {
         throw misused('ctx.waitFor its options as an object, as in { timeout: "1h" }', options);
       }
       requireKnownKeys("ctx.waitFor", options, ["timeout", "as"]);
-      const name = signalName(signal);
-      const { timeout, as = name } = options;
+      const of = signalName(signal);
+      const { timeout, as = of } = options;
       const due = () =>
         timeout === undefined ? undefined : now() + durationMs("timeout", timeout, 0, TEN_YEARS_MS);
-      return request(as, { kind: "signal", of: name }, (seed) => new WaitStep(seed, name, due));
+      return steps.request(as, { kind: "signal", of }, (step) => new WaitWork(step, of, due));
     },
   } satisfies TaskSteps);
+}
+
+function natureOf(kind: "task" | "tasks", { name }: RegisteredTask): StepNature {
+  return { kind, of: kindOf(name) ?? name };
 }
 
 /** Waits for all parts. The steps among them count as needed together once code waits for this. */

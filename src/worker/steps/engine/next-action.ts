@@ -38,6 +38,7 @@ export interface RunStatus {
   holdMs(position: Position): number;
 }
 
+/** What the loop is to do. */
 export type Action<S> =
   | { readonly do: "check" | "start"; readonly steps: readonly S[] }
   /** A handler that `rests` gives up its slot first, so that one of these tasks may get it. */

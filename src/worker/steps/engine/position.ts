@@ -36,7 +36,7 @@ export function endOf(revision: number): Position {
 }
 
 /** The position of the event in a step's record. */
-export function positionOf(key: string, { record, revision }: Remembered): Position {
+export function eventPosition(key: string, { record, revision }: Remembered): Position {
   return record.position ?? [revision, key, 0];
 }
 

@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Step } from "./step.ts";
 
 /** One try of a function. */
-export interface Call {
+export interface RunningTry {
   /** The name of its step. */
   readonly step: string;
   /** From 1. */
@@ -64,7 +64,7 @@ export class Scope {
 /** Where code runs. */
 export interface Context {
   readonly scope: Scope;
-  readonly call?: Call;
+  readonly call?: RunningTry;
 }
 
 const CONTEXT = new AsyncLocalStorage<Context>();

@@ -3,7 +3,7 @@ import type { Sleep } from "../../../broker/moves/asleep.ts";
 import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import { bellKey } from "../../../task/step-keys.ts";
-import { startTasks, TaskStep } from "../kinds/task.ts";
+import { startTasks, TaskWork } from "../kinds/task.ts";
 import type { Engine } from "./host.ts";
 import { UNREAD } from "./step.ts";
 import { Waits } from "./waits.ts";
@@ -16,14 +16,14 @@ const RECORDS_MAX = 5;
 export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   const { host, journal, open } = engine;
   const { attempt, world, store } = host;
-  const tasks = [...open].filter((step): step is TaskStep => step instanceof TaskStep);
-  const waiting = tasks.filter(({ isLost, hasStarted }) => !isLost && !hasStarted);
-  const ready = waiting.filter(({ state }) => state.is === "ready");
+  const tasks = [...open].flatMap(({ work }) => (work instanceof TaskWork ? [work] : []));
+  const waiting = tasks.filter(({ step, hasStarted }) => !step.isLost && !hasStarted);
+  const ready = waiting.filter(({ step }) => step.state.is === "ready");
   if (ready.length > STARTS_MAX || ready.some(({ isRerun }) => isRerun)) {
     return void (await startTasks(engine, ready));
   }
-  await Promise.all(waiting.map((step) => step.prepare()));
-  if (waiting.some(({ state }) => state.is === "ended")) return undefined;
+  await Promise.all(waiting.map((task) => task.prepare()));
+  if (waiting.some(({ step }) => step.hasEnded)) return undefined;
   const waits = new Waits(open, true, attempt.state.snoozed ? world.random : undefined);
   const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
   if (bytes > TOGETHER_BYTES_MAX) return void (await startTasks(engine, ready));

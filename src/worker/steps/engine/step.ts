@@ -1,16 +1,18 @@
 /**
  * A step that a handler has requested, and its states. `next-action.ts` decides from these states
- * what happens next, and `workflow.ts` does it. The rules are in `docs/guides/workflow-rules.md`.
+ * what happens next, and `loop.ts` does it. The rules are in `docs/guides/workflow-rules.md`.
  */
 import { createDeferred } from "../../../base/deferred.ts";
+import { copyJson } from "../../../base/json.ts";
 import type { Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import type { Position, Remembered, StepKind } from "../../../task/step-record.ts";
+import { StepFailedError } from "../../../task/steps.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { Engine } from "./host.ts";
 import type { StepFacts } from "./journal.ts";
-import { positionOf, START } from "./position.ts";
+import { eventPosition, START } from "./position.ts";
 import type { Scope } from "./scope.ts";
 import type { Waits } from "./waits.ts";
 
@@ -26,6 +28,7 @@ export interface StepEvent {
   readonly result: Result;
 }
 
+/** Where a step is in its life. */
 export type StepState =
   /** Its input has to be checked. */
   | { readonly is: "new" }
@@ -90,29 +93,58 @@ export interface Reading {
   once<T>(name: string, read: () => Promise<T>): Promise<T>;
 }
 
-/** The part that all kinds of steps share. A kind implements the actions that its states allow. */
-export abstract class Step {
-  abstract readonly kind: StepKind | "race";
+/** One kind of step. It implements the actions that its states allow, and sets the next state. */
+export interface StepWork {
+  readonly kind: StepKind | "race";
+  readonly timer?: Timer | undefined;
+  /** In state `new`: checks its input. Has no side effects. */
+  check?(): Promise<void>;
+  /** In states `ready` and `paused`: starts it in the background. */
+  start?(): void;
+  /** In state `open`: reads what has happened to it. */
+  read?(reading: Reading): Promise<void>;
+  /** Records its event at `position`; without one, the event's position is that of the record. */
+  record?(cause: "timer" | "arrival", position: Position | undefined): Promise<void>;
+  /** Stores its timer again, so that everything stored until now comes before it. */
+  postpone?(): void;
+  /** Called in the turn of its delivery, before its promise settles. */
+  delivering?(): void;
+  /** Tells its running function to stop. */
+  abort?(reason: AbortReason): void;
+  /** It has lost a race, so nothing more of it starts. */
+  stop?(): void;
+  /** Adds what it waits for; `wakes`: its end must wake the handler. */
+  waitsOn?(waits: Waits, wakes: boolean): void;
+  /** For a map: the number of its tasks, and of those that have ended. */
+  tally?(): { readonly known: number; readonly ended: number };
+}
+
+/** What all kinds of steps share: a state, a record, and the promise that the handler has. */
+export class Step implements StepSeed {
+  readonly engine: Engine;
+  readonly scope: Scope;
   readonly name: string;
   readonly key: string;
-  readonly scope: Scope;
+  readonly stored: Remembered | undefined;
+  readonly facts: StepFacts;
   readonly listeners: Listeners;
   readonly promise: Promise<unknown>;
+  readonly work: StepWork;
   /** Its result is the input of another step. */
   isInput = false;
-  protected readonly engine: Engine;
-  protected readonly facts: StepFacts;
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
 
-  constructor({ engine, scope, name, key, facts }: StepSeed) {
-    this.engine = engine;
-    this.scope = scope;
-    this.name = name;
-    this.key = key;
-    this.facts = facts;
-    this.listeners = new Listeners(() => engine.stir());
+  constructor(seed: StepSeed, create: (step: Step) => StepWork) {
+    this.engine = seed.engine;
+    this.scope = seed.scope;
+    this.name = seed.name;
+    this.key = seed.key;
+    this.stored = seed.stored;
+    this.facts = seed.facts;
+    this.listeners = new Listeners(() => this.engine.loop.stir());
     this.promise = observed(this.#result.promise, this.listeners);
+    this.work = create(this);
   }
 
   get state(): StepState {
@@ -124,8 +156,12 @@ export abstract class Step {
     if (this.#state.is !== "closed") this.#state = state;
   }
 
+  get kind(): StepWork["kind"] {
+    return this.work.kind;
+  }
+
   get timer(): Timer | undefined {
-    return undefined;
+    return this.work.timer;
   }
 
   get interest(): Interest {
@@ -137,27 +173,9 @@ export abstract class Step {
     return this.scope.isLost;
   }
 
-  /** Number of its tasks, and of those that have ended. A step without tasks counts as one. */
-  get tally(): { readonly known: number; readonly ended: number } {
-    return { known: 1, ended: this.state.is === "ended" || this.state.is === "closed" ? 1 : 0 };
+  get hasEnded(): boolean {
+    return this.#state.is === "ended" || this.#state.is === "closed";
   }
-
-  /** In state `new`: checks its input. Has no side effects. */
-  check?(): Promise<void>;
-  /** In states `ready` and `paused`: starts it in the background. */
-  start?(): void;
-  /** In state `open`: reads what has happened to it. */
-  read?(reading: Reading): Promise<void>;
-  /** Records its event at `position`; without one, the event's position is that of the record. */
-  record?(cause: "timer" | "arrival", position: Position | undefined): Promise<void>;
-  /** Stores its timer again, so that everything stored until now comes before it. */
-  postpone?(): void;
-  /** Tells its running function to stop. */
-  abort?(reason: AbortReason): void;
-  /** It has lost a race, so nothing more of it starts. */
-  stop?(): void;
-  /** Adds what it waits for; `wakes`: its end must wake the handler. */
-  waitsOn?(waits: Waits, wakes: boolean): void;
 
   /** Settles its promise. */
   settle(result: Result): void {
@@ -176,10 +194,16 @@ export abstract class Step {
     return this.engine.journal.write(this.key, { ...this.facts, ...facts }, also);
   }
 
-  /** Ends with the event that a record describes. */
-  protected end(stored: Remembered, result: Result): void {
+  /** Ends with the event of a record: its failure, if it has one, or else `result`. */
+  end(stored: Remembered, result?: Result): void {
     const { revision, record } = stored;
-    const time = record.time ?? record.at;
-    this.state = { is: "ended", position: positionOf(this.key, stored), revision, time, result };
+    const failure = record.error && { error: new StepFailedError(this.name, record.error) };
+    this.state = {
+      is: "ended",
+      position: eventPosition(this.key, stored),
+      revision,
+      time: record.time ?? record.at,
+      result: failure ?? result ?? { value: copyJson(record.result) },
+    };
   }
 }

@@ -99,7 +99,7 @@ export class Waits {
     return (this.failures || this.signals.size > 0) && Number.isFinite(this.seenAt);
   }
 
-  /** The outcome of an attempt that sleeps. `wokenAt` is by the clock of the process that did it. */
+  /** The outcome of an attempt that sleeps. `wokenAt` is by the clock of whoever woke it. */
   sleep(now: number, wokenAt = 0): Sleep {
     const on = [...this.tasks].slice(0, TASKS_MAX);
     const due = Math.min(this.#until, this.tasks.size > TASKS_MAX ? now + READ_AGAIN_MS : Infinity);
@@ -127,6 +127,6 @@ export class Waits {
     const isDeaf = step.kind === "signal" && step.interest !== "awaited";
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
-    step.waitsOn?.(this, wakes);
+    step.work.waitsOn?.(this, wakes);
   }
 }

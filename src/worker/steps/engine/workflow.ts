@@ -1,244 +1,264 @@
 /**
- * One call of a handler with steps. It keeps the steps that the handler requests, and runs a loop
- * that performs what `next-action.ts` decides.
+ * One call of a handler with steps: it requests steps, and receives their events from `loop.ts`.
  *
  * Every call starts at the handler's beginning and gets the recorded events again (a replay). When
  * the task goes to sleep or is given back, the handler is abandoned: its promises never settle, so
- * no `catch` sees that. All writes are guarded by the attempt's fence, so an attempt that has lost
- * its task can neither record nor start anything.
+ * no `catch` sees that.
  */
 import { nextTurn } from "../../../base/clock.ts";
-import { createDeferred } from "../../../base/deferred.ts";
-import { inLanes } from "../../../base/lanes.ts";
-import { Wakeup } from "../../../base/wakeup.ts";
-import type { Outcome } from "../../../broker/moves/finish.ts";
-import type { Revision } from "../../../store/store.ts";
-import type { Position } from "../../../task/step-record.ts";
-import { cancelTasks } from "../kinds/cancel-tasks.ts";
-import { startTasks, type TaskStep } from "../kinds/task.ts";
-import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
-import { following, latest } from "./position.ts";
-import { Requests } from "./requests.ts";
-import { planSleep, readAgain } from "./sleep.ts";
-import type { Reading, Step, StepEvent } from "./step.ts";
-import { Waits } from "./waits.ts";
+import type { AbortReason } from "../../../task/failure.ts";
+import { RACE_MARK } from "../../../task/step-keys.ts";
+import { keyOfStep } from "../../../task/step-names.ts";
 
-/**
- * Ends an attempt after a cancel. The store turns every wait of a cancelled task into its end. If
- * only a task above was cancelled, this one waits for its own cancel, or continues after a retry.
- */
-export const CANCELLED: Outcome = {
-  kind: "snoozed",
-  delayMs: 1_000,
-  waitsFor: "the cancellation of its workflow",
-};
+import { StepMisusedError } from "../../../task/steps.ts";
+import { LateBranches } from "../heuristics/late-branches.ts";
+import { reportRenamed } from "../heuristics/renamed.ts";
+import { History } from "./history.ts";
+import type { Engine, StepsHost } from "./host.ts";
+import type { Journal, StepFacts } from "./journal.ts";
+import { Loop } from "./loop.ts";
+import { causesOf, LooseFailures } from "./loose-failures.ts";
+import { changed, misuseBy, notAwaited, type StepNature, scopeClosed } from "./misuse.ts";
+import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
+import { Step, type StepEvent, type StepWork } from "./step.ts";
 
-/** Runs the steps of one call of a handler. */
-export class Workflow extends Requests {
-  readonly #wakeup = new Wakeup();
-  readonly #left = createDeferred<void>();
-  /** Functions that continue after their time was up. */
-  readonly #zombies = new Set<Promise<unknown>>();
-  #work = 0;
-  #isLooping = false;
-  /** The handler's own code has run outside of a delivery, and may not be done. */
-  #isStirred = false;
-  #isAsleep = false;
-  #hasCancelledTasks = false;
-  #wokeAt = 1;
+/** Most requests from closed scopes that are rejected; later ones never settle. */
+const REFUSALS_MAX = 10_000;
 
-  /** Whether the handler waits for a step, and nothing runs in the background. */
-  get rests(): boolean {
-    return this.#work === 0 && waitsForSteps(this.open);
+/** The steps that one call of a handler has requested. */
+export class Workflow implements Engine {
+  readonly host: StepsHost;
+  readonly journal: Journal;
+  readonly history: History;
+  /** The keys of its steps begin with this; only the inputs of a chunk have one. */
+  readonly prefix: string;
+  /** By key, in the order in which they were requested; without races. */
+  readonly steps: Map<string, Step> = new Map();
+  readonly open: Set<Step> = new Set();
+  readonly looseFailures: LooseFailures;
+  readonly late: LateBranches;
+  readonly loop: Loop = new Loop(this);
+  /** The first wrong use of steps. It fails the task even if the handler has caught it. */
+  misuse: StepMisusedError | undefined;
+  isClosed = false;
+  /** The handler has returned, and its last checks are under way. */
+  hasReturned = false;
+  /** See `heuristics/renamed.ts`. */
+  hasCountedLap = false;
+  readonly #root = new Scope();
+  readonly #races = new Map<string, Step>();
+  readonly #raceCounts = new Map<string, number>();
+  /** The keys of failed steps, by the errors that the handler has received for them. */
+  readonly #failed = new WeakMap<object, string>();
+  /** How many events had been delivered when each step was requested. */
+  readonly #turns = new Map<string, number>();
+  #refused = 0;
+  #releaseContexts: (() => void) | undefined;
+
+  constructor(host: StepsHost, journal: Journal, prefix = "") {
+    const { clock } = host.world;
+    this.host = host;
+    this.journal = journal;
+    this.prefix = prefix;
+    const { takenAt = clock.now() } = host.attempt.state;
+    this.history = new History(clock, journal.recordsOf(prefix), takenAt);
+    this.looseFailures = new LooseFailures(host.attempt);
+    this.late = new LateBranches(this.history, journal, (key) => {
+      const race = this.#races.get(key);
+      return race ? race.state.is !== "blocked" : this.steps.has(key);
+    });
   }
 
-  /** Whether a function or other work runs in the background. */
-  get isWorking(): boolean {
-    return this.#work > 0;
+  /** The scope of the running code. */
+  get scope(): Scope {
+    const scope = currentContext()?.scope;
+    return scope?.root === this.#root ? scope : this.#root;
   }
 
-  /** Resolves when the workflow is closed and its handler waits for a step, so never continues. */
-  get left(): Promise<void> {
-    return this.#left.promise;
+  /** The try of a function to which the running code belongs. */
+  get call(): RunningTry | undefined {
+    const { scope, call } = currentContext() ?? {};
+    return scope?.root === this.#root && !call?.isOver ? call : undefined;
   }
 
-  /** Resolves when the functions have returned that outlived their time; `undefined`: none. */
-  get zombies(): Promise<unknown> | undefined {
-    return this.#zombies.size > 0 ? Promise.all(this.#zombies) : undefined;
+  /** A scope for a branch of a race. */
+  branch(name: string): Scope {
+    if (!this.isClosed) this.#releaseContexts ??= useContexts();
+    return new Scope(this.scope, name);
   }
 
-  stir(): void {
-    if (this.#isAsleep) this.host.leftBehind(this.history.idleMs);
-    this.#isStirred ||= !this.history.isInTurn;
-    this.ring();
-  }
-
-  ring(): void {
-    this.#wakeup.ring();
-    if (this.isClosed && this.rests) this.#left.resolve();
-    if (!this.#isLooping && !this.isClosed) void this.#loop();
-  }
-
-  during(work: () => Promise<void>): void {
-    this.#work += 1;
-    work()
-      .catch((error) => this.#fail(error))
-      .finally(() => {
-        this.#work -= 1;
-        this.ring();
-      });
-  }
-
-  lingers(call: Promise<unknown>): void {
-    const forget = () => this.#zombies.delete(ended);
-    const ended: Promise<unknown> = call.then(forget, forget);
-    this.#zombies.add(ended);
-  }
-
-  override close(continues: boolean): void {
-    super.close(continues);
-    this.ring();
-  }
-
-  async #loop(): Promise<void> {
-    const { clock } = this.host.world;
-    this.#isLooping = true;
-    try {
-      while (!this.isClosed) {
-        if (this.#isStirred) await nextTurn(clock);
-        this.#isStirred = false;
-        if (this.isClosed || this.hasReturned) break;
-        // In a chunk, misuse fails only its own input.
-        if (this.misuse && this.prefix === "") throw this.misuse;
-        if (this.open.size === 0) break;
-        if (this.host.giveUp.aborted) return this.#leave({ kind: "released" });
-        if (waitsForSteps(this.open)) this.host.runs(false);
-        await this.#perform(nextAction([...this.open], this.#status(), clock.now()));
-      }
-    } catch (error) {
-      this.#fail(error);
-    } finally {
-      this.#isLooping = false;
+  /**
+   * Accepts a step. `create` checks its arguments, unless its record makes them needless.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`), and what `create` throws.
+   */
+  request(given: string, nature: StepNature, create: (step: Step) => StepWork): Promise<unknown> {
+    const { kind, of } = nature;
+    const own = keyOfStep(given, kind);
+    const [name, key] = [this.prefix + given, this.prefix + own];
+    const refused = this.refusal(`The step ${name}`);
+    if (refused) return refused;
+    const { call, history } = this;
+    const around = call && !call.isSource ? call.step : undefined;
+    const misuse = misuseBy({ name, key }, around, this.steps, history.records);
+    if (misuse) {
+      this.misuse ??= misuse;
+      this.loop.stir();
+      throw misuse;
     }
-  }
-
-  #status(): RunStatus {
-    const { host, history } = this;
-    return {
-      last: history.last,
-      historyEnd: history.end,
-      fence: host.attempt.fence,
-      journal: this.journal.state,
-      isWorking: this.isWorking,
-      isCancelled: host.cancel !== undefined,
-      isStopping: host.isStopping,
-      besideOlder: host.besideOlder,
-      wokeAt: this.#wokeAt,
-      restMs: () => host.restMs(history.idleMs),
-      holdMs: (position) => this.holdMs(position),
+    const stored = history.records.get(key);
+    const facts: StepFacts = {
+      kind,
+      ...this.whereNow(stored?.record),
+      // Usually a step has the name of its task or signal.
+      ...(of !== undefined && of !== key && { of }),
+      ...(own !== given && { name }),
     };
+    const seed = { engine: this, scope: this.scope, name, key, stored, facts };
+    const mismatch = stored && changed(seed, stored, nature);
+    const step = new Step(seed, mismatch ? () => ({ kind }) : create);
+    if (mismatch) step.refuse(mismatch);
+    this.steps.set(key, step);
+    this.#turns.set(key, history.turn);
+    return this.#add(step);
   }
 
-  async #perform(action: Action<Step>): Promise<unknown> {
-    const slot = runsUserCode(action) ? this.host.resume() : undefined;
-    if (slot) return (await slot) || this.#leave({ kind: "released" });
-    if ("rests" in action && action.rests) this.host.rest();
-    switch (action.do) {
-      case "check":
-        return inLanes(action.steps, async (step) => step.check?.());
-      case "start":
-        this.history.moved();
-        for (const step of action.steps) step.start?.();
-        return;
-      case "start tasks":
-        return startTasks(this, action.steps as readonly TaskStep[]);
-      case "read":
-        return this.#read(action.steps, action.since);
-      case "record":
-        return this.#record(action.step, action.cause);
-      case "postpone":
-        action.step.postpone?.();
-        return this.journal.flush();
-      case "deliver":
-        return this.#deliver(action.step, action.step.state as StepEvent);
-      case "flush":
-        return this.journal.flush();
-      case "wait":
-        return this.#wait(action.ms, action.rests);
-      case "sleep":
-        return this.#sleep();
-      case "release":
-        return this.#leave({ kind: "released" });
-      case "cancel":
-        return this.#leave(CANCELLED);
-    }
+  /** Accepts a race. Races with the same `identity` are numbered. */
+  requestRace(identity: string, create: (step: Step) => StepWork): Promise<unknown> {
+    const count = this.#raceCounts.get(identity) ?? 0;
+    this.#raceCounts.set(identity, count + 1);
+    const key = `${this.prefix}${RACE_MARK}${identity}-${count}`;
+    const stored = this.history.records.get(key);
+    const facts: StepFacts = { kind: "function" };
+    const race = new Step(
+      { engine: this, scope: this.scope, name: "", key, stored, facts },
+      create,
+    );
+    this.#races.set(key, race);
+    return this.#add(race);
   }
 
-  #read(steps: readonly Step[], since: Revision): Promise<unknown> {
-    const shared = new Map<string, Promise<never>>();
-    const reading: Reading = {
-      since: Math.max(since, this.journal.revision),
-      time: this.host.world.clock.now(),
-      once: (name, read) => {
-        if (!shared.has(name)) shared.set(name, read() as Promise<never>);
-        return shared.get(name) as Promise<never>;
-      },
-    };
-    return inLanes(steps, async (step) => step.read?.(reading));
+  /** The promise for a request from a closed scope (rule 7); `undefined` if the scope is open. */
+  refusal(what: string): Promise<never> | undefined {
+    const { closed } = this.scope;
+    if (!closed) return undefined;
+    // A loop that catches every error would otherwise block the process.
+    this.#refused += 1;
+    if (this.#refused > REFUSALS_MAX) return new Promise(() => {});
+    const refused = Promise.reject(this.#closedError(what, closed));
+    refused.catch(() => {});
+    return refused;
   }
 
-  async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {
+  abandon(step: Step): void {
+    if (!this.open.delete(step)) return;
+    const what = step.kind === "race" ? "This race" : `The step ${step.name}`;
+    step.settle({ error: this.#closedError(what, step.scope.closed as Scope) });
+    step.work.stop?.();
+  }
+
+  /** `before`: the step's record. A replay may be quicker, so the first measurement stays. */
+  whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
-    const position: Position | undefined =
-      host.besideOlder && step.kind !== "race" ? undefined : following(history.last);
-    await step.record?.(cause, position);
-    if (position) history.end = latest(history.end, position);
+    const isLate = !history.isInTurn && !host.isCalling;
+    const sinceCall = () => Math.max(1, Math.ceil(host.world.clock.monotonic() - host.calledAt));
+    const late = before?.late ?? (isLate ? sinceCall() : 0);
+    return {
+      late,
+      ...(late > 0 && { after: before?.after ?? history.revision }),
+      askedAfter: (late > 0 && before?.askedAfter) || history.last,
+      began: history.began,
+      ...(history.failures.length > 0 && { handles: history.failures }),
+    };
   }
 
-  async #deliver(step: Step, event: StepEvent): Promise<void> {
-    const isSafe = () =>
-      this.journal.state === "saved" && ![...this.open].some(({ state }) => state.is === "working");
-    if (step.kind !== "race" && this.host.replays?.(event.revision, isSafe)) return;
-    this.host.runs(true);
-    await this.deliver(step, event);
+  failuresIn(error: unknown): string[] {
+    return [...causesOf(error)].flatMap((cause) => this.#failed.get(cause) ?? []);
   }
 
-  async #wait(ms: number, rests: boolean): Promise<void> {
-    const { host } = this;
-    // The attempt may need all of its grace to end, and its tasks should not wait for that.
-    if (host.cancel === "own" && !this.#hasCancelledTasks) {
-      this.#hasCancelledTasks = true;
-      this.during(() => cancelTasks(this, [...this.steps.keys()]));
+  /** Tells the running functions to stop. */
+  abort(reason: AbortReason): void {
+    for (const step of this.open) step.work.abort?.(reason);
+  }
+
+  /**
+   * Called when the handler has returned.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
+   *   the failure of a branch that it did not await.
+   */
+  async returned(): Promise<void> {
+    this.hasReturned = true;
+    // Node reports unhandled rejections only when no code is running.
+    if (this.looseFailures.mayExist) await nextTurn(this.host.world.clock);
+    this.looseFailures.requireNone();
+    if (this.misuse) throw this.misuse;
+    for (const { name, interest, isInput, scope } of this.steps.values()) {
+      if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
-    const waits = new Waits(this.open, false, this.#wokeAt > 1 ? host.world.random : undefined);
-    const hasNews = await host.wait({ waits, ms, rests, wakeup: this.#wakeup });
-    this.#wokeAt = host.world.clock.now();
-    if (hasNews) readAgain(this);
+    this.review(true);
+    this.close(false);
   }
 
-  async #sleep(): Promise<void> {
-    this.review(false);
-    const sleep = this.misuse && this.prefix === "" ? undefined : await planSleep(this);
-    // A branch may have moved while the sleep was planned without it.
-    if (!sleep || this.#isStirred || this.isClosed || this.host.isStopping) return;
-    this.#leave({ ...sleep, writes: this.journal.takeNotes() });
-    this.#isAsleep = true;
+  /** Called when this error has ended the workflow, so that a retry runs its cause again. */
+  failedBy(error: unknown): void {
+    const { journal } = this;
+    const records = [...journal.recordsOf(this.prefix).values()];
+    for (const key of this.failuresIn(error)) {
+      // A retry runs all other failures again anyway.
+      if (!records.some(({ record }) => record.handles?.includes(key))) continue;
+      const fatal = { ...journal.passed.fatal, [key]: journal.generation };
+      journal.passed = { ...journal.passed, fatal };
+    }
   }
 
-  #leave(outcome: Outcome): void {
+  /** Nothing more starts or is delivered. `continues`: the handler will be called again. */
+  close(continues: boolean): void {
     if (this.isClosed) return;
-    this.close(true);
-    this.host.leave(outcome);
+    this.isClosed = true;
+    this.looseFailures.close(continues);
+    this.abort(this.host.aborted ?? "cancelled");
+    this.#releaseContexts?.();
+    this.loop.ring();
   }
 
-  #fail(error: unknown): void {
-    if (this.isClosed) return;
-    this.close(true);
-    this.host.fail(error);
+  /** Reports recorded steps that the handler no longer requests; `isOver`: it has ended. */
+  review(isOver: boolean): void {
+    const misuse = reportRenamed(this, this.#turns, isOver);
+    if (!isOver) this.misuse ??= misuse;
   }
-}
 
-function runsUserCode(action: Action<Step>): boolean {
-  if (action.do === "start") return action.steps.some(({ kind }) => kind === "function");
-  return action.do === "deliver";
+  /** Delivers an event. Resolves when the handler has done all that follows from it. */
+  deliver(step: Step, event: StepEvent): Promise<void> {
+    const { result } = event;
+    const error = "error" in result ? result.error : undefined;
+    const isNew = error instanceof Object && step.kind !== "race" && !this.#failed.has(error);
+    if (isNew) this.#failed.set(error, step.key);
+    // The end of a race continues the turn in which its winner settled.
+    const before = step.kind === "race" ? this.journal.get(step.key)?.record.handles : undefined;
+    const failures = [...new Set([...(before ?? []), ...this.failuresIn(error)])];
+    return this.history.deliver(event, failures, () => {
+      if (this.isClosed) return;
+      if (error instanceof StepMisusedError) this.misuse ??= error;
+      if ("error" in result) this.looseFailures.gives(error);
+      this.open.delete(step);
+      this.host.delivers();
+      step.work.delivering?.();
+      step.settle(result);
+    });
+  }
+
+  #add(step: Step): Promise<unknown> {
+    if (step.scope !== this.#root) step.scope.add(step);
+    this.open.add(step);
+    this.loop.stir();
+    this.history.moved();
+    return step.promise;
+  }
+
+  #closedError(what: string, scope: Scope): Error {
+    const error = scopeClosed(what, scope.name);
+    this.looseFailures.gives(error);
+    return error;
+  }
 }

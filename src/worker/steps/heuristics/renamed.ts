@@ -3,7 +3,7 @@
  *
  * The code may have changed while the task slept. If a step is done and a new one is in its place,
  * it is probably done a second time, which must be reported. If there is no new step in its place,
- * nothing is reported. Findings are stored with the outcome of the attempt, so each is reported once.
+ * nothing is reported. Findings are stored with the attempt's outcome, so each is reported once.
  */
 import { publish } from "../../../base/events.ts";
 import type { Revision } from "../../../store/store.ts";
@@ -12,8 +12,8 @@ import type { Remembered } from "../../../task/step-record.ts";
 import type { StepMisusedError } from "../../../task/steps.ts";
 import { failedIn, hasSucceeded } from "../engine/manual-retry.ts";
 import { otherEachTime } from "../engine/misuse.ts";
-import type { Requests } from "../engine/requests.ts";
 import type { Step } from "../engine/step.ts";
+import type { Workflow } from "../engine/workflow.ts";
 import { losersIn } from "./late-branches.ts";
 
 /** Most calls in a row that may start other steps than the call before. */
@@ -34,7 +34,7 @@ interface Requested {
  * how many events each step was requested. Returns an error if the names change in every call.
  */
 export function reportRenamed(
-  flow: Requests,
+  flow: Workflow,
   turns: ReadonlyMap<string, number>,
   isOver: boolean,
 ): StepMisusedError | undefined {
@@ -75,7 +75,7 @@ export function reportRenamed(
  * and starts others, their names depend on the time or on chance.
  */
 function countLap(
-  flow: Requests,
+  flow: Workflow,
   missing: readonly (readonly [key: string, stored: Remembered])[],
 ): StepMisusedError | undefined {
   const { journal, history, steps } = flow;
@@ -92,7 +92,7 @@ function countLap(
 }
 
 /** The revision at which the first step was recorded that had failed before a manual retry. */
-function firstRetriedFailure({ journal, history }: Requests): Revision {
+function firstRetriedFailure({ journal, history }: Workflow): Revision {
   const failed = [...history.records].filter(([key, stored]) => {
     const task = journal.tasks.get(key);
     const { generation = 1 } = task?.state ?? stored.record;

@@ -14,7 +14,7 @@ import type { RunOptions } from "../../../task/steps.ts";
 import type { TakenInput } from "../../../task/taken-input.ts";
 import type { RegisteredTask } from "../../../task/task.ts";
 import { withChanges } from "../../../task/variant.ts";
-import type { Host, NewTask } from "../engine/host.ts";
+import type { NewTask, StepsHost } from "../engine/host.ts";
 import type { StepState } from "../engine/step.ts";
 import { parentRecord } from "./held-above.ts";
 
@@ -40,7 +40,7 @@ export function childId(parent: string, name: string): string {
  */
 export function childDraft(
   task: RegisteredTask,
-  host: Host,
+  host: StepsHost,
   options: Omit<RunOptions, "as">,
   isChunk = false,
 ): EnqueueRequest {
@@ -85,7 +85,7 @@ function withMembers(task: RegisteredTask, others: Record<string, unknown>): Reg
 
 /** Calls the enqueue middleware once for `count` tasks. Returns the request with its headers. */
 export function surrounded(
-  { middleware }: Host,
+  { middleware }: StepsHost,
   request: EnqueueRequest,
   count: number,
 ): Promise<EnqueueRequest> {
@@ -96,7 +96,7 @@ export function surrounded(
 }
 
 /** The part that creates a task, together with further writes. */
-export function newTask(host: Host, request: EnqueueRequest, also: readonly Write[]): NewTask {
+export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly Write[]): NewTask {
   const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
   const { spec, bytes } = encodeSpec(request, times);
   const part = enqueuePart(spec, bytes);
@@ -107,7 +107,7 @@ export function newTask(host: Host, request: EnqueueRequest, also: readonly Writ
 }
 
 /** The state of a step whose tasks the store has no room for. */
-export function noRoom({ world }: Host): StepState {
+export function noRoom({ world }: StepsHost): StepState {
   return { is: "paused", until: world.clock.now() + NO_ROOM_MS, reason: "room in the store" };
 }
 

@@ -1,68 +1,81 @@
 /** `ctx.step`: a function that runs in this process, and whose result is recorded. */
 import { AsyncResource } from "node:async_hooks";
-import { copyJson } from "../../../base/json.ts";
+import type { AbortReason } from "../../../task/failure.ts";
 import { isRetryAt, isSnooze, type Snooze } from "../../../task/outcome.ts";
 import { resolveStoredRetry } from "../../../task/retry-policy.ts";
 import { idOfFunction } from "../../../task/step-names.ts";
-import type { Remembered } from "../../../task/step-record.ts";
-import { type StepContext, StepFailedError, type StepOptions } from "../../../task/steps.ts";
+import type { StepContext, StepOptions } from "../../../task/steps.ts";
 import { resultOf } from "../../../task/task-payloads.ts";
 import { resolveTimeout } from "../../../task/timeout.ts";
-import type { Call } from "../engine/scope.ts";
-import type { StepSeed } from "../engine/step.ts";
-import { RetriedStep } from "./tries.ts";
+import type { RunningTry } from "../engine/scope.ts";
+import type { Step, StepWork } from "../engine/step.ts";
+import { Tries } from "./tries.ts";
 
 type Work = (step: StepContext) => unknown;
 
 /** A step that is a function. */
-export class FunctionStep extends RetriedStep {
+export class FunctionWork implements StepWork {
+  readonly step: Step;
   readonly kind = "function";
   readonly #work: Work;
+  readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #around: AsyncResource | undefined;
 
-  constructor(seed: StepSeed, work: Work, { retry, timeout }: StepOptions) {
-    super(seed);
-    const { stored, engine, key } = seed;
+  constructor(step: Step, work: Work, { retry, timeout }: StepOptions) {
+    this.step = step;
+    const { stored, engine, key } = step;
     const { done, error, generation = 1 } = stored?.record ?? {};
     this.#work = work;
+    this.#tries = new Tries(step);
     if (stored && done && !(error && engine.journal.retry?.forgets(key, generation))) {
-      this.#end(stored);
+      this.step.end(stored);
       return;
     }
-    this.retry = retry && resolveStoredRetry(retry);
-    this.timeout = timeout === undefined ? undefined : resolveTimeout(timeout);
+    this.#tries.retry = retry && resolveStoredRetry(retry);
+    this.#tries.timeout = timeout === undefined ? undefined : resolveTimeout(timeout);
     this.#around = new AsyncResource("etask.step");
-    this.state = this.resumed(stored?.record);
+    this.step.state = this.#tries.resumed(stored?.record);
   }
 
-  override start(): void {
-    const mayTry = this.claimTry();
-    this.state = { is: mayTry ? "working" : "deferred" };
-    if (mayTry) this.#around?.runInAsyncScope(() => this.engine.during(() => this.#run()));
+  start(): void {
+    const mayTry = this.#tries.claim();
+    this.step.state = { is: mayTry ? "working" : "deferred" };
+    if (mayTry)
+      this.#around?.runInAsyncScope(() => this.step.engine.loop.during(() => this.#run()));
+  }
+
+  abort(reason: AbortReason): void {
+    this.#tries.abort(reason);
+  }
+
+  stop(): void {
+    this.#tries.stop();
   }
 
   async #run(): Promise<void> {
-    const { host, journal } = this.engine;
+    const { host, journal } = this.step.engine;
     const since = host.world.clock.now();
-    const end = await this.tryOnce(
+    const end = await this.#tries.once(
       (call) => this.#call(call),
       () => ({}),
     );
-    if (!end || this.engine.isClosed) return;
+    if (!end || this.step.engine.isClosed) return;
     if ("error" in end) {
-      const { tries } = this;
+      const tries = this.#tries.count;
       const { generation } = journal;
-      return this.#end(await this.save({ since, done: 1, tries, error: end.error, generation }));
+      return this.step.end(
+        await this.step.save({ since, done: 1, tries, error: end.error, generation }),
+      );
     }
     if (isSnooze(end.value)) return this.#snooze(end.value);
     const result = end.value !== undefined && { result: end.value };
-    this.#end(await this.save({ since, done: 1, ...result }));
+    this.step.end(await this.step.save({ since, done: 1, ...result }));
   }
 
-  async #call(call: Call): Promise<unknown> {
-    const { spec, resultBytesMax } = this.engine.host;
-    const { key } = this;
+  async #call(call: RunningTry): Promise<unknown> {
+    const { spec, resultBytesMax } = this.step.engine.host;
+    const { key } = this.step;
     const returned = await this.#work({
       get id() {
         return idOfFunction(spec, key);
@@ -74,22 +87,18 @@ export class FunctionStep extends RetriedStep {
     });
     if (isSnooze(returned)) return returned;
     if (isRetryAt(returned)) throw returned;
-    return resultOf(`step ${this.name} of ${spec.name}`, returned, resultBytesMax);
+    return resultOf(`step ${this.step.name} of ${spec.name}`, returned, resultBytesMax);
   }
 
   /** Does not count as a try. */
   #snooze({ delayMs, reason }: Snooze): void {
-    const { host, journal } = this.engine;
+    const { host, journal } = this.step.engine;
     const until = host.world.clock.now() + delayMs;
-    journal.note(this.key, { ...this.facts, tries: this.tries, until });
-    this.state = { is: "paused", until, ...(reason && { reason: `${this.name}: ${reason}` }) };
-  }
-
-  #end(stored: Remembered): void {
-    const { error, result } = stored.record;
-    this.end(
-      stored,
-      error ? { error: new StepFailedError(this.name, error) } : { value: copyJson(result) },
-    );
+    journal.note(this.step.key, { ...this.step.facts, tries: this.#tries.count, until });
+    this.step.state = {
+      is: "paused",
+      until,
+      ...(reason && { reason: `${this.step.name}: ${reason}` }),
+    };
   }
 }

@@ -15,12 +15,12 @@ import { limitKey, parsePermitKey, poolOf } from "../../../task/limit-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
 import type { ParentRecord } from "../../../task/records.ts";
 import { StepMisusedError } from "../../../task/steps.ts";
-import type { Host, StepsWorld } from "../engine/host.ts";
+import type { StepsHost, StepsWorld } from "../engine/host.ts";
 
 /**
  * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
  */
-export function parentRecord({ attempt, spec: { parent } }: Host): ParentRecord {
+export function parentRecord({ attempt, spec: { parent } }: StepsHost): ParentRecord {
   const { id, state } = attempt;
   const { generation = 1 } = state;
   const own = (state.kept ?? []).map((key) => [key, id]);

@@ -2,10 +2,10 @@
  * `ctx.race` (rule 7). The first branch to settle is recorded as the winner, together with the
  * steps that have lost. A replay calls all branches again, and waits for that winner alone.
  */
+import { digestOf } from "../../../base/digest.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { publish } from "../../../base/events.ts";
 import { shown } from "../../../base/options.ts";
-import { digestOf } from "../../../task/step-names.ts";
 import {
   type Position,
   type RaceRecord,
@@ -13,9 +13,9 @@ import {
   raceIn,
 } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import type { Requests } from "../engine/requests.ts";
 import { runIn, type Scope, useContexts } from "../engine/scope.ts";
-import { type Result, Step, type StepSeed } from "../engine/step.ts";
+import type { Result, Step, StepWork } from "../engine/step.ts";
+import type { Workflow } from "../engine/workflow.ts";
 import { listenTo } from "../heuristics/awaited.ts";
 import { cancelTasks } from "./cancel-tasks.ts";
 
@@ -34,19 +34,22 @@ interface Branch {
 
 /** Starts the races of one call of a handler. */
 export class Races {
-  readonly #flow: Requests;
+  readonly #flow: Workflow;
   readonly #stepOf: (part: unknown) => Step | undefined;
   /** The key of the last step that was requested, until the running code yields. */
   #recent: string | undefined;
 
-  constructor(flow: Requests, stepOf: (part: unknown) => Step | undefined) {
+  constructor(flow: Workflow, stepOf: (part: unknown) => Step | undefined) {
     this.#flow = flow;
     this.#stepOf = stepOf;
   }
 
   /** Called for each step that the handler requests. */
   saw({ key }: Step): void {
-    if (this.#recent === undefined) queueMicrotask(() => void (this.#recent = undefined));
+    const forget = () => {
+      this.#recent = undefined;
+    };
+    if (this.#recent === undefined) queueMicrotask(forget);
     this.#recent = key;
   }
 
@@ -65,7 +68,7 @@ export class Races {
     // concurrent code gets to its races.
     const keys = branches.flatMap((branch: Branch) => branch.step?.key ?? []);
     const identity = digestOf([branches.map(({ name }) => name), keys, this.#recent ?? ""]);
-    return flow.requestRace(identity, (seed) => new RaceStep(seed, branches));
+    return flow.requestRace(identity, (step) => new RaceWork(step, branches));
   }
 
   #call(name: string, run: () => unknown): Branch {
@@ -79,7 +82,8 @@ export class Races {
 }
 
 /** The end of a race, as an event of the history. */
-class RaceStep extends Step {
+class RaceWork implements StepWork {
+  readonly step: Step;
   readonly kind = "race";
   readonly #branches: readonly Branch[];
   /** The first branch to settle, and where the handler was then. */
@@ -87,20 +91,20 @@ class RaceStep extends Step {
   #winner: Branch | undefined;
   #stored: Remembered | undefined;
 
-  constructor(seed: StepSeed, branches: readonly Branch[]) {
-    super(seed);
+  constructor(step: Step, branches: readonly Branch[]) {
+    this.step = step;
     this.#branches = branches;
-    const race = seed.stored && raceIn(seed.stored);
+    const race = step.stored && raceIn(step.stored);
     this.#winner = branches.find(({ name }) => name === race?.winner);
-    if (seed.stored && this.#winner) this.#recorded(seed.stored);
+    if (step.stored && this.#winner) this.#recorded(step.stored);
     for (const branch of branches) {
       const isGone = () => this.#winner !== undefined && this.#winner !== branch;
       listenTo(branch.part, isGone, (result) => this.#settled(branch, result));
     }
   }
 
-  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
-    const { engine } = this;
+  async record(_cause: unknown, position: Position | undefined): Promise<void> {
+    const { engine } = this.step;
     const { branch, at } = this.#first as { branch: Branch; at: Omit<StepFacts, "kind"> };
     this.#winner = branch;
     const losers = this.#branches.filter((each) => each !== branch);
@@ -117,34 +121,28 @@ class RaceStep extends Step {
     // A winner without a step takes time, which no event has recorded.
     const time = at.late ? engine.host.world.clock.now() : 0;
     this.#recorded(
-      await this.save({ ...at, done: 1, result: race, time, position: position as Position }),
+      await this.step.save({ ...at, done: 1, result: race, time, position: position as Position }),
     );
     const { attempt, spec } = engine.host;
     if (isFirstWarning) publish("etask:task:loser-continues", { id: attempt.id, name: spec.name });
   }
 
   /** Closes the losers' scopes before the code after the race continues. */
-  override settle(result: Result): void {
-    const stored = this.state.is === "ended" && !this.scope.closed ? this.#stored : undefined;
-    for (const { scope } of stored ? this.#losers : []) {
+  delivering(): void {
+    const { engine } = this.step;
+    for (const { scope } of this.#losers) {
       scope?.close();
-      for (const step of scope?.steps ?? []) this.engine.abandon(step);
+      for (const step of scope?.steps ?? []) engine.abandon(step);
     }
-    super.settle(result);
-    if (!stored) return;
-    this.#cancelLosers(stored);
-    this.#unwindLosers();
-  }
-
-  /** A loser's later steps must reject even if the handler has ended, or its `finally` never runs. */
-  #unwindLosers(): void {
-    const parts = this.#losers.flatMap(({ scope, result, part }) =>
-      scope && !result ? [part] : [],
-    );
-    if (parts.length === 0) return;
+    this.#cancelLosers(this.#stored as Remembered);
+    // A loser's later steps must reject even if the handler has ended, or its `finally` never runs.
+    const unsettled = this.#losers.filter(({ scope, result }) => scope && !result);
+    if (unsettled.length === 0) return;
     const release = useContexts();
-    const cancel = this.engine.host.world.clock.after(UNWIND_MS_MAX, release);
-    Promise.allSettled(parts).then(cancel).then(release);
+    const cancel = engine.host.world.clock.after(UNWIND_MS_MAX, release);
+    Promise.allSettled(unsettled.map(({ part }) => part))
+      .then(cancel)
+      .then(release);
   }
 
   get #losers(): readonly Branch[] {
@@ -157,13 +155,13 @@ class RaceStep extends Step {
       if (branch !== this.#winner) return;
       this.#end();
     } else {
-      const at = this.engine.whereNow();
+      const at = this.step.engine.whereNow();
       // An event that was recorded already goes before a branch that has settled by itself.
       if (this.#first && (at.late || !this.#first.at.late)) return;
       this.#first = { branch, at };
-      this.state = { is: "decided", inTurn: !at.late };
+      this.step.state = { is: "decided", inTurn: !at.late };
     }
-    this.engine.stir();
+    this.step.engine.loop.stir();
   }
 
   #recorded(stored: Remembered): void {
@@ -171,7 +169,7 @@ class RaceStep extends Step {
     this.#stored = stored;
     for (const { scope, step } of this.#losers) {
       scope?.lose();
-      if (step && lost.includes(step.key)) step.stop?.();
+      if (step && lost.includes(step.key)) step.work.stop?.();
     }
     this.#end();
   }
@@ -180,16 +178,16 @@ class RaceStep extends Step {
     const { name, scope, result } = this.#winner as Branch;
     if (!this.#stored || !result) return;
     const isNamed = scope && "value" in result;
-    this.end(this.#stored, isNamed ? { value: { name, value: result.value } } : result);
+    this.step.end(this.#stored, isNamed ? { value: { name, value: result.value } } : result);
   }
 
   /** Every replay does this again, until it is recorded as done. */
   #cancelLosers(stored: Remembered): void {
-    const { engine, key } = this;
+    const { engine, key } = this.step;
     const race = raceIn(stored) as RaceRecord;
     const keys = race.cancelled ? [] : race.lost.filter((each) => engine.journal.mayRun(each));
     if (keys.length === 0) return;
-    engine.during(async () => {
+    engine.loop.during(async () => {
       await cancelTasks(engine, keys);
       const { at: _at, fence: _fence, ...facts } = stored.record;
       if (!engine.isClosed)

@@ -8,7 +8,7 @@ import { kindOf } from "../../../task/canvas-names.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import type { TakenInput } from "../../../task/taken-input.ts";
 import { readRecords, type StoredTask } from "../../../task/task-reader.ts";
-import type { Host } from "../engine/host.ts";
+import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
 
 /**
@@ -19,7 +19,7 @@ import { parentRecord } from "./held-above.ts";
  * @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task.
  */
 export function redriveChild(
-  host: Host,
+  host: StepsHost,
   task: StoredTask,
   { input, limits }: TakenInput,
 ): Promise<Revision> {

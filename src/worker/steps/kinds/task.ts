@@ -24,7 +24,7 @@ import type { RegisteredTask } from "../../../task/task.ts";
 import type { StoredTask } from "../../../task/task-reader.ts";
 import type { Engine, Started } from "../engine/host.ts";
 import type { Draft, TaskRead } from "../engine/journal.ts";
-import { type Reading, Step, type StepSeed } from "../engine/step.ts";
+import type { Reading, Step, StepWork } from "../engine/step.ts";
 import type { Waits } from "../engine/waits.ts";
 import { unobserved } from "../heuristics/awaited.ts";
 import {
@@ -44,13 +44,16 @@ import { redriveChild } from "./redrive-child.ts";
 /** Most steps that can start another one when they end; after more, the handler starts it. */
 const JOIN_MAX = 4;
 
+const NOT_READ: TaskRead = { seenAt: 0, seenTime: 0, revision: 0 };
+
 /** Steps whose results are the input of another one. */
 export interface StepSource extends Joined {
-  readonly steps: readonly TaskStep[];
+  readonly steps: readonly TaskWork[];
 }
 
 /** A step that is another task. */
-export class TaskStep extends Step {
+export class TaskWork implements StepWork {
+  readonly step: Step;
   readonly kind = "task";
   /** Its task exists, and is not waiting to run again. */
   hasStarted = false;
@@ -72,19 +75,19 @@ export class TaskStep extends Step {
   #chained: { readonly waits: Waits; readonly is: boolean } | undefined;
 
   constructor(
-    seed: StepSeed,
+    step: Step,
     task: RegisteredTask,
     input: unknown,
     options: Omit<RunOptions, "as">,
     source: StepSource | undefined,
   ) {
-    super(seed);
-    const { engine, stored, key } = seed;
+    this.step = step;
+    const { engine, stored, key } = step;
     const { journal, host } = engine;
     this.#id = childId(host.attempt.id, key);
     this.#task = task;
     this.#source = source;
-    for (const step of source?.steps ?? []) step.isInput = true;
+    for (const before of source?.steps ?? []) before.step.isInput = true;
     if (!stored || journal.retry) {
       this.#draft = madeNow(() => childDraft(task, host, options));
       this.#around = new AsyncResource("etask.step");
@@ -92,7 +95,7 @@ export class TaskStep extends Step {
     }
     const { error, generation = 1 } = stored?.record ?? {};
     if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
-    else if (error) this.end(stored, { error: new StepFailedError(this.name, error) });
+    else if (error) step.end(stored);
     else this.#saw(journal.tasks.get(key) as TaskRead);
   }
 
@@ -101,28 +104,29 @@ export class TaskStep extends Step {
     return this.#failed !== undefined;
   }
 
-  override async check(): Promise<void> {
+  async check(): Promise<void> {
     try {
       if (!this.#failed) this.#draft?.();
       const given = this.#given?.();
       this.#input = typeof given === "function" ? await given() : given;
-      if (this.state.is === "new") this.state = { is: "ready" };
+      if (this.step.state.is === "new") this.step.state = { is: "ready" };
     } catch (error) {
-      this.refuse(error);
+      this.step.refuse(error);
     }
   }
 
   /** After a pause in which the store had no room. */
-  override start(): void {
-    this.state = { is: "ready" };
+  start(): void {
+    this.step.state = { is: "ready" };
   }
 
-  override async read({ since }: Reading): Promise<void> {
-    this.#saw(await this.engine.journal.readTask(this.key, since));
+  async read({ since }: Reading): Promise<void> {
+    this.#saw(await this.step.engine.journal.readTask(this.step.key, since));
   }
 
-  override stop(): void {
-    if (!this.hasStarted) this.refuse(new StepFailedError(this.name, lostItsRace(this.#id)));
+  stop(): void {
+    if (!this.hasStarted)
+      this.step.refuse(new StepFailedError(this.step.name, lostItsRace(this.#id)));
   }
 
   /**
@@ -130,7 +134,7 @@ export class TaskStep extends Step {
    * Calls the enqueue middleware once.
    */
   async prepare(): Promise<StepStart | undefined> {
-    const { journal } = this.engine;
+    const { journal } = this.step.engine;
     const prepare = () => this.#around?.runInAsyncScope(() => this.#prepare()) as Promise<void>;
     try {
       if (!this.#start) await journal.patiently(prepare);
@@ -138,89 +142,94 @@ export class TaskStep extends Step {
       // A replay might not get the same error from the store.
       if (error instanceof StoreError || this.#failed) throw error;
       // The handler starts it, and gets the error then.
-      if (this.state.is === "blocked") return undefined;
+      if (this.step.state.is === "blocked") return undefined;
       // Recorded, because other tasks may hold the permits in the next attempt.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
-      else this.refuse(error);
+      else this.step.refuse(error);
     }
-    return this.state.is === "ready" ? this.#start : undefined;
+    return this.step.state.is === "ready" ? this.#start : undefined;
   }
 
   /** Takes the answer to its start. */
   async started({ is, revision }: Started): Promise<void> {
-    const { journal, host } = this.engine;
-    if (is === "taken" || is === "no room") journal.tasks.delete(this.key);
+    const { journal, host } = this.step.engine;
+    if (is === "taken" || is === "no room") journal.tasks.delete(this.step.key);
     if (is === "taken") return this.#fail(idTaken(this.#id));
-    if (is === "no room") return void (this.state = noRoom(host));
-    journal.stored(this.#start?.mark as Draft, revision);
-    this.#saw({ seenAt: is === "created" ? revision : 0, seenTime: 0, revision: 0 });
+    if (is === "no room") this.step.state = noRoom(host);
+    else {
+      journal.stored(this.#start?.mark as Draft, revision);
+      this.#saw({ ...NOT_READ, seenAt: is === "created" ? revision : 0 });
+    }
   }
 
-  override waitsOn(waits: Waits, wakes: boolean): void {
-    const { state } = this;
+  waitsOn(waits: Waits, wakes: boolean): void {
+    const { state } = this.step;
     if (state.is === "ready" && this.#start) waits.starts.add(this.#start);
     if (state.is === "blocked" && !this.#isChained(waits)) {
       // The handler must start it, so it wakes when these steps have ended.
-      const open = this.#source?.steps.filter((step) => step.state.is !== "closed") ?? [];
-      for (const step of open) waits.needs(this.#source as StepSource, step);
+      const open = this.#source?.steps.filter(({ step }) => step.state.is !== "closed") ?? [];
+      for (const { step } of open) waits.needs(this.#source as StepSource, step);
     } else if (wakes && state.is !== "paused") {
-      waits.names.add(this.name);
+      waits.names.add(this.step.name);
       waits.tasks.set(this.#id, this.hasStarted ? this.#revision : undefined);
     }
   }
 
   get #revision(): number {
-    return this.engine.journal.tasks.get(this.key)?.revision ?? 0;
+    return this.step.engine.journal.tasks.get(this.step.key)?.revision ?? 0;
   }
 
   #saw(read: TaskRead): void {
-    const { journal } = this.engine;
+    const { journal } = this.step.engine;
     const { seenAt, seenTime, revision, state, failed } = read;
-    journal.tasks.set(this.key, read);
-    const reruns = failed && journal.retry?.forgets(this.key, failed.spec.parent?.generation ?? 0);
+    journal.tasks.set(this.step.key, read);
+    const reruns =
+      failed && journal.retry?.forgets(this.step.key, failed.spec.parent?.generation ?? 0);
     this.#failed = reruns ? failed : undefined;
     this.hasStarted = !reruns;
     if (reruns) this.#awaitInput();
-    else if (!state || !isFinal(state.state)) this.state = { is: "open", seenAt, seenTime };
+    else if (!state || !isFinal(state.state)) this.step.state = { is: "open", seenAt, seenTime };
     else {
       const result =
         state.state === "succeeded"
           ? { value: copyJson(state.result) }
-          : { error: new StepFailedError(this.name, failureOfChild(this.#id, state), this.#id) };
-      const position = [revision, this.key, 0] as const;
-      this.state = { is: "ended", position, revision, time: state.at, result };
+          : {
+              error: new StepFailedError(this.step.name, failureOfChild(this.#id, state), this.#id),
+            };
+      const position = [revision, this.step.key, 0] as const;
+      this.step.state = { is: "ended", position, revision, time: state.at, result };
     }
   }
 
   /** Waits for the steps whose results are its input, unless these have been delivered. */
   #awaitInput(): void {
     const source = this.#source;
-    this.state = { is: source ? "blocked" : "new" };
+    this.step.state = { is: source ? "blocked" : "new" };
     const take = (results: readonly unknown[]) => {
-      if (!source || this.state.is !== "blocked") return;
-      const { resultBytesMax } = this.engine.host;
+      if (!source || this.step.state.is !== "blocked") return;
+      const { resultBytesMax } = this.step.engine.host;
       this.#given = madeNow(() =>
         takeInput(this.#task, inputFrom(results, source), resultBytesMax),
       );
-      this.state = { is: "new" };
-      this.engine.ring();
+      this.step.state = { is: "new" };
+      this.step.engine.loop.ring();
     };
     const refuse = (error: unknown) => {
-      this.refuse(error);
-      this.engine.ring();
+      this.step.refuse(error);
+      this.step.engine.loop.ring();
     };
     if (source)
-      Promise.all(source.steps.map(({ promise }) => unobserved(promise))).then(take, refuse);
+      Promise.all(source.steps.map(({ step }) => unobserved(step.promise))).then(take, refuse);
   }
 
   async #prepare(): Promise<void> {
-    const { host, journal } = this.engine;
-    const input = this.state.is === "ready" ? this.#input : undefined;
+    const { host, journal } = this.step.engine;
+    const input = this.step.state.is === "ready" ? this.#input : undefined;
     if (this.#failed) {
       const revision = input && (await redriveChild(host, this.#failed, input));
       if (revision === undefined) return;
       journal.revision = Math.max(journal.revision, revision);
-      return this.#saw({ seenAt: 0, seenTime: 0, revision: 0 });
+      return this.#saw(NOT_READ);
     }
     const { input: schema, wrap, limit } = this.#task;
     if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
@@ -228,16 +237,16 @@ export class TaskStep extends Step {
     await new PermitsAbove(host).requireRoom(childRequest(draft, this.#id, input ?? {}));
     this.#request ??= await surrounded(host, draft, 1);
     if (!input) return;
-    const mark = journal.draft(this.key, this.facts);
+    const mark = journal.draft(this.step.key, this.step.facts);
     const { generation } = journal;
-    const taken = { ...this.facts, done: 1, error: idTaken(this.#id), generation };
+    const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
     const task = newTask(host, childRequest(this.#request, this.#id, input), [mark.write]);
-    this.#start = { ...task, mark, taken: journal.draft(this.key, taken).write };
+    this.#start = { ...task, mark, taken: journal.draft(this.step.key, taken).write };
   }
 
   async #fail(error: TaskFailure): Promise<void> {
-    const stored = await this.save({ done: 1, error, generation: this.engine.journal.generation });
-    this.end(stored, { error: new StepFailedError(this.name, error) });
+    const { generation } = this.step.engine.journal;
+    this.step.end(await this.step.save({ done: 1, error, generation }));
   }
 
   /** Whether the task starts without the handler, while that sleeps. */
@@ -247,25 +256,25 @@ export class TaskStep extends Step {
   }
 
   #chain(waits: Waits): boolean {
-    const { host } = this.engine;
+    const { host } = this.step.engine;
     const { steps, ...joined } = this.#source as StepSource;
     if (!waits.isSleep || !this.#request || steps.length > JOIN_MAX) return false;
-    const isUnderWay = (step: TaskStep) =>
-      step.state.is === "blocked" ? step.#isChained(waits) : step.state.is !== "paused";
-    if (!steps.every((step) => !step.isLost && isUnderWay(step))) return false;
+    const isUnderWay = (task: TaskWork) =>
+      task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
+    if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
     const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
     const { spec } = encodeSpec(childRequest(this.#request, this.#id, {}), times);
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
-    const { kind: _kind, of: _of, ...asked } = this.facts;
-    const running = steps.filter(({ state }) => state.is === "open");
+    const { kind: _kind, of: _of, ...asked } = this.step.facts;
+    const running = steps.filter(({ step }) => step.state.is === "open");
     const next = { after: steps.map((step) => step.#id), asked, ...joined, spec };
     return waits.chain(next, new Map(running.map((step) => [step.#id, step.#revision])));
   }
 }
 
 /** Starts tasks while the attempt continues. */
-export async function startTasks(engine: Engine, steps: readonly TaskStep[]): Promise<void> {
+export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Promise<void> {
   const { host, journal } = engine;
   await journal.flush();
   if (engine.isClosed || host.cancel) return;
@@ -273,7 +282,7 @@ export async function startTasks(engine: Engine, steps: readonly TaskStep[]): Pr
   const ready = steps.filter((_, index) => starts[index]);
   if (ready.length === 0 || engine.isClosed || host.cancel) return;
   // The attempt may end before the answer comes, and must know that these tasks may exist.
-  for (const { key } of ready) journal.tasks.set(key, { seenAt: 0, seenTime: 0, revision: 0 });
+  for (const { step } of ready) journal.tasks.set(step.key, NOT_READ);
   const answers = await host.start(starts.filter((start) => start !== undefined));
   await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));
 }

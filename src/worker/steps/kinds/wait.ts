@@ -1,5 +1,4 @@
 /** `ctx.sleep` and `ctx.waitFor`: a step that ends with its timer, or with a signal before that. */
-import { copyJson } from "../../../base/json.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
 import { del, keyUnchanged } from "../../../store/part.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
@@ -9,15 +8,16 @@ import { decodeMail, inOrder } from "../../../task/mail.ts";
 import { mailRange } from "../../../task/step-keys.ts";
 import type { Position } from "../../../task/step-record.ts";
 import { readOr } from "../../../task/task-reader.ts";
-import type { Host } from "../engine/host.ts";
-import { type Reading, Step, type StepSeed, type Timer, UNREAD } from "../engine/step.ts";
+import type { StepsHost } from "../engine/host.ts";
+import { type Reading, type Step, type StepWork, type Timer, UNREAD } from "../engine/step.ts";
 import type { Waits } from "../engine/waits.ts";
 
 /** Most unread signals read at once. Their keys are only roughly in the order of acceptance. */
 const MAIL_MAX = 100;
 
 /** A sleep, or a wait for a signal. */
-export class WaitStep extends Step {
+export class WaitWork implements StepWork {
+  readonly step: Step;
   readonly kind: "time" | "signal";
   readonly #signal: string | undefined;
   readonly #since: number;
@@ -26,9 +26,9 @@ export class WaitStep extends Step {
   #mail: Entry | undefined;
 
   /** `dueOf` computes the deadline; it is called only if none is recorded (rule 2). */
-  constructor(seed: StepSeed, signal: string | undefined, dueOf: () => number | undefined) {
-    super(seed);
-    const { stored, engine, key } = seed;
+  constructor(step: Step, signal: string | undefined, dueOf: () => number | undefined) {
+    this.step = step;
+    const { stored, engine, key } = step;
     const { journal, host } = engine;
     this.kind = signal === undefined ? "time" : "signal";
     this.#signal = signal;
@@ -38,39 +38,40 @@ export class WaitStep extends Step {
       record && (isCurrent || signal === undefined || journal.retry?.keepsDeadline(key));
     this.#since = keeps ? (record.since ?? record.at) : host.world.clock.now();
     if (stored?.record.done) {
-      this.end(stored, { value: copyJson(stored.record.result) });
+      step.end(stored);
       return;
     }
     this.#due = keeps ? record.until : dueOf();
     if (!record || (!isCurrent && signal !== undefined)) this.postpone();
-    if (signal !== undefined) this.state = UNREAD;
+    if (signal !== undefined) this.step.state = UNREAD;
   }
 
-  override get timer(): Timer | undefined {
-    if (this.#due === undefined || this.state.is === "ended") return undefined;
-    return { due: this.#due, storedAt: this.engine.journal.storedAt(this.key) };
+  get timer(): Timer | undefined {
+    if (this.#due === undefined || this.step.state.is === "ended") return undefined;
+    return { due: this.#due, storedAt: this.step.engine.journal.storedAt(this.step.key) };
   }
 
-  override postpone(): void {
-    const { journal, isClosed } = this.engine;
+  postpone(): void {
+    const { journal, isClosed } = this.step.engine;
     const until = this.#due !== undefined && { until: this.#due };
-    if (!isClosed) journal.note(this.key, { ...this.facts, since: this.#since, ...until });
+    if (!isClosed)
+      journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until });
   }
 
-  override async read({ since, time, once }: Reading): Promise<void> {
-    const { host, journal } = this.engine;
+  async read({ since, time, once }: Reading): Promise<void> {
+    const { host, journal } = this.step.engine;
     const signal = this.#signal as string;
     const read = () => journal.patiently(() => unreadSignals(host, signal, since));
     const { entries, revision } = await once(signal, read);
     const [mail] = inOrder(entries);
     this.#mail = mail;
-    this.state = mail
+    this.step.state = mail
       ? { is: "arrived", revision: mail.createRevision, time: readOr(mail, decodeMail)?.at ?? time }
       : { is: "open", seenAt: revision, seenTime: time };
   }
 
   /** Rule 4: the commit that records a signal also consumes it. */
-  override async record(cause: "timer" | "arrival", position: Position | undefined): Promise<void> {
+  async record(cause: "timer" | "arrival", position: Position | undefined): Promise<void> {
     const mail = cause === "arrival" ? this.#mail : undefined;
     // A signal without a value must differ from a timeout.
     const { value = true, at = this.#since } = (mail && readOr(mail, decodeMail)) ?? {};
@@ -78,23 +79,23 @@ export class WaitStep extends Step {
       ? { result: value, time: at }
       : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
     const facts = { since: this.#since, done: 1, ...end, ...(position && { position }) };
-    const stored = await this.save(facts, mail ? [del(mail.key)] : []);
-    this.end(stored, { value: mail && copyJson(value) });
-    for (const other of mail ? this.engine.open : []) {
-      const hasSame = other instanceof WaitStep && other.#mail?.key === mail?.key;
+    const stored = await this.step.save(facts, mail ? [del(mail.key)] : []);
+    this.step.end(stored);
+    for (const other of mail ? this.step.engine.open : []) {
+      const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
       if (hasSame && other.state.is === "arrived") other.state = UNREAD;
     }
   }
 
-  override waitsOn(waits: Waits): void {
-    if (this.interest !== "awaited") return;
-    waits.time(this.name, this.#due ?? Number.POSITIVE_INFINITY);
+  waitsOn(waits: Waits): void {
+    if (this.step.interest !== "awaited") return;
+    waits.time(this.step.name, this.#due ?? Number.POSITIVE_INFINITY);
     if (this.#signal !== undefined) waits.signals.add(this.#signal);
   }
 }
 
 /** Reads the signals of one name. Deletes those that an earlier task with this id has left. */
-async function unreadSignals(host: Host, signal: string, since: Revision): Promise<RangePage> {
+async function unreadSignals(host: StepsHost, signal: string, since: Revision): Promise<RangePage> {
   const { store } = host;
   const { id, fence } = host.attempt;
   for (;;) {

@@ -10,7 +10,7 @@ import { readTasks } from "../../../task/read-tasks.ts";
 import type { Remembered } from "../../../task/step-record.ts";
 import { StepFailedError, type StepResults } from "../../../task/steps.ts";
 import { joinTask, type StoredTask } from "../../../task/task-reader.ts";
-import type { Host, StepsWorld } from "../engine/host.ts";
+import type { StepsHost, StepsWorld } from "../engine/host.ts";
 import { failureOfChild } from "../kinds/child.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
 
@@ -29,7 +29,7 @@ export function indexInStep({ id }: Pick<StoredTask, "id">): number {
  * `from` to below `to`. Retries while the store is unavailable.
  */
 export async function* readMany(
-  { store, world, giveUp, attempt }: Host,
+  { store, world, giveUp, attempt }: StepsHost,
   name: string,
   since: Revision,
   from = 0,
@@ -81,7 +81,7 @@ export class MapResults implements StepResults<unknown> {
   readonly #with: StepsWorld;
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
-  constructor(host: Host, key: string, { record, revision }: Remembered) {
+  constructor(host: StepsHost, key: string, { record, revision }: Remembered) {
     this.count = record.inputs ?? 0;
     this.failed = record.failed ?? 0;
     this.#with = host;

@@ -24,7 +24,7 @@ export interface OpenTask {
 }
 
 /** What one read has found. */
-export interface TasksRead {
+export interface MapRead {
   readonly open: readonly OpenTask[];
   /** None of those had ended by this revision. */
   readonly seenAt: Revision;
@@ -71,7 +71,7 @@ export class MapTasks {
   }
 
   /** Reads those of the first `begun` tasks that had not ended. `given`: the inputs, if known. */
-  async read(begun: number, since: Revision, given: readonly TakenInput[]): Promise<TasksRead> {
+  async read(begun: number, since: Revision, given: readonly TakenInput[]): Promise<MapRead> {
     for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
     const open: OpenTask[] = [];
     const again: StoredTask[] = [];

@@ -12,13 +12,13 @@ import { madeNow } from "../../../base/made-now.ts";
 import { requireInteger, requireOneOf } from "../../../base/options.ts";
 import { StoreError } from "../../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../../task/enqueuer.ts";
-import { failureOf, type TaskFailure } from "../../../task/failure.ts";
+import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { Position, Remembered } from "../../../task/step-record.ts";
 import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/steps.ts";
 import type { TakenInput } from "../../../task/taken-input.ts";
 import type { RegisteredTask } from "../../../task/task.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import { type Reading, type StepSeed, UNREAD } from "../engine/step.ts";
+import { type Reading, type Step, type StepWork, UNREAD } from "../engine/step.ts";
 import { TASKS_MAX, type Waits } from "../engine/waits.ts";
 import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
 import {
@@ -33,7 +33,7 @@ import {
 } from "../kinds/child.ts";
 import { PermitsAbove } from "../kinds/held-above.ts";
 import { redriveChild } from "../kinds/redrive-child.ts";
-import { RetriedStep } from "../kinds/tries.ts";
+import { Tries } from "../kinds/tries.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
 import { MANY_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
 import { indexInStep, MapResults, nameOfOne } from "./map-results.ts";
@@ -43,10 +43,12 @@ import { MapTasks, type OpenTask } from "./map-tasks.ts";
 const BLOCK = 1_000;
 
 /** A step that consists of many tasks. */
-export class MapStep extends RetriedStep {
+export class MapWork implements StepWork {
+  readonly step: Step;
   readonly kind = "tasks";
   readonly #inputs: MapInputs;
   readonly #tasks: MapTasks;
+  readonly #tries: Tries;
   readonly #openMax: number;
   readonly #collects: boolean;
   /** Number of inputs per task, if several. */
@@ -70,18 +72,19 @@ export class MapStep extends RetriedStep {
   readonly #around = new AsyncResource("etask.step");
 
   constructor(
-    seed: StepSeed,
+    step: Step,
     task: RegisteredTask,
     inputs: Iterable<unknown> | AsyncIterable<unknown>,
     { open = MANY_MAX, failures = "stop", chunk, ...options }: Omit<MapOptions, "as">,
   ) {
-    super(seed);
-    const { engine, stored, key } = seed;
+    this.step = step;
+    const { engine, stored, key } = step;
     const { host, journal } = engine;
     const record = stored?.record;
     const { done, error, failed, generation = 1, tally } = record ?? {};
     childId(host.attempt.id, nameOfOne(key, 0));
-    this.#inputs = new MapInputs(engine, this);
+    this.#inputs = new MapInputs(engine, step);
+    this.#tries = new Tries(step);
     this.#tasks = new MapTasks(engine, key, generation === journal.generation ? tally : undefined);
     this.#openMax = open;
     this.#collects = failures === "collect";
@@ -100,48 +103,54 @@ export class MapStep extends RetriedStep {
     const needsInputs = this.#total === undefined || (reruns && this.#count === this.#total);
     if (needsInputs) {
       this.#given = madeNow(() => {
-        if ((this.#count ?? 0) > MANY_MAX) throw tooManyTasks(this.name);
+        if ((this.#count ?? 0) > MANY_MAX) throw tooManyTasks(this.step.name);
         return takeInputs(inputs, { task, chunk: this.#chunk, bytesMax: host.resultBytesMax });
       });
     }
     const isSource = needsInputs && this.#count === undefined;
-    this.state = isSource ? this.resumed(record) : needsInputs ? { is: "new" } : UNREAD;
+    this.step.state = isSource ? this.#tries.resumed(record) : needsInputs ? { is: "new" } : UNREAD;
   }
 
-  override get tally(): { readonly known: number; readonly ended: number } {
-    const isOver = super.tally.ended === 1;
-    const known = isOver ? this.#begun : (this.#total ?? this.#count ?? Number.POSITIVE_INFINITY);
-    return { known, ended: isOver ? known : this.#tasks.ended };
+  tally(): { readonly known: number; readonly ended: number } {
+    if (this.step.hasEnded) return { known: this.#begun, ended: this.#begun };
+    const known = this.#total ?? this.#count ?? Number.POSITIVE_INFINITY;
+    return { known, ended: this.#tasks.ended };
   }
 
   /** A list that is wrong fails in the same way in every call, so that needs no record. */
-  override async check(): Promise<void> {
+  async check(): Promise<void> {
     try {
       this.#draft?.();
       const list: TakenInput[] = [];
       for await (const input of this.#given?.()(0) ?? []) list.push(input);
       this.#list = list;
-      if (this.state.is === "new")
-        this.state = this.#total === undefined ? { is: "ready" } : UNREAD;
+      if (this.step.state.is === "new")
+        this.step.state = this.#total === undefined ? { is: "ready" } : UNREAD;
     } catch (error) {
-      this.refuse(error);
+      this.step.refuse(error);
     }
   }
 
-  override start(): void {
+  start(): void {
     // A generator that has thrown is used up, so only another call of the handler has a new one.
-    const mayStart = this.failed !== "in this call" && this.claimTry();
-    this.state = { is: mayStart ? "working" : "deferred" };
-    if (mayStart) this.#around.runInAsyncScope(() => this.engine.during(() => this.#work()));
+    const mayStart = this.#tries.failed !== "in this call" && this.#tries.claim();
+    this.step.state = { is: mayStart ? "working" : "deferred" };
+    if (mayStart)
+      this.#around.runInAsyncScope(() => this.step.engine.loop.during(() => this.#work()));
   }
 
-  override stop(): void {
-    super.stop();
+  abort(reason: AbortReason): void {
+    this.#tries.abort(reason);
+  }
+
+  stop(): void {
+    this.#tries.stop();
     this.#isStopped = true;
-    if (this.#total === undefined && this.state.is !== "ended") this.refuse(this.#lostError);
+    if (this.#total === undefined && this.step.state.is !== "ended")
+      this.step.refuse(this.#lostError);
   }
 
-  override async read({ since, time }: Reading): Promise<void> {
+  async read({ since, time }: Reading): Promise<void> {
     const tasks = this.#tasks;
     const { open, seenAt, hasUnstarted, again } = await tasks.read(this.#begun, since, this.#list);
     this.#open = open;
@@ -149,29 +158,29 @@ export class MapStep extends RetriedStep {
     if (again.length > 0 && !this.#isStopped) {
       this.#later(() =>
         inLanes(again, async (task) => {
-          const { host, journal } = this.engine;
+          const { host, journal } = this.step.engine;
           const revision = await redriveChild(host, task, given[indexInStep(task)] ?? task.spec);
           journal.revision = Math.max(journal.revision, revision);
         }),
       );
     } else if (this.#isFailing && hasUnstarted) {
-      const reason = `Another task of the step ${this.name} has failed`;
-      this.#later(() => cancelUnstarted(this.engine, this.key, reason));
+      const reason = `Another task of the step ${this.step.name} has failed`;
+      this.#later(() => cancelUnstarted(this.step.engine, this.step.key, reason));
     } else if (this.#hasMore && open.length < this.#openMax) this.#later(() => this.#startTasks());
-    else if (open.length > 0) this.state = { is: "open", seenAt, seenTime: time };
-    else this.state = { is: "arrived", ...tasks.last };
+    else if (open.length > 0) this.step.state = { is: "open", seenAt, seenTime: time };
+    else this.step.state = { is: "arrived", ...tasks.last };
   }
 
-  override async record(_cause: unknown, position: Position | undefined): Promise<void> {
+  async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const { inputs, failed, failure, last } = this.#tasks;
-    const unfinished = this.#begun === this.#total ? undefined : lostItsRace(this.name);
+    const unfinished = this.#begun === this.#total ? undefined : lostItsRace(this.step.name);
     const error = this.#isFailing ? failure?.error : unfinished;
     const end = { inputs, failed, time: last.time, ...(position && { position }) };
     await this.#finish(error ? { ...end, failed: Math.max(1, failed), error } : end);
   }
 
-  override waitsOn(waits: Waits, wakes: boolean): void {
-    if (this.state.is !== "open") return;
+  waitsOn(waits: Waits, wakes: boolean): void {
+    if (this.step.state.is !== "open") return;
     if ((!this.#collects && !this.#isFailing) || this.#usesBell) waits.failures = true;
     // Any end makes room for another task. Otherwise only the last end matters.
     const needsEnd = wakes || this.#isFailing;
@@ -179,7 +188,7 @@ export class MapStep extends RetriedStep {
     const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
     for (const { id, revision } of tasks) waits.tasks.set(id, revision);
     const count = this.#begun === 1 ? "1 task" : `${this.#begun} tasks`;
-    if (tasks.length > 0) waits.names.add(`${this.name} (${count})`);
+    if (tasks.length > 0) waits.names.add(`${this.step.name} (${count})`);
   }
 
   /** A task has failed, so no further one starts. */
@@ -198,28 +207,28 @@ export class MapStep extends RetriedStep {
   }
 
   get #lostError(): StepFailedError {
-    return new StepFailedError(this.name, lostItsRace(this.name));
+    return new StepFailedError(this.step.name, lostItsRace(this.step.name));
   }
 
   /** Does something once all known events have been delivered, which may make it needless. */
   #later(next: () => Promise<unknown>): void {
     this.#next = next;
-    this.state = { is: "paused", until: 0 };
+    this.step.state = { is: "paused", until: 0 };
   }
 
   async #work(): Promise<void> {
     try {
       await this.#next();
-      if (this.#isStopped) await cancelTasks(this.engine, [this.key]);
-      if (this.state.is === "working") this.state = UNREAD;
+      if (this.#isStopped) await cancelTasks(this.step.engine, [this.step.key]);
+      if (this.step.state.is === "working") this.step.state = UNREAD;
     } catch (error) {
       // A replay might not get the same error from the store.
-      if (error instanceof StoreError || this.engine.isClosed) throw error;
+      if (error instanceof StoreError || this.step.engine.isClosed) throw error;
       // A later attempt may have used the inputs up. Then this write ends the present one.
-      if (error instanceof RecordMalformedError) await this.save(this.#facts());
+      if (error instanceof RecordMalformedError) await this.step.save(this.#facts());
       // Recorded, because other tasks may hold the permits in the next attempt.
       if (error instanceof StepMisusedError) await this.#fail(failureOf(error));
-      else this.refuse(error);
+      else this.step.refuse(error);
     }
   }
 
@@ -227,7 +236,7 @@ export class MapStep extends RetriedStep {
   async #startTasks(): Promise<void> {
     this.#total ??= await this.#storeInputs();
     const end = Math.min(this.#begun + this.#openMax - this.#open.length, this.#total ?? 0);
-    while (this.#begun < end && !this.#isStopped && !this.engine.isClosed) {
+    while (this.#begun < end && !this.#isStopped && !this.step.engine.isClosed) {
       const inputs = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
       if (!(await this.#startBlock(inputs))) return;
       this.#begun += inputs.length;
@@ -249,15 +258,15 @@ export class MapStep extends RetriedStep {
     }
     this.#draft?.();
     const given = this.#given?.() as GivenInputs;
-    const end = await this.tryOnce(({ signal }) => store(given(first, signal)), this.#facts);
+    const end = await this.#tries.once(({ signal }) => store(given(first, signal)), this.#facts);
     if (end && "error" in end) await this.#fail(end.error);
-    if (this.#isStopped && !end) this.refuse(this.#lostError);
+    if (this.#isStopped && !end) this.step.refuse(this.#lostError);
     return end && "value" in end ? end.value : undefined;
   }
 
   /** Returns whether all of the tasks exist now. */
   async #startBlock(inputs: readonly TakenInput[]): Promise<boolean> {
-    const { host, journal } = this.engine;
+    const { host, journal } = this.step.engine;
     const plain = this.#draft?.() as EnqueueRequest;
     const wakes = this.#usesBell && { wakes: 1 as const };
     const parent = { ...(plain.parent as NonNullable<typeof plain.parent>), ...wakes };
@@ -265,11 +274,12 @@ export class MapStep extends RetriedStep {
     const above = new PermitsAbove(host);
     // Usually no permit is held above, and there may be thousands of inputs.
     for (const input of parent.held ? inputs : []) {
-      await above.requireRoom(childRequest(draft, this.key, input));
+      await above.requireRoom(childRequest(draft, this.step.key, input));
     }
     const request = await surrounded(host, draft, inputs.length);
-    const idOf = (at: number) => childId(host.attempt.id, nameOfOne(this.key, this.#begun + at));
-    if (host.cancel || this.engine.isClosed || this.#isStopped) return false;
+    const idOf = (at: number) =>
+      childId(host.attempt.id, nameOfOne(this.step.key, this.#begun + at));
+    if (host.cancel || this.step.engine.isClosed || this.#isStopped) return false;
     const answers = await host.start(
       inputs.map((input, at) => newTask(host, childRequest(request, idOf(at), input), [])),
     );
@@ -277,7 +287,7 @@ export class MapStep extends RetriedStep {
     const taken = answers.findIndex(({ is }) => is === "taken");
     if (taken >= 0) throw new StepMisusedError(idTaken(idOf(taken)).message);
     const isFull = answers.some(({ is }) => is === "no room");
-    if (isFull) this.state = noRoom(host);
+    if (isFull) this.step.state = noRoom(host);
     return !isFull;
   }
 
@@ -285,7 +295,7 @@ export class MapStep extends RetriedStep {
   readonly #facts = (total = this.#total): Partial<StepFacts> => {
     const { tally } = this.#tasks;
     return {
-      ...(total === undefined ? this.tries > 0 && { tries: this.tries } : { total }),
+      ...(total === undefined ? this.#tries.count > 0 && { tries: this.#tries.count } : { total }),
       ...(total !== undefined && this.#chunk !== undefined && { chunk: this.#chunk }),
       begun: this.#begun,
       ...(total === this.#begun && { all: 1 }),
@@ -299,19 +309,18 @@ export class MapStep extends RetriedStep {
 
   async #finish(end: Partial<StepFacts>): Promise<void> {
     const { tally: _past, ...facts } = this.#facts();
-    const generation = end.failed ? { generation: this.engine.journal.generation } : undefined;
-    this.#end(await this.save({ ...facts, done: 1, ...end, ...generation }));
+    const generation = end.failed ? { generation: this.step.engine.journal.generation } : undefined;
+    this.#end(await this.step.save({ ...facts, done: 1, ...end, ...generation }));
   }
 
   #end(stored: Remembered): void {
-    const { error } = stored.record;
-    const value = error ? undefined : new MapResults(this.engine.host, this.key, stored);
-    this.end(stored, error ? { error: new StepFailedError(this.name, error) } : { value });
+    const { engine, key } = this.step;
+    this.step.end(stored, { value: new MapResults(engine.host, key, stored) });
   }
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
-export function requireOptions(task: RegisteredTask, { open, failures, chunk }: MapOptions): void {
+function requireOptions(task: RegisteredTask, { open, failures, chunk }: MapOptions): void {
   requireInteger("chunk", chunk ?? 1, 1, MANY_MAX);
   if (chunk !== undefined && (task.isolate ?? "inline") !== "inline") {
     throw new InvalidOptionsError(`${task.name} runs isolated, so leave out chunk for it.`);

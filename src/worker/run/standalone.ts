@@ -2,8 +2,7 @@
  * The engine without a worker, for `runHandler` and for tests. The handler is called once and stays
  * in memory. Whenever it waits for nothing but steps, the clock jumps to the next timer.
  */
-import * as timers from "node:timers";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock, unfakedClock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { WaitTimeoutError } from "../../base/errors.ts";
 import { systemRandom } from "../../base/random.ts";
@@ -12,19 +11,17 @@ import type { Attempt } from "../../task/attempt.ts";
 import type { SpecRecord } from "../../task/records.ts";
 import type { RegisteredTask } from "../../task/task.ts";
 import { resolveTimeout } from "../../task/timeout.ts";
-import { witnessStrays } from "../run/strays.ts";
-import { stepVerdict } from "../run/verdict.ts";
-import type { Host, Pause } from "./engine/host.ts";
-import { Journal } from "./engine/journal.ts";
-import { Workflow } from "./engine/workflow.ts";
-import type { ObservedCall } from "./rehearsal.ts";
+import type { Pause, StepsHost } from "../steps/engine/host.ts";
+import { Journal } from "../steps/engine/journal.ts";
+import { Workflow } from "../steps/engine/workflow.ts";
+import type { ObservedCall } from "../steps/rehearsal.ts";
+import { witnessStrays } from "./strays.ts";
+import { stepVerdict } from "./verdict.ts";
 
 /** More jumps than this mean a function that returns `snooze` for ever. */
 const JUMPS_MAX = 100_000;
 const IO_CHECK_MS = 5;
-
-// Taken now, because a test may turn on fake timers later.
-const { setImmediate, setTimeout, clearTimeout } = timers;
+const DAY_MS = 86_400_000;
 
 /** A call of a handler outside of a worker. */
 export interface Standalone {
@@ -44,18 +41,11 @@ export async function runStandalone<Out>(
 ): Promise<Out> {
   const failed = createDeferred<never>();
   const state = { isCalling: true, skippedMs: 0, jumps: 0 };
-  const clock: Clock = {
-    ...systemClock,
-    now: () => Date.now() + state.skippedMs,
-    nextTurn: (action) => void setImmediate(action),
-  };
+  const clock: Clock = { ...unfakedClock, now: () => unfakedClock.now() + state.skippedMs };
   const wait = async ({ ms, rests, wakeup }: Pause) => {
     if (!rests || alone.io.doesIo) {
-      const real = rests ? IO_CHECK_MS : Math.min(ms, 2 ** 31 - 1);
-      const timer =
-        Number.isFinite(ms) || rests ? setTimeout(() => wakeup.ring(), real) : undefined;
-      await wakeup.wait();
-      clearTimeout(timer);
+      const realMs = rests ? IO_CHECK_MS : Math.min(ms, DAY_MS);
+      await wakeup.waitFor(realMs, clock);
     } else if (!Number.isFinite(ms)) alone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
     else throw new WaitTimeoutError(`The handler has not ended after ${JUMPS_MAX} timers.`);
@@ -78,9 +68,9 @@ export async function runStandalone<Out>(
 
 function hostOf(
   { task, spec }: Standalone,
-  { clock, ...own }: Pick<Host, "store" | "wait" | "fail"> & { readonly clock: Clock },
+  { clock, ...own }: Pick<StepsHost, "store" | "wait" | "fail"> & { readonly clock: Clock },
   state: { readonly isCalling: boolean },
-): Host {
+): StepsHost {
   const { id, name, queue, priority, createdAt: at } = spec;
   const attempt: Attempt = {
     ...{ id, fence: 0, bytes: 0, ready: { id, name }, position: { queue, priority, sequence: "" } },

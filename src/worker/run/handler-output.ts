@@ -1,0 +1,145 @@
+/**
+ * The log lines and reports of progress of a handler, without those that a replay repeats.
+ *
+ * The outputs are counted. The count is stored with the outcome of the attempt, and with each write
+ * of the log, so that it also survives a crash. The next call skips as many outputs, as long as it
+ * has received no new event.
+ */
+import type { Write } from "../../store/part.ts";
+import type { Revision } from "../../store/store.ts";
+import type { HeldAttempt } from "../../task/attempt.ts";
+import { readLogRecords, requireLogText } from "../../task/log.ts";
+import type { LogRecord, SpecRecord, StateRecord } from "../../task/records.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import { type LogWorld, LogWriter } from "./log-writer.ts";
+import { ProgressReporter } from "./progress-reporter.ts";
+
+/** The number of a handler's outputs, and the revision of the last event that it had received. */
+type Told = Required<Pick<StateRecord, "told" | "toldAt">>;
+
+type OutputWorld = Pick<LogWorld, "store" | "world" | "giveUp">;
+
+interface OutputRun extends HeldAttempt {
+  readonly spec: SpecRecord | undefined;
+  readonly workflow: Workflow | undefined;
+  lose(what: string): void;
+}
+
+/** The outputs of a handler in one attempt. */
+export class HandlerOutput {
+  readonly progress: ProgressReporter;
+  readonly #with: OutputWorld;
+  readonly #run: OutputRun;
+  #log: LogWriter | undefined;
+  #isClosed = false;
+  /** What earlier calls have written. */
+  #before: Told;
+  /** Outputs in this call, and the same when the handler last received an event. */
+  #count = 0;
+  #countAtEvent = 0;
+
+  constructor(world: OutputWorld, run: OutputRun) {
+    const { told = 0, toldAt = 0 } = run.attempt.state;
+    this.#with = world;
+    this.#run = run;
+    this.#before = { told, toldAt };
+    this.progress = new ProgressReporter(world.store, world.world, run, () => run.lose("progress"));
+  }
+
+  /** See `TaskContext.log`. */
+  log(text: string): void {
+    requireLogText(text);
+    if (this.#isClosed || this.#repeats()) return;
+    const events = { stale: () => this.#run.lose("log"), told: () => this.#toldInLog() };
+    this.#log ??= new LogWriter({ ...this.#with, ...events }, this.#run);
+    this.#log.add(text);
+  }
+
+  /** See `TaskContext.progress`. */
+  report(percent: number, detail: unknown): void {
+    this.progress.set(percent, detail, this.#repeatsProgress());
+  }
+
+  /** See `TaskContext.advance`. */
+  advance(delta: number, detail: unknown): void {
+    this.progress.advance(delta, detail, this.#repeatsProgress());
+  }
+
+  /** Takes the count from the log, which is ahead of the task's state after a crash. */
+  async recall(): Promise<void> {
+    const { id, state } = this.#run.attempt;
+    const last = (await readLogRecords(this.#with.store, id)).at(-1)?.told;
+    if (last?.generation !== (state.generation ?? 1) || last.told <= this.#before.told) return;
+    this.#before = { told: last.told, toldAt: last.toldAt };
+  }
+
+  /** Called when the handler first uses a step. From then on, its log has the count. */
+  usesSteps(): void {
+    this.#log?.touch();
+  }
+
+  /** Called before the handler receives an event. */
+  delivers(): void {
+    this.#countAtEvent = this.#count;
+  }
+
+  /** Called before the handler is called again in the same attempt. */
+  again(revision: Revision): void {
+    this.#before = this.#toldUpTo(revision);
+    this.#count = 0;
+    this.#countAtEvent = 0;
+    this.progress.again();
+  }
+
+  /** Drops all later outputs. Returns the write of the last progress, if the outcome needs it. */
+  closeProgress(): readonly Write[] {
+    this.#isClosed = true;
+    return this.progress.close();
+  }
+
+  /** The writes of the last lines; `undefined` if there is no log. */
+  closeLog(hasFailed: boolean): Promise<readonly Write[]> | undefined {
+    // After a failure, what the handler did since its last event is done again, and logged again.
+    if (hasFailed && this.#run.workflow) {
+      this.#count = this.#countAtEvent;
+      this.#log?.touch();
+    }
+    return this.#log?.close();
+  }
+
+  /** What the task's state notes with the outcome; `undefined`: nothing. */
+  get facts(): Partial<StateRecord> | undefined {
+    const { workflow } = this.#run;
+    const told = workflow && this.#count > 0 && this.#toldUpTo(workflow.history.revision);
+    return told || this.#log ? { ...(this.#log && { logged: 1 }), ...told } : undefined;
+  }
+
+  /** Counts an output, and returns whether an earlier call has written it. */
+  #repeats(): boolean {
+    const { workflow, spec } = this.#run;
+    // A function is called only when it has something new to do, and each input of a chunk once.
+    if (workflow?.call || spec?.chunk) return false;
+    this.#count += 1;
+    const { told, toldAt } = this.#before;
+    return this.#count <= told && (workflow?.history.revision ?? 0) <= toldAt;
+  }
+
+  /** A crash loses the count of reports, but not how far the handler had got. */
+  #repeatsProgress(): boolean {
+    const { workflow } = this.#run;
+    return this.#repeats() || (workflow?.history.isReplaying === true && !workflow.call);
+  }
+
+  #toldUpTo(revision: Revision): Told {
+    const { told, toldAt } = this.#before;
+    const count = revision <= toldAt ? Math.max(told, this.#count) : this.#count;
+    return { told: count, toldAt: Math.max(toldAt, revision) };
+  }
+
+  #toldInLog(): LogRecord["told"] {
+    const { history, journal } = this.#run.workflow ?? {};
+    return (
+      history && journal && { ...this.#toldUpTo(history.revision), generation: journal.generation }
+    );
+  }
+}

@@ -1,0 +1,253 @@
+/**
+ * Performs what `next-action.ts` decides for one call of a handler, one action at a time. All writes
+ * are guarded by the attempt's fence, so an attempt that has lost its task can neither record nor
+ * start anything.
+ */
+import { nextTurn } from "../../../base/clock.ts";
+import { createDeferred } from "../../../base/deferred.ts";
+import { inLanes } from "../../../base/lanes.ts";
+import { Wakeup } from "../../../base/wakeup.ts";
+import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { Position } from "../../../task/step-record.ts";
+import { cancelTasks } from "../kinds/cancel-tasks.ts";
+import { startTasks, type TaskWork } from "../kinds/task.ts";
+import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
+import { following, latest } from "./position.ts";
+import { planSleep, readAgain } from "./sleep.ts";
+import type { Reading, Step, StepEvent } from "./step.ts";
+import { Waits } from "./waits.ts";
+import type { Workflow } from "./workflow.ts";
+
+/**
+ * Ends an attempt after a cancel. The store turns every wait of a cancelled task into its end. If
+ * only a task above was cancelled, this one waits for its own cancel, or continues after a retry.
+ */
+export const CANCELLED: Outcome = {
+  kind: "snoozed",
+  delayMs: 1_000,
+  waitsFor: "the cancellation of its workflow",
+};
+
+/** Runs the steps of one call of a handler. */
+export class Loop {
+  readonly #flow: Workflow;
+  readonly #wakeup = new Wakeup();
+  readonly #left = createDeferred<void>();
+  /** Functions that continue after their time was up. */
+  readonly #zombies = new Set<Promise<unknown>>();
+  #work = 0;
+  #isLooping = false;
+  /** The handler's own code has run outside of a delivery, and may not be done. */
+  #isStirred = false;
+  #isAsleep = false;
+  #hasCancelledTasks = false;
+  #wokeAt = 1;
+
+  constructor(flow: Workflow) {
+    this.#flow = flow;
+  }
+
+  /** Whether the handler waits for a step, and nothing runs in the background. */
+  get rests(): boolean {
+    return this.#work === 0 && waitsForSteps(this.#flow.open);
+  }
+
+  /** Whether a function or other work runs in the background. */
+  get isWorking(): boolean {
+    return this.#work > 0;
+  }
+
+  /** Resolves when the workflow is closed and its handler waits for a step, so never continues. */
+  get left(): Promise<void> {
+    return this.#left.promise;
+  }
+
+  /** Resolves when the functions have returned that outlived their time; `undefined`: none. */
+  get zombies(): Promise<unknown> | undefined {
+    return this.#zombies.size > 0 ? Promise.all(this.#zombies) : undefined;
+  }
+
+  /** Called when the handler's own code has done something. */
+  stir(): void {
+    if (this.#isAsleep) this.#flow.host.leftBehind(this.#flow.history.idleMs);
+    this.#isStirred ||= !this.#flow.history.isInTurn;
+    this.ring();
+  }
+
+  /** Lets the loop decide again. */
+  ring(): void {
+    this.#wakeup.ring();
+    if (this.#flow.isClosed && this.rests) this.#left.resolve();
+    if (!this.#isLooping && !this.#flow.isClosed) void this.#run();
+  }
+
+  /** Runs work in the background. The handler stays in memory until it has ended. */
+  during(work: () => Promise<void>): void {
+    this.#work += 1;
+    work()
+      .catch((error) => this.#fail(error))
+      .finally(() => {
+        this.#work -= 1;
+        this.ring();
+      });
+  }
+
+  /** Notes a function that continues after its time was up. */
+  lingers(call: Promise<unknown>): void {
+    const forget = () => this.#zombies.delete(ended);
+    const ended: Promise<unknown> = call.then(forget, forget);
+    this.#zombies.add(ended);
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#flow.host.world;
+    this.#isLooping = true;
+    try {
+      while (!this.#flow.isClosed) {
+        if (this.#isStirred) await nextTurn(clock);
+        this.#isStirred = false;
+        if (this.#flow.isClosed || this.#flow.hasReturned) break;
+        // In a chunk, misuse fails only its own input.
+        if (this.#flow.misuse && this.#flow.prefix === "") throw this.#flow.misuse;
+        if (this.#flow.open.size === 0) break;
+        if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
+        if (waitsForSteps(this.#flow.open)) this.#flow.host.runs(false);
+        await this.#perform(nextAction([...this.#flow.open], this.#status(), clock.now()));
+      }
+    } catch (error) {
+      this.#fail(error);
+    } finally {
+      this.#isLooping = false;
+    }
+  }
+
+  #status(): RunStatus {
+    const { host, history } = this.#flow;
+    return {
+      last: history.last,
+      historyEnd: history.end,
+      fence: host.attempt.fence,
+      journal: this.#flow.journal.state,
+      isWorking: this.isWorking,
+      isCancelled: host.cancel !== undefined,
+      isStopping: host.isStopping,
+      besideOlder: host.besideOlder,
+      wokeAt: this.#wokeAt,
+      restMs: () => host.restMs(history.idleMs),
+      holdMs: (position) => this.#flow.late.holdMs(position),
+    };
+  }
+
+  async #perform(action: Action<Step>): Promise<unknown> {
+    const slot = runsUserCode(action) ? this.#flow.host.resume() : undefined;
+    if (slot) return (await slot) || this.#leave({ kind: "released" });
+    if ("rests" in action && action.rests) this.#flow.host.rest();
+    switch (action.do) {
+      case "check":
+        return inLanes(action.steps, async (step) => step.work.check?.());
+      case "start":
+        this.#flow.history.moved();
+        for (const step of action.steps) step.work.start?.();
+        return;
+      case "start tasks":
+        return startTasks(
+          this.#flow,
+          action.steps.map(({ work }) => work as TaskWork),
+        );
+      case "read":
+        return this.#read(action.steps, action.since);
+      case "record":
+        return this.#record(action.step, action.cause);
+      case "postpone":
+        action.step.work.postpone?.();
+        return this.#flow.journal.flush();
+      case "deliver":
+        return this.#deliver(action.step, action.step.state as StepEvent);
+      case "flush":
+        return this.#flow.journal.flush();
+      case "wait":
+        return this.#wait(action.ms, action.rests);
+      case "sleep":
+        return this.#sleep();
+      case "release":
+        return this.#leave({ kind: "released" });
+      case "cancel":
+        return this.#leave(CANCELLED);
+    }
+  }
+
+  #read(steps: readonly Step[], since: Revision): Promise<unknown> {
+    const shared = new Map<string, Promise<never>>();
+    const reading: Reading = {
+      since: Math.max(since, this.#flow.journal.revision),
+      time: this.#flow.host.world.clock.now(),
+      once: (name, read) => {
+        if (!shared.has(name)) shared.set(name, read() as Promise<never>);
+        return shared.get(name) as Promise<never>;
+      },
+    };
+    return inLanes(steps, async (step) => step.work.read?.(reading));
+  }
+
+  async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {
+    const { history, host } = this.#flow;
+    const position: Position | undefined =
+      host.besideOlder && step.kind !== "race" ? undefined : following(history.last);
+    await step.work.record?.(cause, position);
+    if (position) history.end = latest(history.end, position);
+  }
+
+  async #deliver(step: Step, event: StepEvent): Promise<void> {
+    const isSafe = () =>
+      this.#flow.journal.state === "saved" &&
+      ![...this.#flow.open].some(({ state }) => state.is === "working");
+    if (step.kind !== "race" && this.#flow.host.replays?.(event.revision, isSafe)) return;
+    this.#flow.host.runs(true);
+    await this.#flow.deliver(step, event);
+  }
+
+  async #wait(ms: number, rests: boolean): Promise<void> {
+    const { host } = this.#flow;
+    // The attempt may need all of its grace to end, and its tasks should not wait for that.
+    if (host.cancel === "own" && !this.#hasCancelledTasks) {
+      this.#hasCancelledTasks = true;
+      this.during(() => cancelTasks(this.#flow, [...this.#flow.steps.keys()]));
+    }
+    const waits = new Waits(
+      this.#flow.open,
+      false,
+      this.#wokeAt > 1 ? host.world.random : undefined,
+    );
+    const hasNews = await host.wait({ waits, ms, rests, wakeup: this.#wakeup });
+    this.#wokeAt = host.world.clock.now();
+    if (hasNews) readAgain(this.#flow);
+  }
+
+  async #sleep(): Promise<void> {
+    this.#flow.review(false);
+    const sleep =
+      this.#flow.misuse && this.#flow.prefix === "" ? undefined : await planSleep(this.#flow);
+    // A branch may have moved while the sleep was planned without it.
+    if (!sleep || this.#isStirred || this.#flow.isClosed || this.#flow.host.isStopping) return;
+    this.#leave({ ...sleep, writes: this.#flow.journal.takeNotes() });
+    this.#isAsleep = true;
+  }
+
+  #leave(outcome: Outcome): void {
+    if (this.#flow.isClosed) return;
+    this.#flow.close(true);
+    this.#flow.host.leave(outcome);
+  }
+
+  #fail(error: unknown): void {
+    if (this.#flow.isClosed) return;
+    this.#flow.close(true);
+    this.#flow.host.fail(error);
+  }
+}
+
+function runsUserCode(action: Action<Step>): boolean {
+  if (action.do === "start") return action.steps.some(({ kind }) => kind === "function");
+  return action.do === "deliver";
+}
