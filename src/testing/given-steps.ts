@@ -23,6 +23,7 @@ class GivenWork implements StepWork {
 
   constructor(step: Step) {
     this.step = step;
+    step.state = { is: "blocked" };
   }
 
   /** Lets it end with what `compute` returns, once `input` has resolved. */

@@ -1,7 +1,7 @@
 /**
- * Performs what `next-action.ts` decides for one call of a handler, one action at a time. All writes
- * are guarded by the attempt's fence, so an attempt that has lost its task can neither record nor
- * start anything.
+ * Performs what `next-action.ts` decides for one call of a handler, one action at a time. All
+ * writes are guarded by the attempt's fence, so an attempt that has lost its task can neither
+ * record nor start anything.
  */
 import { nextTurn } from "../../../base/clock.ts";
 import { createDeferred } from "../../../base/deferred.ts";
