@@ -5,6 +5,7 @@
 import { type Clock, unfakedClock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { WaitTimeoutError } from "../../base/errors.ts";
+import { outside } from "../../base/outside.ts";
 import { systemRandom } from "../../base/random.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -45,7 +46,8 @@ export async function runStandalone<Out>(
   const wait = async ({ ms, rests, wakeup }: Pause) => {
     if (!rests || alone.io.doesIo) {
       const realMs = rests ? IO_CHECK_MS : Math.min(ms, DAY_MS);
-      await wakeup.waitFor(realMs, clock);
+      // This timer is no I/O of the handler.
+      await outside(() => wakeup.waitFor(realMs, clock));
     } else if (!Number.isFinite(ms)) alone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
     else throw new WaitTimeoutError(`The handler has not ended after ${JUMPS_MAX} timers.`);
