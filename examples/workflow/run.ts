@@ -41,11 +41,12 @@ async function startWorker(): Promise<() => Promise<unknown>> {
 
   const killFirst = await startWorker();
   const handle = await order.delay({ id: "order-1", total: 90 }, { id: "order-1" });
-  await until("order-1", ({ waitsFor }) => waitsFor === approved.name);
+  await until("order-1", ({ waitsFor }) => waitsFor?.includes(approved.name) === true);
   console.log("order-1 sleeps until it is approved");
   await killFirst();
 
-  await handle.signal(approved, { by: "anna" });
+  await handle.signal(approved, { by: "anna" }, { id: "click-1" });
+  await handle.signal(approved, { by: "anna" }, { id: "click-1" }); // a double click counts once
   console.log("it is approved while there is no worker");
   const killSecond = await startWorker();
   await until("order-1/ship", ({ progress }) => progress !== undefined);
@@ -54,9 +55,10 @@ async function startWorker(): Promise<() => Promise<unknown>> {
   const killThird = await startWorker();
   console.log(await handle.result({ timeout: "1m" }));
   const tree = await app.tasks.tree("order-1");
-  for (const { name, state, tasks: parts } of tree?.steps ?? []) {
+  for (const { name, state, lost, tasks: parts } of tree?.steps ?? []) {
     const attempts = parts[0]?.task.attempt ?? 1;
-    console.log(`  ${name.padEnd(10)} ${state}${attempts > 1 ? `, in attempt ${attempts}` : ""}`);
+    const how = lost ? "lost its race" : state;
+    console.log(`  ${name.padEnd(10)} ${how}${attempts > 1 ? `, in attempt ${attempts}` : ""}`);
   }
   await killThird();
 }

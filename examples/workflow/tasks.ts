@@ -42,17 +42,21 @@ export const approved = defineSignal<{ by: string }>("approved");
 export const order = defineTask({
   name: "order",
   async run(input: Order, ctx) {
-    const shelf = await ctx.step("reserve", () => {
-      say(`reserves the goods of ${input.id}`);
+    const shelf = await ctx.step("reserve", ({ id }) => {
+      say(`reserves the goods of ${input.id}, with the idempotency key ${id}`);
       return 3;
     });
     const { paid, packed } = await ctx.all({
       paid: ctx.run(charge, input),
       packed: ctx.run(pack, input),
     });
-    const approval = await ctx.waitFor(approved);
+    const first = await ctx.race({
+      approved: () => ctx.waitFor(approved),
+      late: () => ctx.sleep("deadline", "14d"),
+    });
+    if (first.name === "late") return { ...paid, shelf };
     const tracking = await ctx.run(ship, packed);
-    return { ...paid, shelf, tracking, approvedBy: approval?.by };
+    return { ...paid, shelf, tracking, approvedBy: first.value?.by };
   },
 });
 
