@@ -2,11 +2,11 @@
 
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import type { Lateness } from "./agenda.ts";
-import { compare, lineText } from "./compare.ts";
+import { compare, lineText, neverStarted } from "./compare.ts";
 import { generate } from "./generate.ts";
 import { type Observation, playEngine, type Setting } from "./play-engine.ts";
 import { type Prediction, playModel } from "./play-model.ts";
-import { type Program, textOf } from "./program.ts";
+import { heeding, type Program, textOf } from "./program.ts";
 
 export const MODES = [
   "long",
@@ -80,10 +80,20 @@ export async function check(seed: number, mode: Mode): Promise<Verdict> {
   const random = createSeededRandom(seed * MODES.length + MODES.indexOf(mode));
   const program = programOf(mode, random);
   const setting = settingOf(mode, await playModel(program), random.next);
-  const head = `seed ${seed}, mode ${mode}, ${JSON.stringify(setting)}\n${textOf(program)}`;
-  if (setting === undefined) return { kind: "unfit", report: () => `${head}\nIt does not fail.` };
-  const predict = (gap: Observation["gap"]) =>
-    program.timed ? playModel(program, setting, latenessOf(setting, gap)) : playModel(program);
+  const title = `seed ${seed}, mode ${mode}`;
+  if (setting !== undefined) return checkProgram(title, program, setting);
+  return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt does not fail.` };
+}
+
+/** Plays a given program on both sides, and compares. */
+export async function checkProgram(
+  title: string,
+  program: Program,
+  setting: Setting,
+): Promise<Verdict> {
+  const head = `${title}, ${JSON.stringify(setting)}\n${textOf(program)}`;
+  const predict = (gap: Observation["gap"], played = program) =>
+    program.timed ? playModel(played, setting, latenessOf(setting, gap)) : playModel(played);
   const ambiguous: Verdict = { kind: "ambiguous", report: () => `${head}\nIt is ambiguous.` };
   let model = await predict(undefined);
   if (model.ambiguous) return ambiguous;
@@ -93,12 +103,15 @@ export async function check(seed: number, mode: Mode): Promise<Verdict> {
     return model.lastAt + AFTERMATH_MS;
   });
   if (engine.gap !== known) model = await predict(engine.gap);
+  // Work that never started cannot hold up a cancel by ignoring its signal.
+  const absent = neverStarted(model.lines, engine.lines);
+  if (absent.size > 0) model = await predict(engine.gap, heeding(program, absent));
   if (model.ambiguous) return ambiguous;
   // For a program that is not timed, a downtime is no more than a crash.
   const downAt = program.timed ? undefined : setting.downtime?.from;
   const crashAt = setting.crash ? engine.gap?.from : downAt;
   const differences = compare(model.lines, engine.lines, { timed: program.timed, crashAt });
-  const section = (title: string, lines: readonly string[]) => [title, ...lines].join("\n  ");
+  const section = (name: string, lines: readonly string[]) => [name, ...lines].join("\n  ");
   return {
     kind: differences.length > 0 ? "different" : "same",
     report: (full) =>

@@ -25,6 +25,13 @@ function mayNotStart(model: readonly Line[]): (line: Line) => boolean {
     starts.some(({ id, round, at }) => id === line.id && round === line.round && line.at >= at);
 }
 
+/** The ids of the work that was free not to start, and that the engine has not started. */
+export function neverStarted(model: readonly Line[], engine: readonly Line[]): Set<string> {
+  const started = new Set(engine.filter(({ what }) => what === "start").map(({ id }) => id));
+  const optional = model.filter(mayNotStart(model)).map(({ id }) => id);
+  return new Set(optional.filter((id) => !started.has(id)));
+}
+
 /** The functions that were running when the worker died, or whose end it was about to record. */
 function runningAt(engine: readonly Line[], time: number): Set<string> {
   const count = (id: string, what: string, before: number) =>

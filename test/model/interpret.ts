@@ -49,8 +49,11 @@ export function describe(error: unknown): string {
     code,
     message = "",
     cause,
-  } = error as { code?: string; message?: string; cause?: unknown };
+    errors = [],
+  } = error as { code?: string; message?: string; cause?: unknown; errors?: unknown[] };
   if (code === "SCOPE_CLOSED") return code;
+  // The rules do not say in which order the rejections of a closed scope reach its combinators.
+  if (errors.some((each) => describe(each) === "SCOPE_CLOSED")) return "SCOPE_CLOSED";
   const own = /boom \w+/.exec(message)?.[0];
   if (own !== undefined) return own;
   if (cause !== undefined) return describe(cause);

@@ -1,5 +1,6 @@
 /** Rule 10, and the exception of rule 6: what a manual retry forgets. */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Ending } from "./api.ts";
 import type { Fact } from "./simulation.ts";
 
@@ -11,6 +12,15 @@ const causes = (error: unknown): unknown[] =>
 
 const hasCollectedFailures = ({ outcome }: Fact): boolean =>
   outcome !== undefined && "value" in outcome && Object(outcome.value).failed > 0;
+
+/** From the guide: a map takes a new list only if that is the same for all that has succeeded. */
+export function inputsOfMap(fact: Fact, given: readonly unknown[]): readonly unknown[] {
+  const stored = (fact.input ?? given) as readonly unknown[];
+  const fits = [...fact.results.keys()].every((at) => isDeepStrictEqual(stored[at], given[at]));
+  const inputs = fits ? given : stored;
+  fact.input = inputs;
+  return inputs;
+}
 
 export function forget(facts: readonly Fact[], ending: Ending): void {
   const fatal = causes(ending.state === "failed" ? ending.error : undefined);

@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import { checkMany, MODES } from "./check.ts";
+import { edited } from "./edited-engine.ts";
+import { KNOWN_BUGS } from "./known-bugs.ts";
 
 const RUNS = 40;
 
@@ -12,4 +14,10 @@ test.each(MODES)("model: the engine follows the rules in the mode %s", async (mo
   expect(reports.join("\n\n"), more).toBe("");
   // If nearly all programs were left out, those that remain would be the simplest.
   expect(ambiguous / (ambiguous + RUNS)).toBeLessThan(2 / 3);
+});
+
+test("model: each rule has a known bug, and every edit still fits its file", async () => {
+  const rules = new Set(KNOWN_BUGS.map(({ rule }) => rule));
+  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+  for (const bug of KNOWN_BUGS) expect((await edited(bug.edits)).size).toBeGreaterThan(0);
 });

@@ -1,8 +1,9 @@
 /** The rules of docs/guides/workflow-rules.md as a simulation, without a store or a worker. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { isDeepStrictEqual } from "node:util";
 import { type Branches, type Ctx, type Ending, names } from "./api.ts";
-import { errorOf, forget } from "./model-retry.ts";
+import { errorOf, forget, inputsOfMap } from "./model-retry.ts";
 import {
   ANYWHERE,
   type Handler,
@@ -45,6 +46,8 @@ export class Workflow {
     [this.ending, this.#cancelled, this.#steps, this.#onEnd] = [undefined, false, [], onEnd];
     const steps = this.#steps;
     this.#sim.whenUp(async () => {
+      // A child that is stopped in the moment in which it starts may have begun, or not.
+      if (this.ending) this.#sim.agenda.ambiguous = true;
       if (this.ending) return;
       [this.#now, this.#turn] = [this.#sim.agenda.now, undefined];
       const outcome = await scopes.run(new Scope(), () => outcomeOf(() => handler(this.#ctx())));
@@ -183,9 +186,10 @@ export class Workflow {
           step.fact.races ??= [];
           if (timeout !== undefined) this.#timer(step, timeout);
         }).promise,
-      map: (task, inputs, options) =>
+      map: (task, given, options) =>
         this.#request("task", options.as, (step) => {
           if (!("work" in task)) throw new Error("The model has no maps of workflows.");
+          const inputs = inputsOfMap(step.fact, given);
           runMap(agenda, task, inputs, options, step.fact.results, step.stop.signal, ended(step));
         }).promise as Promise<never>,
       run: (task, given, options) =>
@@ -196,6 +200,9 @@ export class Workflow {
               const work = task.work.bind(undefined, input);
               return runTries(agenda, ANYWHERE, work, options, signal, ended(step));
             }
+            // As the guide says of a retry: with another input, a workflow begins anew.
+            if (!isDeepStrictEqual(step.fact.input, input)) delete step.fact.child;
+            step.fact.input = input;
             step.fact.child ??= new Workflow(sim);
             const { child } = step.fact;
             signal.addEventListener("abort", () => child.cancel());

@@ -74,10 +74,16 @@ class Stage {
     this.lines.push({ id, what, detail, at: time - this.#began, round: this.round });
   }
 
-  /** A process. Once its store is away it is dead, and nothing that it does is noted. */
+  /** A process. Once it has died, nothing that it does is noted. */
   async open(beat: boolean) {
     const { clock, storage } = this.#world;
     const store = new TroubledStore(storage.open());
+    let hasExited = false;
+    // Rule 9: the branches that it has left behind can wake nothing any more. Functions that have
+    // ignored their signal still note their end, as they do in the model.
+    const exit = () => {
+      [hasExited, store.away] = [true, true];
+    };
     const { child, all } = defineTasks({
       timed: this.#timed,
       memory: this.#memory,
@@ -85,24 +91,24 @@ class Stage {
       now: () => clock.now(),
       snooze: (ms) => snooze(ms),
       promiseRace: (parts) => Promise.race(parts),
-      note: (id, what, detail, at) => store.away || this.note(id, what, detail, at),
+      note: (id, what, detail, at) => (store.away && !hasExited) || this.note(id, what, detail, at),
       wait: async (ms, signal, heeds) => {
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
       },
     });
     const app = await this.#world.app(all, { store, ...(!beat && { beat }) });
-    return { app, store, child };
+    return { app, store, child, exit };
   }
 
   /** A worker for workflows, which has not started yet. */
   async worker(awake: number) {
-    const { app, store } = await this.open(false);
+    const { app, store, exit } = await this.open(false);
     const worker = app.createWorker({ ...WORKER, awake });
     const kill = () => {
       store.away = true;
       return dropSessions(this.#world, worker.id);
     };
-    return { worker, store, kill };
+    return { worker, store, kill, exit };
   }
 
   /** Whether a function is running. */
@@ -133,6 +139,7 @@ export async function playEngine(
 
   let gap: Observation["gap"];
   let ended = false;
+  let stopping = false;
   const errors: unknown[] = [];
   const act = (action: () => Promise<unknown>) =>
     void action().catch((error: { code?: string }) => {
@@ -171,7 +178,10 @@ export async function playEngine(
   at(stopAt, async () => {
     const from = stage.now;
     gap = { from, until: from };
+    stopping = true;
     await Promise.all([first.worker.stop(), second?.worker.start()]);
+    first.exit();
+    stopping = false;
     gap = { from, until: stage.now };
   });
   // A graceful stop would let the running functions go on into the downtime.
@@ -181,6 +191,8 @@ export async function playEngine(
   // A stop or a crash on the way may put off the end.
   for (let end = await until(gap); stage.now < end; end = await until(gap)) {
     await clock.advance(end - stage.now);
+    // A stop lasts as long as the functions that are running.
+    await world.until(() => !stopping);
   }
   const patience = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < patience) await clock.advance(500);

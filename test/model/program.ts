@@ -69,6 +69,13 @@ export interface Program {
   readonly timed: boolean;
 }
 
+/** The program in which these works heed their signals. */
+export function heeding(program: Program, ids: ReadonlySet<string>): Program {
+  return JSON.parse(JSON.stringify(program), (_key, value) =>
+    value?.stubborn && ids.has(value.id) ? { ...value, stubborn: undefined } : value,
+  );
+}
+
 const json = (value: unknown) => JSON.stringify(value).replaceAll(/"(\w+)":/g, "$1: ");
 const indent = (lines: readonly string[]) => lines.map((line) => `  ${line}`);
 const block = (head: string, lines: readonly string[]) => [`${head} {`, ...indent(lines), "}"];

@@ -123,6 +123,21 @@ test("model: a retry reopens only a race that a failure has won (rule 6)", async
   ]);
 });
 
+test("model: after a retry, a child begins anew only if its input has changed", async () => {
+  const body = sequence(step("f2", 10), step("f3", 10, broken));
+  const child: Leaf = { id: "s", name: "s", kind: "child", body };
+  const retried = async (first: Leaf) => {
+    const before: Node = { id: "n", kind: "Promise.allSettled", parts: [{ bare: first }] };
+    return (await play(sequence(before, child), "start", [], { retryAt: 500 })).slice(3);
+  };
+  expect(await retried(step("f1", 10))).toEqual(["500 f3 start"]);
+  expect(await retried(step("f1", 10, broken))).toEqual([
+    "500 f1 start",
+    "510 f2 start",
+    "520 f3 start",
+  ]);
+});
+
 test("model: a program is ambiguous if two events are closer than the latency", async () => {
   const ambiguous = async (ms: number, latency: number) => {
     const body = branches(sleep("s1", 250), sleep("s2", ms));

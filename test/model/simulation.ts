@@ -25,6 +25,8 @@ export interface Fact {
   /** What has succeeded of a map. */
   readonly results: Map<number, unknown>;
   child?: Workflow;
+  /** What its child or its map was given. */
+  input?: unknown;
 }
 
 /** A signal that has been accepted. */

@@ -1,0 +1,216 @@
+/**
+ * Bugs that break the ten rules, as edits of the engine's sources.
+ *
+ * Each listed seed showed its bug when it was chosen, and one is enough. A change of `generate.ts`
+ * gives the seeds other programs: then try seeds from 1 on with `checksWith(edits)`.
+ */
+
+import type { Edit } from "../../sim/mutations/mutations.ts";
+import type { Mode } from "./check.ts";
+import type { Setting } from "./play-engine.ts";
+import type { Node, Program } from "./program.ts";
+
+export interface KnownBug {
+  /** Its number in docs/guides/workflow-rules.md. */
+  readonly rule: number;
+  readonly bug: string;
+  readonly edits: readonly Edit[];
+  /** What differs from the model with the bug, and agrees with it otherwise. */
+  readonly shownBy:
+    | { readonly mode: Mode; readonly seeds: readonly number[] }
+    | { readonly program: Program; readonly setting: Setting };
+}
+
+const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
+
+const LOOP = "src/worker/steps/engine/loop.ts";
+const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
+const MANUAL_RETRY = "src/worker/steps/engine/manual-retry.ts";
+const RACE = "src/worker/steps/kinds/race.ts";
+const TRIES = "src/worker/steps/kinds/tries.ts";
+const WAIT = "src/worker/steps/kinds/wait.ts";
+
+const IO: Node = { id: "n3", kind: "plain", ms: 1_000 };
+const WORK: Node = { id: "f4", name: "f4", kind: "step", work: { id: "f4", ms: 50 }, options: {} };
+
+/**
+ * A branch does I/O of its own while the other one sleeps. If it is lost, the sleep wins. A replay
+ * repeats the I/O, so times are not compared; for that reason no random program has such a race.
+ */
+const IO_IN_A_BRANCH: Program = {
+  body: {
+    id: "n1",
+    kind: "branches",
+    nodes: [
+      { id: "n2", kind: "sequence", nodes: [IO, WORK] },
+      { id: "s5", name: "s5", kind: "sleep", ms: 30_000 },
+    ],
+  },
+  signals: [],
+  timed: false,
+};
+
+export const KNOWN_BUGS: readonly KnownBug[] = [
+  {
+    rule: 1,
+    bug: "a replay orders events by the revisions of their records",
+    edits: [
+      edit(
+        "src/worker/steps/engine/step.ts",
+        "position: eventPosition(this.key, stored),",
+        `position: stored === this.stored && this.kind !== "race"
+          ? [revision, this.key, 0]
+          : eventPosition(this.key, stored),`,
+      ),
+    ],
+    shownBy: { mode: "downtime", seeds: [5, 7, 16] },
+  },
+  {
+    rule: 2,
+    bug: "a deadline starts anew in a replay",
+    edits: [edit(WAIT, "keeps ? record.until : dueOf();", "dueOf();")],
+    shownBy: { mode: "stop", seeds: [1, 7, 20] },
+  },
+  {
+    rule: 3,
+    bug: "a signal counts from when it is read",
+    edits: [edit(WAIT, "time: readOr(mail, decodeMail)?.at ?? time }", "time }")],
+    shownBy: { mode: "downtime", seeds: [16, 41, 50] },
+  },
+  {
+    rule: 3,
+    bug: "a timer that is overdue goes after all stored events",
+    edits: [
+      edit(NEXT_ACTION, "timer.due < event.time && timer.storedAt < event.revision", "false"),
+    ],
+    shownBy: { mode: "downtime", seeds: [89, 106, 111] },
+  },
+  {
+    rule: 4,
+    bug: "a wait that has lost consumes a signal",
+    edits: [
+      edit(NEXT_ACTION, 'return kind !== "signal" || interest !== "no longer";', "return true;"),
+    ],
+    shownBy: { mode: "awake", seeds: [231] },
+  },
+  {
+    rule: 4,
+    bug: "the id of a signal counts twice",
+    edits: [
+      edit("src/broker/moves/signal.ts", "before && before.modRevision > task.createRevision", "0"),
+    ],
+    shownBy: { mode: "awake", seeds: [158, 576] },
+  },
+  {
+    rule: 5,
+    bug: "nothing is delivered while a function waits for its retry",
+    edits: [
+      edit(
+        NEXT_ACTION,
+        "  // A write under way may become the earliest event.\n",
+        `const [paused] = inState(steps, "paused").filter(({ kind }) => kind === "function");
+        if (paused && paused.state.until <= now) return undefined;
+        if (paused) return { do: "wait", ms: paused.state.until - now, rests: false };`,
+      ),
+    ],
+    shownBy: { mode: "awake", seeds: [9, 20, 55] },
+  },
+  {
+    rule: 5,
+    bug: "the functions of a workflow share one count of tries",
+    edits: [
+      edit(
+        TRIES,
+        "new Try(this.#step.name, this.count + 1,",
+        "new Try(this.#step.name, (this.#step.engine.journal.failedTries ?? this.count) + 1,",
+      ),
+      edit(
+        TRIES,
+        "this.count = call.attempt;",
+        "this.count = this.#step.engine.journal.failedTries = call.attempt;",
+      ),
+    ],
+    shownBy: { mode: "long", seeds: [2, 30, 41] },
+  },
+  {
+    rule: 6,
+    bug: "a replay starts a loser again before it gets to the end of the race",
+    edits: [
+      edit(
+        NEXT_ACTION,
+        "    replay(all, steps, run) ??",
+        `startNew(all.filter((step) => step.isLost && step.kind === "function"), run) ??
+        replay(all, steps, run) ??`,
+      ),
+    ],
+    shownBy: { mode: "asleep", seeds: [25, 89, 90] },
+  },
+  {
+    rule: 6,
+    bug: "a manual retry starts the losers of every race again",
+    edits: [
+      edit(MANUAL_RETRY, "if (!failures?.some(runsAgain)) continue;", ""),
+      edit(MANUAL_RETRY, " && !this.#losers.has(key);", ";"),
+    ],
+    shownBy: { mode: "retry", seeds: [945, 1191, 1197] },
+  },
+  {
+    rule: 7,
+    bug: "a function that has lost is not told to stop",
+    edits: [edit(TRIES, 'call?.abort.abort("cancelled");', "")],
+    shownBy: { mode: "awake", seeds: [13, 22, 47] },
+  },
+  {
+    rule: 7,
+    bug: "a task that has lost is not cancelled",
+    edits: [edit(RACE, "this.#cancelLosers(this.#stored as Remembered);", "")],
+    shownBy: { mode: "awake", seeds: [9, 43, 47] },
+  },
+  {
+    rule: 8,
+    bug: "a function starts after a cancel",
+    edits: [
+      edit(
+        NEXT_ACTION,
+        "  if (run.isCancelled) return afterCancel(all, run);",
+        `const fresh = inState(all, "ready").filter(({ kind }) => kind === "function");
+        if (run.isCancelled && fresh.length > 0) return { do: "start", steps: fresh };
+        if (run.isCancelled) return afterCancel(all, run);`,
+      ),
+    ],
+    shownBy: { mode: "cancel", seeds: [318, 476, 672] },
+  },
+  {
+    rule: 9,
+    bug: "a worker that stops lets an awake handler sleep",
+    edits: [
+      edit(NEXT_ACTION, "const releases = run.isStopping || ", "const releases = "),
+      edit(LOOP, " || this.#flow.host.isStopping) return;", ") return;"),
+      // Otherwise the worker would wake it again, as one that has just gone to sleep.
+      edit(
+        "src/worker/run/executor.ts",
+        'outcome.kind === "asleep" && !playsCanvas(attempt)',
+        'outcome.kind === "asleep" && !playsCanvas(attempt) && !this.awake.isEnding',
+      ),
+    ],
+    shownBy: { program: IO_IN_A_BRANCH, setting: { awake: 5_000, stopAt: 500 } },
+  },
+  {
+    rule: 9,
+    bug: "a worker that stops does not wake what it has just put to sleep",
+    edits: [edit("src/worker/life.ts", "await this.#executor.leftBehind.wakeRecent();", ";")],
+    shownBy: { program: IO_IN_A_BRANCH, setting: { awake: 100, stopAt: 500 } },
+  },
+  {
+    rule: 10,
+    bug: "a manual retry repeats a failure that was handled",
+    edits: [edit(MANUAL_RETRY, " && (wasFatal || !this.#handled.has(key));", ";")],
+    shownBy: { mode: "retry", seeds: [12, 31, 221] },
+  },
+  {
+    rule: 10,
+    bug: "a manual retry keeps the fatal failure if a step has followed it",
+    edits: [edit(MANUAL_RETRY, "(wasFatal || !this.#handled.has(key))", "!this.#handled.has(key)")],
+    shownBy: { mode: "retry", seeds: [165, 422, 964] },
+  },
+];
