@@ -29,9 +29,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "Trigger.dev #1171 (the child ends while its parent is frozen)",
     edits: [
       {
-        file: "src/worker/steps/sleep-plan.ts",
-        find: "    if (revision !== undefined) this.#guards.push(",
-        replace: "    if (revision === -1) this.#guards.push(",
+        file: "src/worker/steps/engine/waits.ts",
+        find: "revision === undefined ? [] : [keyUnchanged(",
+        replace: "revision !== -1 ? [] : [keyUnchanged(",
       },
     ],
     caughtBy: ["W4"],
@@ -54,9 +54,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "Inngest #1433; Azure Durable Functions #67 (a message before the wait is lost)",
     edits: [
       {
-        file: "src/worker/steps/sleep-plan.ts",
-        find: "    const bell = this.#bell === undefined ? [] : [",
-        replace: "    const bell = this.#bell !== -1 ? [] : [",
+        file: "src/worker/steps/engine/sleep.ts",
+        find: "    guards.push(keyUnchanged(key, rungAt));\n",
+        replace: "",
       },
     ],
     caughtBy: ["W4"],
@@ -66,7 +66,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
         { at: 500, act: flow(1, [all({ kind: "signal", ms: 30_000 })]) },
         { at: 1_000, act: { kind: "signal", id: "t1" } },
       ],
-      incidents: [{ at: 0, kind: "slow", on: "answer: read mail/t1#", ms: 1_000 }],
+      incidents: [{ at: 0, kind: "slow", on: "answer: read bell/t1", ms: 1_000 }],
     }),
   },
   {
@@ -132,8 +132,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/signal.ts",
-        find: "part: { guards: taskAsRead(task), writes,",
-        replace: "part: { guards: taskAsRead(task).slice(0, 1), writes,",
+        find: "guards: [...taskAsRead(task), ...once],",
+        replace: "guards: [...taskAsRead(task).slice(0, 1), ...once],",
       },
     ],
     caughtBy: ["W4"],
@@ -206,9 +206,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; BullMQ #3362 (a child fails, and its parent waits)",
     edits: [
       {
-        file: "src/worker/steps/steps.ts",
-        find: "    await untilAnswered(() => this.#memory.readBell(), world, giveUp);\n",
-        replace: "",
+        file: "src/worker/steps/engine/sleep.ts",
+        find: "    if (rungAt > waits.seenAt) {",
+        replace: "    if (rungAt === -1) {",
       },
     ],
     caughtBy: ["W4"],
@@ -301,9 +301,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "etask, while the simulated workflows awaited only steps",
     edits: [
       {
-        file: "src/worker/steps/replay-order.ts",
+        file: "src/worker/steps/heuristics/late-branches.ts",
         find: "    let longest = 0;",
-        replace: "    let longest = 0;\n    this.#late = [];",
+        replace: "    let longest = 0;\n    this.#missing.length = 0;",
       },
     ],
     caughtBy: ["W3"],

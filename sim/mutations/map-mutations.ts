@@ -9,9 +9,9 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
       {
-        file: "src/worker/steps/many-step.ts",
-        find: "    const since = Math.max(this.#since, bell.revision);",
-        replace: "    const since = 0;",
+        file: "src/worker/steps/map/map.ts",
+        find: "tasks.read(this.#begun, since,",
+        replace: "tasks.read(this.#begun, 0,",
       },
     ],
     caughtBy: ["W2"],
@@ -27,14 +27,9 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask, before inputs were read only once",
     edits: [
       {
-        file: "src/worker/steps/many-step.ts",
-        find: "    const isDecided = total !== undefined || all === 1;",
-        replace: "    const isDecided = (total !== undefined && false) || all === 1;",
-      },
-      {
-        file: "src/worker/steps/many-step.ts",
-        find: "    this.#of = record?.total ??",
-        replace: "    this.#of =",
+        file: "src/worker/steps/map/map.ts",
+        find: "    this.#total = record?.total ??",
+        replace: "    this.#total =",
       },
     ],
     caughtBy: ["W13"],
@@ -49,14 +44,14 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     source: "considered when reading inputs only once",
     edits: [
       {
-        file: "src/worker/steps/map-inputs.ts",
+        file: "src/worker/steps/map/map-inputs.ts",
         find: "const TOGETHER_BYTES = 600_000;",
         replace: "const TOGETHER_BYTES = 100;",
       },
       {
-        file: "src/worker/steps/map-inputs.ts",
-        find: "await remember(this.#name, factsOf(), pageWrites());",
-        replace: "await remember(this.#name, factsOf(of), pageWrites());",
+        file: "src/worker/steps/map/map-inputs.ts",
+        find: "await step.save(factsOf(), pageWrites());",
+        replace: "await step.save(factsOf(of), pageWrites());",
       },
     ],
     caughtBy: ["W13"],

@@ -29,20 +29,14 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Hatchet #1752 (a retried parent spawns its children again)",
     edits: [
       {
-        file: "src/worker/steps/task-step.ts",
-        find: "    this.#id = childId(desk.host.attempt.id, asked.name);",
-        replace:
-          "    this.#id = childId(desk.host.attempt.id, asked.name + desk.host.attempt.fence);",
+        file: "src/worker/steps/kinds/task.ts",
+        find: "childId(host.attempt.id, key);",
+        replace: "childId(host.attempt.id, key + host.attempt.fence);",
       },
       {
-        file: "src/worker/steps/task-step.ts",
-        find: "    } else if (!remembered) {",
-        replace: "    } else {",
-      },
-      {
-        file: "src/worker/steps/task-step.ts",
-        find: "    const mayBegin = desk.remembered(asked.name) === undefined ||",
-        replace: "    const mayBegin = true ||",
+        file: "src/worker/steps/kinds/task.ts",
+        find: "    const { engine, stored, key } = step;",
+        replace: "    const { engine, key } = step;\n    const stored = undefined;",
       },
     ],
     caughtBy: ["W1"],
@@ -57,9 +51,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Hatchet #4043 (a durable task that was reset goes on spawning)",
     edits: [
       {
-        file: "src/worker/steps/start-tasks.ts",
-        find: "guards: [holds, ...part.guards],",
-        replace: "guards: part.guards,",
+        file: "src/worker/steps/step-commits.ts",
+        find: "const guards = [attemptHolds(attempt), ...part.guards];",
+        replace: "const guards = part.guards;",
       },
     ],
     caughtBy: ["W1", "W6"],
@@ -84,23 +78,28 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Vercel Workflow #3179; Inngest JS #1295 (races are decided otherwise in a replay)",
     edits: [
       {
-        file: "src/worker/steps/steps.ts",
-        find: "    const behind = open.filter(",
-        replace: "    const behind = (first ? [] : open).filter(",
+        file: "src/worker/steps/engine/next-action.ts",
+        find: "  if (read) return read;",
+        replace: "  if (read && !first) return read;",
       },
     ],
     caughtBy: ["W3"],
-    when: "A task is faster than a function; then the workflow sleeps.",
+    when: "A task is faster than a function, but its end is heard late; then the workflow sleeps.",
     plan: definePlan({
+      cast: [beat("beat"), worker("worker"), worker("other", { queues: ["b"] })],
       steps: [
         {
           at: 500,
           act: flow(1, [
-            first({ kind: "function", moves: ["dawdle"] }, { kind: "task", moves: ["succeed"] }),
+            first(
+              { kind: "function", moves: ["work"] },
+              { kind: "task", moves: ["succeed"], queue: "b" },
+            ),
             all({ kind: "sleep", ms: 5_000 }),
           ]),
         },
       ],
+      incidents: [{ at: 0, kind: "watchLag", actor: "worker", on: "watch task/t1", ms: 5_000 }],
     }),
   },
   {
@@ -109,9 +108,10 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Hatchet #4589 (a remembered failure is an empty result)",
     edits: [
       {
-        file: "src/worker/steps/function-step.ts",
-        find: "this.#asked.reject(revision, new StepFailedError(name, record.error));",
-        replace: "this.#asked.resolve(revision, {});",
+        file: "src/worker/steps/kinds/function.ts",
+        find: "this.step.end(stored);",
+        replace:
+          "this.step.end({ ...stored, record: { result: {}, ...stored.record, error: null } });",
       },
     ],
     caughtBy: ["W3"],
@@ -134,9 +134,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Vercel Workflow #3070 (several writers of one log)",
     edits: [
       {
-        file: "src/worker/steps/step-notes.ts",
-        find: "    const guards = [keyUnchanged(write.key, before)];",
-        replace: "    const guards = before === -1 ? [keyUnchanged(write.key, before)] : [];",
+        file: "src/worker/steps/engine/journal.ts",
+        find: "this.#host.commit({ guards, writes,",
+        replace: "this.#host.commit({ guards: [], writes,",
       },
     ],
     caughtBy: ["W2"],
@@ -212,9 +212,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/worker/steps/signal-step.ts",
-        find: "      if (!spec || strays.length === 0) return page;",
-        replace: "      if (strays) return page;",
+        file: "src/worker/steps/kinds/wait.ts",
+        find: "    if (!spec || strays.length === 0) return page;",
+        replace: "    if (strays) return page;",
       },
     ],
     caughtBy: ["W2"],
@@ -340,39 +340,6 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         { at: 1_400, act: { kind: "purge", queue: "a" } },
       ],
       incidents: [{ at: 0, kind: "slow", actor: "user", on: "-due/", ms: 1_500 }],
-    }),
-  },
-  {
-    name: "over twice",
-    bug: "A step with many tasks ends twice, the second time after others, which changes the winner of a race.",
-    source: "found by this simulation",
-    edits: [
-      {
-        file: "src/worker/steps/steps.ts",
-        find: "untilAnswered(() => each.look(), world, giveUp);",
-        replace: "each.look();",
-      },
-    ],
-    caughtBy: ["W2"],
-    when: "A workflow reads two steps; one answer is lost, and the other one is slow.",
-    plan: definePlan({
-      steps: [
-        {
-          at: 500,
-          act: flow(1, [
-            all(
-              { kind: "many", count: 0, moves: [] },
-              { kind: "signal", ms: 5_000 },
-              { kind: "function", moves: ["dawdle"] },
-            ),
-          ]),
-        },
-      ],
-      incidents: [
-        { at: 0, kind: "refuse", on: "read mail/t1#" },
-        { at: 0, kind: "refuse", on: "read mail/t1#" },
-        { at: 0, kind: "slow", on: "answer: read task/t1/0.0.", ms: 1_000 },
-      ],
     }),
   },
   {
