@@ -61,6 +61,7 @@ export class Producer {
     this.#options = options;
     this.#uses = {
       ...{ queues: QUEUES, crowd: 1_000, orders: options.firstOrder, ids: [], schedules: [] },
+      mixed: options.limits.mixed,
     };
   }
 

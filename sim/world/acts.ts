@@ -12,8 +12,9 @@ import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import type { EditOptions } from "../../src/task/control.ts";
 import type { DelayOptions } from "../../src/task/enqueue-options.ts";
+import type { SendSignalOptions } from "../../src/task/steps.ts";
 import type { Chance } from "../engine/chance.ts";
-import { type Crowd, planStages, SIGNAL } from "./flows.ts";
+import { type Means, planStages, SIGNAL } from "./flows.ts";
 import { type Input, KINDS, MOVES } from "./handlers.ts";
 import type { Ledger, Order, Sighting } from "./ledger.ts";
 
@@ -30,7 +31,7 @@ export type Act =
   | { readonly kind: "cancel"; readonly id: string; readonly graceMs: number }
   | { readonly kind: "update"; readonly id: string; readonly change: EditOptions }
   | { readonly kind: "retry"; readonly id: string }
-  | { readonly kind: "signal"; readonly id: string }
+  | { readonly kind: "signal"; readonly id: string; readonly options?: SendSignalOptions }
   | { readonly kind: "retry many"; readonly queue: string }
   | { readonly kind: "remove"; readonly id: string }
   | { readonly kind: "take"; readonly id: string; readonly end: "succeed" | "fail" | "release" }
@@ -60,7 +61,7 @@ export type LimitAct =
   | { readonly kind: "forget limit"; readonly limit: string };
 
 /** What earlier acts have created, so that later ones can refer to it. */
-export interface Uses extends Crowd {
+export interface Uses extends Means {
   readonly queues: readonly string[];
   orders: number;
   readonly ids: string[];
@@ -80,7 +81,7 @@ export function planAct(chance: Chance, uses: Uses): Act {
     [3, () => ({ kind: "cancel", id, graceMs: Math.max(0, chance.below(8_000) - 4_000) })],
     [2, () => ({ kind: "update", id, change: planChange(chance, queue) })],
     [3, () => ({ kind: "retry", id })],
-    [2, () => ({ kind: "signal", id })],
+    [2, () => planSignal(chance, uses, id)],
     [0.5, () => ({ kind: "retry many", queue })],
     [0.7, () => ({ kind: "remove", id })],
     [1, () => ({ kind: "take", id, end: chance.pick(["succeed", "fail", "release"]) })],
@@ -135,6 +136,12 @@ function planEnqueue(chance: Chance, uses: Uses): Act {
     options,
     wait: chance.happens(0.4),
   };
+}
+
+/** Signals have few ids, so that some are repeated. */
+function planSignal(chance: Chance, { mixed }: Uses, id: string): Act {
+  if (mixed || chance.happens(0.5)) return { kind: "signal", id };
+  return { kind: "signal", id, options: { id: chance.pick(["e1", "e2"]) } };
 }
 
 function planClaim(chance: Chance, mayDebounce: boolean): DelayOptions {
@@ -214,7 +221,7 @@ async function performs(act: Act, doer: Doer): Promise<void> {
     case "retry":
       return void (await app.broker.retry(act.id));
     case "signal":
-      return void (await app.broker.signal(act.id, SIGNAL, 1));
+      return void (await app.broker.signal(act.id, SIGNAL, 1, act.options));
     case "retry many":
       return void (await app.broker.retryMany({ queue: act.queue, limit: 5 }));
     case "remove":

@@ -9,9 +9,12 @@ import { type BaseTask, defineTask } from "../../src/task/task.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type Around, type Input, MOVES, type Move } from "./handlers.ts";
 
-/** Steps that are requested together, and for how many of them the handler waits. */
+/**
+ * Steps that are requested together, and for how many of them the handler waits. It gets the first
+ * one by `Promise.race` ("first"), or by `ctx.race` with a list ("race") or names ("branches").
+ */
 export interface Stage {
-  readonly waits: "all" | "together" | "first";
+  readonly waits: "all" | "together" | "first" | "race" | "branches";
   readonly parts: readonly Part[];
 }
 
@@ -49,30 +52,36 @@ const OWN_MOVES: readonly Move[] = ["succeed", "succeed", "work", "fail", "fail 
 
 const RELAY_MOVES: readonly Move[] = [...OWN_MOVES, "succeed", "succeed", "succeed"];
 
-/** Number of tasks that a single step may have, where there is room for them. */
-export interface Crowd {
+/** What a program may use. */
+export interface Means {
+  /** Number of tasks that a single step may have, where there is room for them. */
   readonly crowd: number;
+  /** Older versions take part, whose programs know neither `ctx.race` nor ids of signals. */
+  readonly mixed?: boolean | undefined;
 }
 
+const OLDER_WAITS: readonly Stage["waits"][] = ["all", "together", "first"];
+const WAITS: readonly Stage["waits"][] = [...OLDER_WAITS, "race", "branches"];
+
 /** Creates a random program. */
-export function planStages(chance: Chance, { crowd }: Crowd, depth = 0): Stage[] {
+export function planStages(chance: Chance, means: Means, depth = 0): Stage[] {
   return Array.from({ length: 1 + chance.below(3) }, () => ({
-    waits: chance.pick<Stage["waits"]>(["all", "together", "first"]),
+    waits: chance.pick(means.mixed ? OLDER_WAITS : WAITS),
     parts: [
-      ...Array.from({ length: 1 + chance.below(3) }, () => planPart(chance, crowd, depth)),
+      ...Array.from({ length: 1 + chance.below(3) }, () => planPart(chance, means, depth)),
       // A function that takes long overlaps with what the handler does besides its steps.
       ...(chance.happens(0.3) ? [{ kind: "function", moves: ["dawdle"] } as const] : []),
     ],
   }));
 }
 
-function planPart(chance: Chance, crowd: number, depth: number): Part {
-  const part = planKind(chance, crowd, depth);
+function planPart(chance: Chance, means: Means, depth: number): Part {
+  const part = planKind(chance, means, depth);
   if (!chance.happens(0.3)) return part;
   return { ...part, lateMs: chance.below(chance.pick([50, 500, 1_500])) };
 }
 
-function planKind(chance: Chance, crowd: number, depth: number): PartKind {
+function planKind(chance: Chance, { crowd, mixed }: Means, depth: number): PartKind {
   const moves = [chance.pick(MOVES), chance.pick(MOVES)];
   return chance.pick<() => PartKind>([
     () => ({ kind: "task", moves }),
@@ -90,7 +99,7 @@ function planKind(chance: Chance, crowd: number, depth: number): PartKind {
     },
     () =>
       depth < 1
-        ? { kind: "flow", stages: planStages(chance, { crowd: 0 }, depth + 1) }
+        ? { kind: "flow", stages: planStages(chance, { crowd: 0, mixed }, depth + 1) }
         : { kind: "sleep", ms: 0 },
   ])();
 }
@@ -180,23 +189,55 @@ async function play(
   let path = "";
   for (const [index, { waits, parts }] of stages.entries()) {
     const names = parts.map((_, at) => `${index}${path}.${at}`);
-    const steps = parts.map((part, at) => {
+    const requests = parts.map((part, at) => () => {
       const name = names[at] as string;
       told(`asks for ${name}`, waits === "together" ? names : []);
       const { lateMs } = part;
       if (lateMs === undefined) return ask(ctx, part, name);
       return clock.sleep(lateMs).then(() => ask(ctx, part, name));
     });
-    const results = await (waits === "first"
-      ? Promise.race(steps.map(async (step, at) => `${at} ${await outcome(step)}`))
-      : waits === "together"
-        ? outcome(ctx.all(steps))
-        : Promise.all(steps.map(outcome)));
+    const { results, turn = "" } = await waitFor(ctx, waits, requests);
     told(`${waits}: ${results}`);
     // The next steps depend on the results.
-    path += waits === "first" ? String(results).slice(0, 1) : "";
+    path += turn;
   }
   return undefined;
+}
+
+/** Requests the steps of a stage. `turn` is one character that depends on the winner of a race. */
+async function waitFor(
+  ctx: TaskContext,
+  waits: Stage["waits"],
+  requests: readonly (() => Promise<unknown>)[],
+): Promise<{ readonly results: string; readonly turn?: string }> {
+  const steps = () => requests.map((request) => request());
+  switch (waits) {
+    case "all":
+      return { results: String(await Promise.all(steps().map(outcome))) };
+    case "together":
+      return { results: await outcome(ctx.all(steps())) };
+    case "first": {
+      const numbered = steps().map(async (step, at) => `${at} ${await outcome(step)}`);
+      const results = await Promise.race(numbered);
+      return { results, turn: results.charAt(0) };
+    }
+    case "race": {
+      // Only bare steps are cancelled when they lose, so the result cannot name the winner.
+      const results = await outcome(ctx.race(steps()));
+      return { results, turn: String(results.length % 10) };
+    }
+    case "branches": {
+      const race = ctx.race(Object.fromEntries(requests.entries()));
+      const results = await outcome(race);
+      return {
+        results,
+        turn: await race.then(
+          ({ name }) => String(name),
+          () => "f",
+        ),
+      };
+    }
+  }
 }
 
 function askFor(
