@@ -98,7 +98,7 @@ export class Workflow {
     }
     fact.place ??= this.#sim.stamp();
     this.#now = Math.max(this.#now, fact.at ?? 0);
-    this.#turn = errorOf(fact);
+    this.#turn = errorOf(fact) ?? (step.kind === "race" ? this.#turn : undefined);
     step.deliver();
     return true;
   }

@@ -58,7 +58,7 @@ export class MapWork implements StepWork {
   /** The request for each task, without its input. */
   #draft: (() => EnqueueRequest) | undefined;
   #given: (() => GivenInputs) | undefined;
-  /** The checked inputs, if they are a list. Once stored, they only serve tasks that run again. */
+  /** The checked inputs, if they are a list. Once stored, they only serve a manual retry. */
   #list: readonly TakenInput[] = [];
   /** Number of tasks, once the inputs are stored. */
   #total: number | undefined;
@@ -99,8 +99,9 @@ export class MapWork implements StepWork {
     requireOptions(task, { open, failures, ...(chunk !== undefined && { chunk }) });
     this.#draft = madeNow(() => childDraft(task, host, options, this.#chunk !== undefined));
     this.#count = countOf(inputs, this.#chunk);
-    // After a manual retry, failed tasks may get new inputs from a list of the same length.
-    const needsInputs = this.#total === undefined || (reruns && this.#count === this.#total);
+    // After a manual retry, a list of the same length may replace what has not succeeded.
+    const isRetried = journal.retry?.redoes(key, generation);
+    const needsInputs = this.#total === undefined || (isRetried && this.#count === this.#total);
     if (needsInputs) {
       this.#given = madeNow(() => {
         if ((this.#count ?? 0) > MANY_MAX) throw tooManyTasks(this.step.name);
@@ -154,12 +155,13 @@ export class MapWork implements StepWork {
     const tasks = this.#tasks;
     const { open, seenAt, hasUnstarted, again } = await tasks.read(this.#begun, since, this.#list);
     this.#open = open;
-    const given = tasks.isSame ? this.#list : [];
+    if (!tasks.isSame) this.#list = [];
     if (again.length > 0 && !this.#isStopped) {
       this.#later(() =>
         inLanes(again, async (task) => {
           const { host, journal } = this.step.engine;
-          const revision = await redriveChild(host, task, given[indexInStep(task)] ?? task.spec);
+          const input = this.#list[indexInStep(task)] ?? task.spec;
+          const revision = await redriveChild(host, task, input);
           journal.revision = Math.max(journal.revision, revision);
         }),
       );
@@ -237,7 +239,8 @@ export class MapWork implements StepWork {
     this.#total ??= await this.#storeInputs();
     const end = Math.min(this.#begun + this.#openMax - this.#open.length, this.#total ?? 0);
     while (this.#begun < end && !this.#isStopped && !this.step.engine.isClosed) {
-      const inputs = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
+      const stored = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
+      const inputs = stored.map((input, at) => this.#list[this.#begun + at] ?? input);
       if (!(await this.#startBlock(inputs))) return;
       this.#begun += inputs.length;
       const continues = this.#begun < end && !this.#isStopped;

@@ -1,0 +1,71 @@
+import { expect, test } from "vitest";
+import { nextAction, type RunStatus, type StepStatus } from "./next-action.ts";
+import { START } from "./position.ts";
+import type { StepState } from "./step.ts";
+
+type Named = StepStatus & { readonly name: string };
+type More = Partial<StepStatus>;
+
+const NOW = 1_000;
+const RUN: RunStatus = {
+  ...{ last: START, historyEnd: START, fence: 10, journal: "saved", wokeAt: 1 },
+  ...{ isWorking: false, isCancelled: false, isStopping: false, besideOlder: false },
+  restMs: () => 5_000,
+  holdMs: () => 0,
+};
+
+function step(name: string, kind: Named["kind"], state: StepState, more: More = {}): Named {
+  return { name, kind, state, timer: undefined, interest: "awaited", isLost: false, ...more };
+}
+
+const ready = (name: string, more?: More) => step(name, "function", { is: "ready" }, more);
+const paused = (name: string, until: number) => step(name, "function", { is: "paused", until });
+const ended = (name: string, revision: number, kind: Named["kind"] = "function") =>
+  step(name, kind, {
+    ...{ is: "ended", position: [revision, name, 0], revision },
+    ...{ time: 500, result: { value: 1 } },
+  });
+const open = (name: string, seenAt = 99) =>
+  step(name, "signal", { is: "open", seenAt, seenTime: NOW });
+const signal = (name: string, revision: number, time = 500, more?: More) =>
+  step(name, "signal", { is: "arrived", revision, time }, more);
+const sleep = (name: string, due: number, storedAt = 11) =>
+  step(name, "time", { is: "blocked" }, { timer: { due, storedAt } });
+
+const REPLAY: Partial<RunStatus> = { historyEnd: [5, "b", 0] };
+const CANCEL = { isCancelled: true };
+
+const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunStatus>][] = [
+  ["recorded events keep their order", [ended("b", 5), ended("a", 4)], "deliver a", REPLAY],
+  ["nothing starts during a replay", [ready("f"), ended("b", 5)], "deliver b", REPLAY],
+  ["a function starts before a new event", [signal("s", 20), ready("f")], "start f"],
+  ["deadlines are stored before a start", [ready("f")], "flush", { journal: "queued" }],
+  ["the first signal comes first", [signal("b", 21), signal("a", 20)], "record a"],
+  ["an open step is read up to the event", [signal("a", 20), open("b", 19)], "read b"],
+  ["a signal in time beats a due timer", [sleep("t", 600), signal("s", 20)], "record s"],
+  ["a timer beats a late signal", [sleep("t", 400), signal("s", 20)], "record t"],
+  ["an earlier signal beats a later request", [sleep("t", 400, 21), signal("s", 20)], "record s"],
+  ["a timer never ends early", [sleep("t", 1_500), signal("s", 20, 2_000)], "postpone t"],
+  [
+    "a wait that has lost takes no signal",
+    [signal("s", 20, 500, { interest: "no longer" }), sleep("t", 1_200)],
+    "wait 200",
+  ],
+  ["an event comes before a further try", [paused("f", 900), signal("s", 20)], "record s"],
+  ["a further try starts when it is due", [paused("f", 900), open("s")], "start f"],
+  ["a loser does not start", [ready("f", { isLost: true }), open("s")], "wait 5000"],
+  ["a handler sleeps when it has rested", [open("s")], "sleep", { restMs: () => 0 }],
+  ["a stop gives the task back", [ready("f"), open("s")], "release", { isStopping: true }],
+  ["a cancel starts nothing", [ready("f"), ended("task", 20, "task")], "cancel", CANCEL],
+  ["a cancel delivers a running function", [ended("f", 20), open("s")], "deliver f", CANCEL],
+];
+
+test.each(CASES)("next action: %s", (_, steps, expected, run) => {
+  const action = nextAction(steps, { ...RUN, ...run }, NOW);
+  const about = [
+    ...("step" in action ? [action.step.name] : []),
+    ...("steps" in action ? action.steps.map(({ name }) => name) : []),
+    ...("ms" in action ? [action.ms] : []),
+  ];
+  expect([action.do, ...about].join(" ")).toBe(expected);
+});
