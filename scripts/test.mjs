@@ -20,18 +20,19 @@ const FINDINGS_MAX = 20;
 const FINDING_LENGTH_MAX = 300;
 /** Test files between two progress messages. */
 const PROGRESS_STEP = 20;
-/** Runs of chaos/main.ts: one on each kind of store. */
+/** Runs of chaos/main.ts: at least one on each kind of store. */
 const STORMS = [
   ["--members", "embedded"],
+  ["--members", "1"],
   ["--members", "1"],
   ["--members", "3"],
 ];
 const STORM = ["--duration", "60s", "--seed", "9"];
 /**
  * Versions whose workers may share a store with the current ones, and do so in the first storms:
- * the last one that starts steps of ended tasks, and the oldest.
+ * the last one that starts steps of ended tasks, the oldest, and the last with the old engine.
  */
-const OLDER = ["b7a3a9d", "8df9a6e"];
+const OLDER = ["b7a3a9d", "8df9a6e", "d525e15b"];
 
 async function main() {
   const args = process.argv.slice(2);

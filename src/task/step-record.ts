@@ -52,6 +52,8 @@ const STEP = {
   generation: "number?",
   /** How often a function has failed so far. */
   tries: "number?",
+  /** How many of its tries before the last manual retry had followed a failed one. */
+  retried: "number?",
   /** Why its last try failed, while it waits for the next one. */
   failure: "failure?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */

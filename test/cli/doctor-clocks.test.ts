@@ -86,12 +86,17 @@ test("doctor: its commands correct a schedule and a pause from a clock that was 
 test("doctor: it names a workflow that fell asleep on a clock that was ahead", async () => {
   await using place = await makePlace();
   const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.sleep("pause", "1h") });
-  const fallAsleep = async (app: App) => {
+  await place.within(async ({ store }) => {
+    const wrong = createWrongClock(systemClock, 3 * DAY);
+    let laterMs = 0;
+    const clock = { ...wrong, monotonic: () => wrong.monotonic() + laterMs };
+    await using app = await createApp({ store, clock, tasks: [flow], beat: false, logger: false });
     const handle = await app.enqueue("flow", undefined, { id: "sleeper" });
-    await app.createWorker({ awake: 0 }).start();
+    await app.createWorker({ awake: 0, leaseTtl: "5m" }).start();
     await vi.waitUntil(async () => (await handle.state()).asleep, { timeout: PROCESSES_MS });
-  };
-  await whileAhead(place, fallAsleep, [flow]);
+    // A worker that stops wakes what it has put to sleep in the last minute.
+    laterMs = 2 * MINUTE;
+  });
   expect(await followAdvice(place)).toEqual([expect.stringContaining("task sleeper")]);
 });
 

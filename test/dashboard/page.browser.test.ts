@@ -88,7 +88,7 @@ const stories = {
     calls[1]?.end.resolve({ sectors: 7 });
     await page.getByText("running").first().waitFor();
     calls[2]?.ctx.progress(55);
-    await page.getByText("55 %").waitFor();
+    await page.getByRole("complementary").getByText("55 %").waitFor();
     calls[2]?.end.resolve("done");
     await page.getByText("succeeded").first().waitFor();
     expect(watched.faults).toEqual([]);

@@ -1,7 +1,7 @@
 /** The steps of a task in a real browser, as a graph and along the time. */
 import axe from "axe-core";
 import type { Browser } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { defineSignal } from "../../src/task/steps.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { extent } from "../support/extent.ts";
@@ -70,7 +70,7 @@ async function followsIt(browser: Browser): Promise<void> {
   await graph.getByText('No <b id="bold">money</b>').waitFor();
   await graph.getByText("2 at the same time").waitFor();
   expect(await page.evaluate(`${SCROLL}.scrollTop`)).toBe(200);
-  calls[0]?.end.resolve(undefined);
+  (await vi.waitUntil(() => calls[0], { timeout: 30_000 })).end.resolve(undefined);
   await graph.getByText("30 succeeded").waitFor();
   await page.getByRole("link", { name: "Timeline" }).click();
   const row = page.getByRole("row", { name: /box/ });

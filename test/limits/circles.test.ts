@@ -83,13 +83,15 @@ test("circles: what was refused is a fact until somebody retries the task", asyn
     name: "top",
     limit,
     run: async (order, ctx) => {
+      // Requested first, because a step that answers a failure keeps it through a retry.
+      const pause = ctx.sleep("a while", "1m");
       const one = await ctx.run(leaf, order).catch(() => "refused");
       const many = await ctx.map(leaf, [order], { as: "many" }).then(
         () => "done",
         () => "refused",
       );
       told.push(`${one} ${many}`);
-      await ctx.sleep("a while", "1m");
+      await pause;
       if (one === "refused") throw new Error("The limit is too low.");
       return `${one} ${many}`;
     },

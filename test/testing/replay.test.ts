@@ -104,9 +104,9 @@ test.each<[string, (ctx: TaskContext) => unknown, unknown]>([
       const began = ctx.now();
       let polls = 0;
       const poll = ctx.step("poll", () => (++polls < 2 ? snooze("1s") : "ready"));
-      return poll.then((state) => [state, ctx.now() - began >= 1_000]);
+      return poll.then((state) => [state, ctx.now() - began]);
     },
-    ["ready", true],
+    ["ready", 1_000],
   ],
   [
     "a retry",

@@ -294,3 +294,14 @@ test("awake: a handler that waits for a step counts as running, but not as a use
   expect(reasons.map(({ code }) => code)).not.toContain("places-taken");
   store.late = undefined;
 });
+
+test("awake: a handler sleeps although its patience ends with a rounding error", async () => {
+  await using world = createWorld();
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.sleep("long", "1h") });
+  await (await world.app([flow])).createWorker().start();
+  // 60,536.4 + 5,000 - 60,536.4 is a little less than 5,000.
+  await world.clock.advance(60_536.4 - world.clock.monotonic());
+  const task = await flow.delay(undefined);
+  await world.clock.advance("6s");
+  expect(await task.state()).toMatchObject({ state: "scheduled" });
+});

@@ -40,6 +40,43 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     ]);
   });
 
+  test("ctx.attempt grows with each try, also across manual retries", async () => {
+    await using world = createWorld();
+    const attempts: number[] = [];
+    const flow = defineTask({
+      name: "flow",
+      retry: { attempts: 2, delay: "10s" },
+      run: (_: undefined, ctx) =>
+        ctx.step("call", () => Promise.reject(new Error(`${attempts.push(ctx.attempt)}`))),
+    });
+    await (await world.app([flow])).createWorker({ awake }).start();
+    const task = await flow.delay(undefined);
+    for (const _ of [1, 2]) await world.drive(task.settle().then(() => task.retry()));
+    await world.drive(task.settle());
+    expect(attempts).toEqual([1, 2, 3, 4, 5, 6]);
+  });
+
+  test("no function starts after a sleep while the queue is paused", async () => {
+    await using world = createWorld();
+    let calls = 0;
+    const flow = defineTask({
+      name: "flow",
+      async run(_: undefined, ctx) {
+        await ctx.sleep("pause", "2s");
+        return ctx.step("call", () => ++calls);
+      },
+    });
+    const app = await world.app([flow]);
+    await app.createWorker({ awake }).start();
+    const task = await flow.delay(undefined);
+    await world.clock.advance("1s");
+    await app.queues.pause("default");
+    await world.clock.advance("20s");
+    expect(calls).toBe(0);
+    await app.queues.resume("default");
+    expect(await world.drive(task.result())).toBe(1);
+  });
+
   test("each of ten functions has its own tries", async () => {
     await using world = createWorld();
     using retries = noteEvents("etask:task:step-retry");
@@ -100,7 +137,7 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
         ctx.all([
           ctx.step(
             "hangs",
-            ({ attempt, signal }) => {
+            async ({ attempt, signal }): Promise<unknown> => {
               expect([ctx.attempt, ctx.signal]).toEqual([attempt, signal]);
               return attempt === 1 ? world.clock.sleep(60_000, signal) : `try ${attempt}`;
             },

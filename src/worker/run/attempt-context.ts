@@ -59,7 +59,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     const workflow = this.#run.beginWorkflow(this.#prefix, this.#isOver);
     const { attempt } = this;
     // Rule 5: inside a function, it grows with each try.
-    const get = () => attempt + (workflow.call?.attempt ?? 1) - 1;
+    const get = () => attempt + (workflow.call?.retries ?? 0);
     Object.defineProperty(this, "attempt", { get, enumerable: true });
     this.#workflow = workflow;
     this.#methods = stepMethods(workflow);

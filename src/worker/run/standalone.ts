@@ -42,12 +42,21 @@ export async function runStandalone<Out>(
 ): Promise<Out> {
   const failed = createDeferred<never>();
   const state = { isCalling: true, skippedMs: 0, jumps: 0 };
-  const clock: Clock = { ...unfakedClock, now: () => unfakedClock.now() + state.skippedMs };
+  // As in a test app, time moves only to the next timer.
+  const clock: Clock = { ...unfakedClock, now: () => alone.spec.createdAt + state.skippedMs };
   const wait = async ({ ms, rests, wakeup }: Pause) => {
     if (!rests || alone.io.doesIo) {
       const realMs = rests ? IO_CHECK_MS : Math.min(ms, DAY_MS);
       // This timer is no I/O of the handler.
-      await outside(() => wakeup.waitFor(realMs, clock));
+      const cancel = outside(() =>
+        clock.after(realMs, () => {
+          // A function that runs for longer than a sleep may be waiting for that sleep's end.
+          if (!rests) state.skippedMs += realMs;
+          wakeup.ring();
+        }),
+      );
+      await wakeup.wait();
+      cancel();
     } else if (!Number.isFinite(ms)) alone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
     else throw new WaitTimeoutError(`The handler has not ended after ${JUMPS_MAX} timers.`);

@@ -238,6 +238,8 @@ export class AttemptSteps implements StepsHost {
   resume(): Promise<boolean> | undefined {
     if (!this.#endRest) return undefined;
     const regain = async () => {
+      // Rule 1: a task that slept would not be taken either.
+      if (this.#with.settings.of(this.attempt.position.queue).record.paused) return false;
       const hasSlot = (await this.run.seat?.regain()) ?? true;
       if (hasSlot) this.#endRest?.();
       return hasSlot;

@@ -5,6 +5,7 @@ import type { AbortReason } from "../../task/failure.ts";
 import type { CancelRecord, RetryRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
 import type { Hands } from "../take/hands.ts";
 import type { NextTaker } from "../take/next-taker.ts";
+import type { QueueSettings } from "../take/queue-settings.ts";
 import type { Seat } from "../take/seat.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
 import type { StepsWorld } from "./engine/host.ts";
@@ -37,6 +38,7 @@ export interface StepsWorker extends StepsWorld {
   readonly hands: Hands;
   readonly awake: AwakeHandlers;
   readonly news: StepNews;
+  readonly settings: Pick<QueueSettings, "of">;
   readonly rehearsal: Rehearsal | undefined;
   /** Takes tasks that start here. */
   next(): Pick<NextTaker, "commit">;

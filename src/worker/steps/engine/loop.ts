@@ -219,7 +219,8 @@ export class Loop {
       false,
       this.#wokeAt > 1 ? host.world.random : undefined,
     );
-    const hasNews = await host.wait({ waits, ms, rests, wakeup: this.#wakeup });
+    // A remainder that is only a rounding error would never pass on a virtual clock.
+    const hasNews = await host.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
     this.#wokeAt = host.world.clock.now();
     if (hasNews) readAgain(this.#flow);
   }

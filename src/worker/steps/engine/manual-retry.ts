@@ -1,6 +1,11 @@
 /** Decides which failures run again after a manual retry (rule 10), and which races reopen. */
 import { isRaceKey } from "../../../task/step-keys.ts";
-import { type PassedSteps, type Remembered, raceIn } from "../../../task/step-record.ts";
+import {
+  type PassedSteps,
+  type Remembered,
+  raceIn,
+  type StepRecord,
+} from "../../../task/step-record.ts";
 import type { TaskRead } from "./journal.ts";
 
 /** Whether the records say that a step has succeeded. */
@@ -13,6 +18,16 @@ export function hasSucceeded({ record }: Remembered, task: TaskRead | undefined)
 export function failedIn({ record }: Remembered, task: TaskRead | undefined): number | undefined {
   if (record.error) return record.generation ?? 1;
   return task?.failed && (task.failed.spec.parent?.generation ?? 0);
+}
+
+/** Tries count from 1 after a manual retry, but `ctx.attempt` keeps growing by this field. */
+export function retriedBefore(
+  record: StepRecord | undefined,
+  current: number,
+): Pick<StepRecord, "retried"> {
+  const { retried: before = 0, tries = 1, generation = 1 } = record ?? {};
+  const retried = before + (generation < current ? Math.max(0, tries - 1) : 0);
+  return retried > 0 ? { retried } : {};
 }
 
 /** The effect of manual retries on the history of a task. */

@@ -53,7 +53,8 @@ class Requester {
 
   request(name: string, nature: StepNature, create: (step: Step) => StepWork, input?: unknown) {
     return this.#flow.request(name, nature, (step) => {
-      const work = this.#substitute?.(step, input, () => create(step)) ?? create(step);
+      const own = () => namingStep(name, () => create(step));
+      const work = this.#substitute?.(step, input, own) ?? own();
       this.#steps.set(step.promise, step);
       this.races.saw(step);
       return work;
@@ -91,7 +92,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       if (typeof name !== "string") {
         throw misused(`ctx.step a name first, as in ctx.step("charge", () => …)`, name);
       }
-      if (typeof work !== "function") throw misused("ctx.step a function after its name", work);
+      if (typeof work !== "function") throw misused(`the step ${name} a function`, work);
       requireKnownKeys("ctx.step", options, ["retry", "timeout"]);
       const create = (step: Step) => new FunctionWork(step, work, options);
       return steps.request(name, { kind: "function" }, create);
@@ -120,7 +121,10 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       steps.joined(promise, parts);
       return promise as Promise<never>;
     },
-    race: (parts: unknown) => steps.races.race(parts) as Promise<never>,
+    race: (parts: unknown, extra?: unknown) => {
+      if (extra !== undefined) throw misused("ctx.race one argument; a timeout is a branch", extra);
+      return steps.races.race(parts) as Promise<never>;
+    },
     sleep: (name, time) => {
       if (time === undefined) {
         throw misused('ctx.sleep a name and a time, as in ctx.sleep("cool down", "1h")', name);
@@ -142,6 +146,16 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
   } satisfies TaskSteps);
 }
 
+/** Adds the step's name to an error about its arguments. */
+function namingStep(name: string, create: () => StepWork): StepWork {
+  try {
+    return create();
+  } catch (error) {
+    if (!(error instanceof InvalidOptionsError)) throw error;
+    throw new InvalidOptionsError(`Step ${name}: ${error.message}`);
+  }
+}
+
 function natureOf(kind: "task" | "tasks", { name }: RegisteredTask): StepNature {
   return { kind, of: kindOf(name) ?? name };
 }
@@ -153,6 +167,12 @@ function all(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promi
   }
   const given = Object.values(parts);
   const names = Object.keys(parts);
+  const uncalled = names.find((_, index) => typeof given[index] === "function");
+  if (uncalled !== undefined) {
+    throw new InvalidOptionsError(
+      `The part ${uncalled} of ctx.all is a function, which ctx.all does not call. Call it.`,
+    );
+  }
   const values = Promise.all(given.map((part) => (stepOf(part) ? unobserved(part) : part)));
   const named = (results: readonly unknown[]) =>
     Object.fromEntries(names.map((name, index) => [name, results[index]]));
@@ -187,6 +207,9 @@ function misused(wanted: string, got: unknown): InvalidOptionsError {
 
 function dueOf(time: Duration | Instant, now: number): number {
   const isInstant = time instanceof Date || (typeof time === "string" && /^\d{4}-/.test(time));
+  if (typeof time === "number" && time > TEN_YEARS_MS) {
+    throw misused("a point in time as a Date, because a number is a duration", time);
+  }
   if (!isInstant) return now + durationMs("time", time as Duration, 0, TEN_YEARS_MS);
   const until = instantMs("time", time);
   if (until <= now + TEN_YEARS_MS) return until;

@@ -60,8 +60,8 @@ export function misuseBy(
 /** The error for two steps with the same name. */
 function sameName(name: string): StepMisusedError {
   return new StepMisusedError(
-    `There are two steps named ${name}, and a step is known by its name. Give one of them ` +
-      'another name; for a task by the option "as", as in { as: "page-7" }.',
+    `There are two steps named ${name}. Give each step its own name; for ctx.run, ctx.map and ` +
+      'ctx.waitFor use the option "as", as in { as: "page-7" }.',
   );
 }
 

@@ -14,6 +14,8 @@ export interface RunningTry {
   readonly step: string;
   /** From 1. */
   readonly attempt: number;
+  /** How many tries have followed a failed one, also before a manual retry. */
+  readonly retries: number;
   readonly signal: AbortSignal;
   /** The source of a map may request steps; the function of a step may not. */
   readonly isSource: boolean;

@@ -9,7 +9,6 @@ import { nextTurn } from "../../../base/clock.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARK } from "../../../task/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
-
 import { StepMisusedError } from "../../../task/steps.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
@@ -18,6 +17,7 @@ import type { Engine, StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { causesOf, LooseFailures } from "./loose-failures.ts";
+import { retriedBefore } from "./manual-retry.ts";
 import { changed, misuseBy, notAwaited, type StepNature, scopeClosed } from "./misuse.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { Step, type StepEvent, type StepWork } from "./step.ts";
@@ -113,6 +113,7 @@ export class Workflow implements Engine {
       // Usually a step has the name of its task or signal.
       ...(of !== undefined && of !== key && { of }),
       ...(own !== given && { name }),
+      ...retriedBefore(stored?.record, this.journal.generation),
     };
     const seed = { engine: this, scope: this.scope, name, key, stored, facts };
     const mismatch = stored && changed(seed, stored, nature);

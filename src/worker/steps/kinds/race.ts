@@ -56,7 +56,7 @@ export class Races {
   race(parts: unknown): Promise<unknown> {
     const flow = this.#flow;
     const functions = Array.isArray(parts) ? undefined : requireBranches(parts);
-    if (!functions) refuseFunctions(parts as readonly unknown[]);
+    if (!functions) requireList(parts as readonly unknown[]);
     // Within the function of a step nothing is recorded, because that is never replayed.
     if (flow.call && !flow.call.isSource) return plainRace(parts as readonly unknown[], functions);
     const refused = flow.refusal("This race");
@@ -222,7 +222,8 @@ const FORM = "as in ctx.race({ paid: () => ctx.waitFor(paid), late: () => ctx.sl
 function requireBranches(parts: unknown): [string, () => unknown][] {
   const branches = parts instanceof Promise ? [] : Object.entries(Object(parts));
   if (typeof parts !== "object" || branches.length === 0) {
-    throw new InvalidOptionsError(`Give ctx.race named functions, ${FORM}; got ${shown(parts)}.`);
+    const got = parts?.constructor === Object ? "an empty object" : shown(parts);
+    throw new InvalidOptionsError(`Give ctx.race named functions, ${FORM}; got ${got}.`);
   }
   for (const [name, run] of branches) {
     if (typeof run === "function") continue;
@@ -234,8 +235,11 @@ function requireBranches(parts: unknown): [string, () => unknown][] {
   return branches as [string, () => unknown][];
 }
 
-/** In a list, a function would win at once without being called. */
-function refuseFunctions(parts: readonly unknown[]): void {
+function requireList(parts: readonly unknown[]): void {
+  if (parts.length === 0) {
+    throw new InvalidOptionsError("The list of ctx.race is empty, so the race could never end.");
+  }
+  // A function would win at once without being called.
   const index = parts.findIndex((part) => typeof part === "function");
   if (index < 0) return;
   throw new InvalidOptionsError(

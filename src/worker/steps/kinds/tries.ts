@@ -22,6 +22,7 @@ const GRACE_MS = 10_000;
 class Try implements RunningTry {
   readonly step: string;
   readonly attempt: number;
+  readonly retries: number;
   readonly isSource: boolean;
   isOver = false;
   readonly abort = new AttemptAbort();
@@ -29,10 +30,11 @@ class Try implements RunningTry {
   readonly cutOff = createDeferred<never>();
   readonly timers: CancelTimer[] = [];
 
-  constructor(step: string, attempt: number, isSource: boolean) {
-    this.step = step;
+  constructor({ name, kind, facts }: Step, attempt: number) {
+    this.step = name;
     this.attempt = attempt;
-    this.isSource = isSource;
+    this.retries = (facts.retried ?? 0) + attempt - 1;
+    this.isSource = kind === "tasks";
   }
 
   get signal(): AbortSignal {
@@ -95,7 +97,7 @@ export class Tries {
     facts: () => Partial<StepFacts>,
   ): Promise<{ readonly value: Out } | { readonly error: TaskFailure } | undefined> {
     const { host } = this.#step.engine;
-    const call = new Try(this.#step.name, this.count + 1, this.#step.kind === "tasks");
+    const call = new Try(this.#step, this.count + 1);
     this.failed = undefined;
     let thrown: unknown;
     try {
