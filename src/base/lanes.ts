@@ -11,6 +11,7 @@ export async function inLanes<In, Out>(
   const lane = async () => {
     for (const [index, item] of pending) results[index] = await map(item);
   };
-  await Promise.all(Array.from({ length: Math.min(atOnce, items.length) }, lane));
+  if (items.length === 1) await lane();
+  else await Promise.all(items.slice(0, atOnce).map(lane));
   return results;
 }

@@ -130,6 +130,7 @@ export class Step implements StepSeed {
   readonly listeners: Listeners;
   readonly promise: Promise<unknown>;
   readonly work: StepWork;
+  readonly kind: StepWork["kind"];
   /** Its result is the input of another step. */
   isInput = false;
   readonly #result = createDeferred<unknown>();
@@ -145,6 +146,7 @@ export class Step implements StepSeed {
     this.listeners = new Listeners(() => this.engine.loop.stir());
     this.promise = observed(this.#result.promise, this.listeners);
     this.work = create(this);
+    this.kind = this.work.kind;
   }
 
   get state(): StepState {
@@ -154,10 +156,6 @@ export class Step implements StepSeed {
   /** A closed step stays closed, whatever its remaining work finds out. */
   set state(state: StepState) {
     if (this.#state.is !== "closed") this.#state = state;
-  }
-
-  get kind(): StepWork["kind"] {
-    return this.work.kind;
   }
 
   get timer(): Timer | undefined {

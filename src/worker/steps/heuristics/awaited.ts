@@ -25,6 +25,8 @@ let isQuiet = false;
 
 /** The code that waits for a promise. */
 export class Listeners implements Listener {
+  /** The listener that has just read the `constructor`, and may go on to call `then`. */
+  asking: Listener | undefined;
   readonly #joined: () => void;
   #all: readonly Listener[] = [];
 
@@ -74,53 +76,60 @@ export function listenTo(
   settled: (result: Result) => void,
 ): void {
   const listeners = part instanceof Promise ? listenersOf.get(part) : undefined;
-  listeners?.add(listenerHere(isOver));
+  listeners?.add(new CodeListener(isOver));
   const promise = listeners ? part : Promise.resolve(part);
   const take = (value: unknown) => settled({ value });
   quietly(() => Promise.prototype.then.call(promise, take, (error) => settled({ error })));
 }
 
 /** A listener of the running code, which is also gone when the scope of that has lost a race. */
-function listenerHere(isOver: () => boolean): Listener {
-  const scope = currentContext()?.scope;
-  return {
-    get isGone() {
-      return isOver() || scope?.isLost === true;
-    },
-  };
+class CodeListener implements Listener {
+  readonly #scope = currentContext()?.scope;
+  readonly #isOver: (() => boolean) | undefined;
+
+  /** Nothing shows that an `await` is over, so it has no `isOver`. */
+  constructor(isOver?: () => boolean) {
+    this.#isOver = isOver;
+  }
+
+  get isGone(): boolean {
+    return this.#isOver?.() === true || this.#scope?.isLost === true;
+  }
 }
 
+/** As properties of a promise itself, these would turn off V8's fast paths for all promises. */
+const OBSERVED: object = Object.create(Promise.prototype, {
+  constructor: { get: noteAwait },
+  // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
+  then: { value: noteThen },
+});
+
 function telling<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
-  let asking: Listener | undefined;
-  const constructorOf = () => {
-    if (!isQuiet) {
-      // Nothing shows that an `await` is over.
-      const own = listenerHere(() => false);
-      asking = own;
-      listeners.add(own);
-      // Code that also calls `then` does so synchronously.
-      queueMicrotask(() => {
-        if (asking === own) asking = undefined;
-      });
-    }
-    return Promise;
-  };
-  const then = (take: Handler<T>, refuse: Handler<unknown>) => {
-    const derived = quietly(() =>
-      Promise.prototype.then.call(promise, noting(take), noting(refuse)),
-    );
-    const own = new Listeners(() => {});
-    const isOver = () => [take, refuse].some((handler) => handler && called.has(handler));
-    const listener = listenerHere(() => isOver() || own.isGone);
-    listeners.add(listener, isBuiltIn(take) ? asking : undefined);
-    return telling(derived, own);
-  };
   listenersOf.set(promise, listeners);
-  return Object.defineProperties(promise, {
-    constructor: { get: constructorOf },
-    // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
-    then: { value: then },
+  return Object.setPrototypeOf(promise, OBSERVED);
+}
+
+function noteAwait(this: object): PromiseConstructor {
+  const listeners = isQuiet ? undefined : listenersOf.get(this);
+  if (!listeners) return Promise;
+  const own = new CodeListener();
+  listeners.asking = own;
+  listeners.add(own);
+  // Code that also calls `then` does so synchronously.
+  queueMicrotask(() => {
+    if (listeners.asking === own) listeners.asking = undefined;
   });
+  return Promise;
+}
+
+function noteThen<T>(this: Promise<T>, take: Handler<T>, refuse: Handler<unknown>) {
+  const derived = quietly(() => Promise.prototype.then.call(this, noting(take), noting(refuse)));
+  const own = new Listeners(() => {});
+  const isOver = () => [take, refuse].some((handler) => handler && called.has(handler));
+  const listeners = listenersOf.get(this);
+  const listener = new CodeListener(() => isOver() || own.isGone);
+  listeners?.add(listener, isBuiltIn(take) ? listeners.asking : undefined);
+  return telling(derived, own);
 }
 
 function quietly<Out>(work: () => Out): Out {
