@@ -4,6 +4,7 @@ import { del } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { decodeState } from "../../src/task/decode.ts";
 import { parseTaskKey, taskKey } from "../../src/task/keyspace.ts";
+import { snooze } from "../../src/task/outcome.ts";
 import { overWrite } from "../../src/task/over.ts";
 import type { StateRecord } from "../../src/task/records.ts";
 import { isFinal } from "../../src/task/state.ts";
@@ -286,4 +287,30 @@ test("over: steps with limits do not start either, and keep nothing from others 
   expect(startedTooLate(world)).toEqual([]);
   await handle.retry();
   expect(await world.drive(handle.result())).toBe(COUNT);
+});
+
+test("over: a cancel ends the collected failures that a retry runs again", async () => {
+  await using world = createWorld();
+  let calls = 0;
+  const work = defineTask({
+    name: "work",
+    run: (_: number) => (++calls === 1 ? Promise.reject(new Error("down")) : snooze("1m")),
+  });
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      const { failed } = await ctx.map(work, [1], { failures: "collect" });
+      if (failed > 0) throw new Error("One has failed.");
+    },
+  });
+  const app = await world.app([work, flow]);
+  await app.createWorker({ awake: "1h" }).start();
+  const task = await flow.delay(undefined, { id: "f" });
+  await world.drive(task.settle());
+  await task.retry();
+  await world.until(() => calls === 2);
+  await world.drive(app.tasks.cancel("f"));
+  await world.clock.advance("2m");
+  expect(await app.tasks.get("f/work.00000")).toMatchObject({ state: "cancelled" });
+  expect(calls).toBe(2);
 });

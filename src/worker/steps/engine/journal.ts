@@ -171,12 +171,14 @@ export class Journal {
     return read;
   }
 
-  /** Whether a step may have tasks that have not ended. */
+  /** Whether a step may have tasks that have not ended. After a manual retry, failed ones may. */
   mayRun(key: string): boolean {
     const task = this.tasks.get(key);
+    if (task?.failed) return (task.failed.spec.parent?.generation ?? 0) < this.generation;
     if (task) return !task.state || !isFinal(task.state.state);
-    const { kind, done, error } = this.get(key)?.record ?? {};
-    return kind === "tasks" && (!done || error !== undefined);
+    const { kind, done, error, failed, generation = 1 } = this.get(key)?.record ?? {};
+    const mayRerun = Boolean(failed) && generation < this.generation;
+    return kind === "tasks" && (!done || error !== undefined || mayRerun);
   }
 
   /** Whether all tasks that are steps are known to have ended. */
