@@ -29,6 +29,8 @@ export class Agenda {
   readonly mortal = new WeakSet<object>();
   readonly #lateness: Lateness;
   #items: Item[] = [];
+  /** How many levels of workflows the cancel that is under way has gone down. */
+  #levels = 0;
 
   constructor(lateness: Lateness = { latency: 0 }) {
     this.#lateness = lateness;
@@ -37,7 +39,7 @@ export class Agenda {
   /** How much later than `now` an engine may do what follows from the present moment. */
   get delay(): number {
     const { latency, gap } = this.#lateness;
-    const usual = this.slack + latency;
+    const usual = this.slack + latency * (1 + this.#levels);
     const inGap = gap !== undefined && this.now + usual >= gap.from && this.now <= gap.until;
     return inGap ? Math.max(usual, gap.until - this.now + latency) : usual;
   }
@@ -59,6 +61,13 @@ export class Agenda {
     return this.#add({ at, slack, action, owner });
   }
 
+  /** Passes a cancel on to a child workflow. An engine needs its latency again for each level. */
+  passDown(cancel: () => void): void {
+    this.#levels += 1;
+    cancel();
+    this.#levels -= 1;
+  }
+
   /** Calls off all that belongs to `owner`. */
   drop(owner: object): void {
     this.#items = this.#items.filter((item) => item.owner !== owner);
@@ -67,6 +76,11 @@ export class Agenda {
   /** Notes an ambiguity if something else is due within `ms`. */
   needsQuiet(ms: number): void {
     if (this.#items.some(({ at }) => at <= this.now + ms)) this.ambiguous = true;
+  }
+
+  /** Something that takes a worker. In a gap it may be late, and others may overtake it. */
+  needsWorker(): void {
+    if (this.delay > this.slack + this.#lateness.latency) this.needsQuiet(this.delay);
   }
 
   /** Does the next thing; false if none is left. */

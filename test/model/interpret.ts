@@ -29,6 +29,7 @@ export interface Host {
   wait(ms: number, signal?: AbortSignal, heeds?: boolean): Promise<void>;
   snooze(ms: number): unknown;
   promiseRace(parts: readonly unknown[]): Promise<unknown>;
+  promiseAny(parts: readonly unknown[]): Promise<unknown>;
   note(id: string, what: Line["what"], detail: string, at?: number): void;
 }
 
@@ -170,7 +171,7 @@ class Call {
       case "Promise.all":
         return this.#observe(node.id, Promise.all(this.#parts(node.parts, text)));
       case "Promise.any":
-        return this.#observe(node.id, Promise.any(this.#parts(node.parts, text)));
+        return this.#observe(node.id, host.promiseAny(this.#parts(node.parts, text)));
       case "Promise.allSettled":
         return this.#observe(node.id, Promise.allSettled(this.#parts(node.parts, text)));
     }

@@ -50,6 +50,26 @@ const IO_IN_A_BRANCH: Program = {
   timed: false,
 };
 
+const SLEEP: Node = { id: "s3", name: "s3", kind: "sleep", ms: 100 };
+const TASK: Node = { id: "s4", name: "s4", kind: "run", work: { id: "s4", ms: 200 }, options: {} };
+
+/**
+ * If both end during a downtime, the sleep comes first but is recorded last. The second sleep
+ * causes a replay.
+ */
+const SLEEP_BEFORE_TASK: Program = {
+  body: {
+    id: "n1",
+    kind: "sequence",
+    nodes: [
+      { id: "n2", kind: "Promise.all", parts: [{ helper: SLEEP }, { helper: TASK }] },
+      { id: "s5", name: "s5", kind: "sleep", ms: 500 },
+    ],
+  },
+  signals: [],
+  timed: true,
+};
+
 export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 1,
@@ -63,7 +83,10 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
           : eventPosition(this.key, stored),`,
       ),
     ],
-    shownBy: { mode: "downtime", seeds: [5, 7, 16] },
+    shownBy: {
+      program: SLEEP_BEFORE_TASK,
+      setting: { awake: 0, downtime: { from: 50, until: 1_000 } },
+    },
   },
   {
     rule: 2,
@@ -121,8 +144,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         TRIES,
-        "new Try(this.#step.name, this.count + 1,",
-        "new Try(this.#step.name, (this.#step.engine.journal.failedTries ?? this.count) + 1,",
+        "new Try(this.#step, this.count + 1)",
+        "new Try(this.#step, (this.#step.engine.journal.failedTries ?? this.count) + 1)",
       ),
       edit(
         TRIES,

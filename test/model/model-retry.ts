@@ -7,7 +7,7 @@ import type { Fact } from "./simulation.ts";
 export const errorOf = ({ outcome }: Fact): unknown =>
   outcome && "error" in outcome ? outcome.error : undefined;
 
-const causes = (error: unknown): unknown[] =>
+export const causes = (error: unknown): unknown[] =>
   error instanceof Error ? [error, ...causes(error.cause)] : [];
 
 const hasCollectedFailures = ({ outcome }: Fact): boolean =>
@@ -26,7 +26,7 @@ export function forget(facts: readonly Fact[], ending: Ending): void {
   const fatal = causes(ending.state === "failed" ? ending.error : undefined);
   const handled = facts
     .filter((fact) => fact.place !== undefined && !fact.winner && errorOf(fact) === undefined)
-    .map(({ after }) => after);
+    .flatMap(({ after }) => after);
   const runsAgain = (error: unknown) =>
     (error as { code?: string } | undefined)?.code === "STEP_FAILED" &&
     (fatal.includes(error) || !handled.includes(error));

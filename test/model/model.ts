@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
 import { type Branches, type Ctx, type Ending, names } from "./api.ts";
-import { errorOf, forget, inputsOfMap } from "./model-retry.ts";
+import { causes, errorOf, forget, inputsOfMap } from "./model-retry.ts";
 import {
   ANYWHERE,
   type Handler,
@@ -31,8 +31,8 @@ export class Workflow {
   #steps: Step[] = [];
   #cancelled = false;
   #now = 0;
-  /** The failure that the handler is responding to, if its last event was one. */
-  #turn: unknown;
+  /** The failures that the handler is responding to. The end of a race only adds to them. */
+  #turn: readonly unknown[] = [];
   #onEnd: (ending: Ending) => void = () => {};
 
   constructor(sim: Simulation) {
@@ -49,7 +49,7 @@ export class Workflow {
       // A child that is stopped in the moment in which it starts may have begun, or not.
       if (this.ending) this.#sim.agenda.ambiguous = true;
       if (this.ending) return;
-      [this.#now, this.#turn] = [this.#sim.agenda.now, undefined];
+      [this.#now, this.#turn] = [this.#sim.agenda.now, []];
       const outcome = await scopes.run(new Scope(), () => outcomeOf(() => handler(this.#ctx())));
       if (steps !== this.#steps) return;
       if ("value" in outcome) this.#end({ state: "succeeded", ...outcome });
@@ -98,7 +98,7 @@ export class Workflow {
     }
     fact.place ??= this.#sim.stamp();
     this.#now = Math.max(this.#now, fact.at ?? 0);
-    this.#turn = errorOf(fact) ?? (step.kind === "race" ? this.#turn : undefined);
+    this.#turn = [...(step.kind === "race" ? this.#turn : []), ...causes(errorOf(fact))];
     step.deliver();
     return true;
   }
@@ -139,9 +139,14 @@ export class Workflow {
     const step = new Step(kind, fact, scope);
     names.set(step.promise, name);
     if (scope.closed) return step.fail(coded("SCOPE_CLOSED"));
-    if (this.ending || (this.#cancelled && kind !== "race")) return step;
-    this.#facts.set(name, fact);
+    if (this.ending) return step;
     this.#steps.push(step);
+    // Rule 8: after a cancel it never begins, but a race can still close its scope.
+    if (this.#cancelled && kind !== "race") {
+      step.stop.abort();
+      return step;
+    }
+    this.#facts.set(name, fact);
     // Rule 6: a retry does not start a loser again.
     if (!fact.outcome && !scope.lost && !fact.lostIn) begin(step);
     return step;
@@ -205,9 +210,12 @@ export class Workflow {
             step.fact.input = input;
             step.fact.child ??= new Workflow(sim);
             const { child } = step.fact;
-            signal.addEventListener("abort", () => child.cancel());
+            signal.addEventListener("abort", () => agenda.passDown(() => child.cancel()));
             child.start(task.flow.bind(undefined, input), (ending) => {
-              if (ending.state !== "cancelled") this.#record(step, ending);
+              if (ending.state === "cancelled") return;
+              // The store accepts the end of a child only once a worker has taken the child.
+              agenda.needsWorker();
+              this.#record(step, ending);
             });
           }),
         ).promise,

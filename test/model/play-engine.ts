@@ -91,6 +91,7 @@ class Stage {
       now: () => clock.now(),
       snooze: (ms) => snooze(ms),
       promiseRace: (parts) => Promise.race(parts),
+      promiseAny: (parts) => Promise.any(parts),
       note: (id, what, detail, at) => (store.away && !hasExited) || this.note(id, what, detail, at),
       wait: async (ms, signal, heeds) => {
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);

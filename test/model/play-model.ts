@@ -7,7 +7,7 @@ import { type ChildInput, describe, type Host, type Line, runFlow, runJob } from
 import { Workflow } from "./model.ts";
 import { Snooze, type Task } from "./model-work.ts";
 import type { Program } from "./program.ts";
-import { promiseRace, Simulation } from "./simulation.ts";
+import { promiseAny, promiseRace, Simulation } from "./simulation.ts";
 
 /** What happens to a workflow from outside, beside its signals. */
 export interface Fate {
@@ -65,8 +65,14 @@ export async function playModel(
     now: () => agenda.now,
     snooze: (ms) => new Snooze(ms),
     promiseRace,
-    note: (id, what, detail, at = agenda.now) =>
-      lines.push({ id, what, detail, at, round, slack: agenda.now - at + agenda.delay }),
+    promiseAny,
+    note: (id, what, detail, at = agenda.now) => {
+      // Work that ends because it was told to stop is as late as that news.
+      const told = lines.find((line) => line.id === id && line.what === "abort" && line.at === at);
+      const least = what === "end" ? (told?.slack ?? 0) : 0;
+      const slack = Math.max(least, agenda.now - at + agenda.delay);
+      lines.push({ id, what, detail, at, round, slack });
+    },
     wait: (ms, signal, heeds) =>
       new Promise((resolve, reject) => {
         const callOff = agenda.after(ms, resolve, signal);

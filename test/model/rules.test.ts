@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { compare } from "./compare.ts";
 import type { Line } from "./interpret.ts";
 import { type Fate, playModel } from "./play-model.ts";
-import type { Leaf, Node, Sending, Work } from "./program.ts";
+import type { Leaf, Node, Part, Sending, Work } from "./program.ts";
 
 const step = (id: string, ms: number, more: Partial<Work> = {}, options = {}): Leaf => ({
   id,
@@ -54,10 +54,19 @@ test("model: an id counts once, and a wait that has lost takes nothing (rule 4)"
     "30 succeeded: other",
   ]);
   const parts = [{ bare: wait("s1") }, { bare: sleep("s2", 5) }];
-  for (const kind of ["ctx.race", "Promise.race"] as const) {
+  for (const kind of ["ctx.race", "Promise.race", "Promise.any"] as const) {
     const body = sequence({ id: "n", kind, parts }, wait("s3"));
     expect(await play(body, "outcome", [yes(10, "v")])).toEqual(["10 succeeded: v"]);
   }
+});
+
+test("model: a wait in a Promise.any continues if a step fails or a helper wins", async () => {
+  const outcome = (other: Part) => {
+    const any: Node = { id: "n", kind: "Promise.any", parts: [{ bare: wait("s1") }, other] };
+    return play(sequence(any, wait("s3", 100)), "outcome", [yes(10, "v")]);
+  };
+  expect(await outcome({ bare: step("f", 5, broken) })).toEqual(["110 succeeded: undefined"]);
+  expect(await outcome({ helper: sleep("s2", 5) })).toEqual(["105 succeeded: undefined"]);
 });
 
 test("model: a function has its own tries and timeout (rule 5)", async () => {
@@ -107,6 +116,13 @@ test("model: a manual retry keeps a failure that was handled (rule 10)", async (
     "500 card start",
     "510 ship start",
   ]);
+});
+
+test("model: a failure is handled even if a race passes it on as a cause (rule 10)", async () => {
+  const card = branches({ id: "n3", kind: "wrap", body: step("card", 10, broken) }, sleep("s", 90));
+  const pay: Node = { id: "n", kind: "catch", body: card, handler: step("wallet", 10) };
+  const starts = await play(sequence(pay, step("ship", 10, broken)), "start", [], { retryAt: 500 });
+  expect(starts.slice(3)).toEqual(["500 ship start"]);
 });
 
 test("model: a retry reopens only a race that a failure has won (rule 6)", async () => {

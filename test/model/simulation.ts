@@ -20,8 +20,8 @@ export interface Fact {
   lostIn?: Fact;
   /** Set for a wait for a signal: the decided races in which it took part. */
   races?: Fact[];
-  /** The failure in response to which it was requested. */
-  readonly after: unknown;
+  /** The failures in response to which it was requested. */
+  readonly after: readonly unknown[];
   /** What has succeeded of a map. */
   readonly results: Map<number, unknown>;
   child?: Workflow;
@@ -134,14 +134,25 @@ export class Step {
   }
 }
 
-/** `Promise.race`, with the first heuristic: a bare wait that loses takes no signal. */
-export function promiseRace(parts: readonly unknown[]): Promise<unknown> {
+/**
+ * The first heuristic: a bare wait that has lost against another step takes no signal. If a helper
+ * wins, the wait continues until one of the steps could have won too. Returns what is to be raced.
+ */
+function withRestingLosers(parts: readonly unknown[], failureWins: boolean): unknown[] {
+  const steps = parts.flatMap((part) => Step.of(part) ?? []);
   const rest = () => {
-    for (const step of parts.map(Step.of)) if (step && !step.awaited) step.resting = true;
+    for (const step of steps) if (!step.awaited) step.resting = true;
   };
-  const race = Promise.race(parts.map((part) => Step.of(part)?.quiet ?? part));
-  race.then(rest, rest);
-  return race;
+  for (const { quiet } of steps) quiet.then(rest, () => failureWins && rest());
+  return parts.map((part) => Step.of(part)?.quiet ?? part);
+}
+
+export function promiseRace(parts: readonly unknown[]): Promise<unknown> {
+  return Promise.race(withRestingLosers(parts, true));
+}
+
+export function promiseAny(parts: readonly unknown[]): Promise<unknown> {
+  return Promise.any(withRestingLosers(parts, false));
 }
 
 /** All workflows of one program, and whether they have a worker. */
