@@ -215,3 +215,33 @@ test("many: a tree shows the results of the tasks that it shows, however large a
   const shown = step?.tasks.map(({ task }) => [task.input, String(task.result).length]);
   expect(shown).toEqual(Array.from({ length: 10 }, (_, n) => [n, 20_000]));
 });
+
+test.each(["1h", 0] as const)("many: a retry keeps to open, with awake %s", async (awake) => {
+  await using world = createWorld();
+  const reboots = { isBroken: true, running: 0, most: 0 };
+  const reboot = defineTask({
+    name: "reboot",
+    async run(node: number) {
+      if (reboots.isBroken) throw new Error("down");
+      reboots.most = Math.max(reboots.most, ++reboots.running);
+      await world.clock.sleep(1_000 + 100 * node);
+      reboots.running -= 1;
+      return node;
+    },
+  });
+  const rollout = defineTask({
+    name: "rollout",
+    async run(_: undefined, ctx) {
+      const results = await ctx.map(reboot, [1, 2, 3, 4, 5], { open: 2, failures: "collect" });
+      if (results.failed > 0) throw new Error("Some nodes have failed.");
+      return results;
+    },
+  });
+  await (await world.app([reboot, rollout])).createWorker({ awake, concurrency: 10 }).start();
+  const task = await rollout.delay(undefined);
+  await world.drive(task.settle());
+  reboots.isBroken = false;
+  await task.retry();
+  expect(await world.drive(task.result())).toEqual([1, 2, 3, 4, 5]);
+  expect(reboots.most).toBe(2);
+});

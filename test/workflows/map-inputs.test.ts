@@ -359,29 +359,32 @@ test("map inputs: none is lost while the store accepts no new tasks", async () =
   expect(rows.done.toSorted((a, b) => a - b)).toEqual([...Array(6).keys()]);
 });
 
-test("map inputs: a retry gives the new list to a map that was still open", async () => {
-  await using world = createWorld();
-  let list = ["a", "b", "c"];
-  const work = defineTask({
-    name: "work",
-    run: (item: string, ctx) => world.clock.sleep(10_000, ctx.signal).then(() => item),
-  });
-  const flow = defineTask({
-    name: "flow",
-    async run(_: undefined, ctx) {
-      const check = async () => {
-        await ctx.sleep("pause", "15s");
-        await ctx.step("check", () => (list[1] === "b" ? Promise.reject(new Error("wrong")) : 1));
-      };
-      const [results] = await Promise.all([ctx.map(work, list, { open: 1 }), check()]);
-      return results;
-    },
-  });
-  await (await world.app([work, flow])).createWorker().start();
-  const task = await flow.delay(undefined);
-  expect(await world.drive(task.settle())).toMatchObject({ state: "failed" });
-  await world.clock.advance("1m");
-  list = ["a", "c", "b"];
-  await task.retry();
-  expect(await world.drive(task.result())).toEqual(["a", "c", "b"]);
-});
+test.each(["1h", 0] as const)(
+  "map inputs: an open map takes a retry's list, awake %s",
+  async (awake) => {
+    await using world = createWorld();
+    let list = ["a", "b", "c", "d"];
+    const work = defineTask({
+      name: "work",
+      run: (item: string, ctx) => world.clock.sleep(10_000, ctx.signal).then(() => item),
+    });
+    const flow = defineTask({
+      name: "flow",
+      async run(_: undefined, ctx) {
+        const check = async () => {
+          await ctx.sleep("pause", "15s");
+          await ctx.step("check", () => (list[1] === "b" ? Promise.reject(new Error("wrong")) : 1));
+        };
+        const [results] = await Promise.all([ctx.map(work, list, { open: 1 }), check()]);
+        return results;
+      },
+    });
+    await (await world.app([work, flow])).createWorker({ awake }).start();
+    const task = await flow.delay(undefined);
+    expect(await world.drive(task.settle())).toMatchObject({ state: "failed" });
+    await world.clock.advance("1m");
+    list = ["a", "d", "b", "c"];
+    await task.retry();
+    expect(await world.drive(task.result())).toEqual(list);
+  },
+);

@@ -124,6 +124,8 @@ export class Loop {
 
   #status(): RunStatus {
     const { host, history } = this.#flow;
+    // Read once, so that all parts of a decision agree on whether a hold is over.
+    const { idleMs } = history;
     return {
       last: history.last,
       historyEnd: history.end,
@@ -134,8 +136,8 @@ export class Loop {
       isStopping: host.isStopping,
       besideOlder: host.besideOlder,
       wokeAt: this.#wokeAt,
-      restMs: () => host.restMs(history.idleMs),
-      holdMs: (position) => this.#flow.late.holdMs(position),
+      restMs: () => host.restMs(idleMs),
+      holdMs: (position) => this.#flow.late.holdMs(position, idleMs),
     };
   }
 

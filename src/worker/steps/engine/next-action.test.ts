@@ -55,6 +55,12 @@ const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunSta
   ["a further try starts when it is due", [paused("f", 900), open("s")], "start f"],
   ["a loser does not start", [ready("f", { isLost: true }), open("s")], "wait 5000"],
   ["a handler sleeps when it has rested", [open("s")], "sleep", { restMs: () => 0 }],
+  [
+    "a handler does not sleep on an event that is held",
+    [ended("a", 20)],
+    "wait 30",
+    { restMs: () => 0, holdMs: ([revision]) => (revision === 20 ? 30 : 0) },
+  ],
   ["a stop gives the task back", [ready("f"), open("s")], "release", { isStopping: true }],
   ["a cancel starts nothing", [ready("f"), ended("task", 20, "task")], "cancel", CANCEL],
   ["a cancel delivers a running function", [ended("f", 20), open("s")], "deliver f", CANCEL],

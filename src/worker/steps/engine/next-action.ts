@@ -158,7 +158,8 @@ function startAgain<S extends StepStatus>(steps: readonly S[], run: RunStatus, n
 
 /** No event can be delivered. Tasks start only now, so that they can share a commit. */
 function idle<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: number): Action<S> {
-  const holdMs = run.holdMs(END);
+  const held = earliest(inState(steps, "ended"))?.state.position;
+  const holdMs = Math.max(run.holdMs(END), held ? run.holdMs(held) : 0);
   const isBusy = run.isWorking || holdMs > 0 || !waitsForSteps(steps);
   const releases = run.isStopping || inState(steps, "deferred").length > 0;
   const restMs = isBusy || releases ? 0 : run.restMs();

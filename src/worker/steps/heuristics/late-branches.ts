@@ -22,14 +22,12 @@ const UNKNOWN_LATE_MS = 500;
 
 /** The recorded steps of one handler that it requested late. */
 export class LateBranches {
-  readonly #history: History;
   readonly #journal: Journal;
   readonly #isRequested: (key: string) => boolean;
   /** In the order of `after`. */
   readonly #missing: { readonly key: string; readonly ms: number; readonly after: Position }[] = [];
 
   constructor(history: History, journal: Journal, isRequested: (key: string) => boolean) {
-    this.#history = history;
     this.#journal = journal;
     this.#isRequested = isRequested;
     const lost = losersIn(history);
@@ -43,8 +41,8 @@ export class LateBranches {
     this.#missing.sort((one, other) => compare(one.after, other.after));
   }
 
-  /** How many milliseconds an event at `position` must wait; 0: none. */
-  holdMs(position: Position): number {
+  /** How many milliseconds an event at `position` must wait, after `idleMs` without a change. */
+  holdMs(position: Position, idleMs: number): number {
     const journal = this.#journal;
     while (this.#missing[0] && this.#isRequested(this.#missing[0].key)) this.#missing.shift();
     let longest = 0;
@@ -53,7 +51,7 @@ export class LateBranches {
       const { steps } = journal.passed;
       const passed = Object.hasOwn(steps, key) ? steps[key] : undefined;
       if (this.#isRequested(key) || (passed?.since ?? Infinity) <= position[0]) continue;
-      const leftMs = ms - this.#history.idleMs;
+      const leftMs = ms - idleMs;
       longest = Math.max(longest, leftMs);
       if (leftMs > 0) continue;
       const since = Math.min(position[0], journal.revision);

@@ -30,8 +30,6 @@ export interface MapRead {
   readonly seenAt: Revision;
   /** Whether one of them has not started. */
   readonly hasUnstarted: boolean;
-  /** Tasks that failed before the workflow was retried manually. */
-  readonly again: readonly StoredTask[];
 }
 
 /** The tasks of one map. Each is read until it has ended, and then counted. */
@@ -45,9 +43,11 @@ export class MapTasks {
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
   /** The tasks that need not run again have the inputs that the handler gives now. */
   isSame = true;
+  /** Tasks that failed before a manual retry and have not been started again, in order. */
+  readonly again: StoredTask[] = [];
   readonly #engine: Engine;
   readonly #key: string;
-  /** The indexes below `#known` of the tasks that are not counted yet, in order. */
+  /** The indexes below `#known` of the tasks that are not counted yet. */
   readonly #open: Set<number>;
   #known: number;
 
@@ -61,12 +61,13 @@ export class MapTasks {
   }
 
   get ended(): number {
-    return this.#known - this.#open.size;
+    return this.#known - this.#open.size - this.again.length;
   }
 
   /** What spares a replay from reading the ended tasks again. */
   get tally(): MapTally | undefined {
-    if (this.ended === 0 || this.#open.size > LISTED_MAX) return undefined;
+    if (this.ended === 0 || this.again.length > 0) return undefined;
+    if (this.#open.size > LISTED_MAX) return undefined;
     return { known: this.#known, open: [...this.#open], inputs: this.inputs, failed: this.failed };
   }
 
@@ -74,13 +75,13 @@ export class MapTasks {
   async read(begun: number, since: Revision, given: readonly TakenInput[]): Promise<MapRead> {
     for (; this.#known < begun; this.#known += 1) this.#open.add(this.#known);
     const open: OpenTask[] = [];
-    const again: StoredTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
-    for (const [from, to] of runsOf(this.#open)) {
+    for (const [from, to] of runsOf([...this.#open].sort((one, other) => one - other))) {
       for await (const task of readMany(this.#engine.host, this.#key, since, from, to)) {
         if (!this.#open.has(indexInStep(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
-          if (!(await this.#count(task, given))) again.push(task);
+          if (!(await this.#count(task, given))) this.again.push(task);
+          this.#open.delete(indexInStep(task));
           continue;
         }
         open.push({ id: task.id, revision: task.stateRevision });
@@ -88,7 +89,14 @@ export class MapTasks {
         hasUnstarted ||= isUnstarted(task);
       }
     }
-    return { open, seenAt, hasUnstarted, again };
+    return { open, seenAt, hasUnstarted };
+  }
+
+  /** Returns the next tasks that are to run again. From now on they are read like the others. */
+  takeAgain(count: number): StoredTask[] {
+    const tasks = this.again.splice(0, count);
+    for (const task of tasks) this.#open.add(indexInStep(task));
+    return tasks;
   }
 
   /** Counts an ended task. Returns false if it has to run again instead. */
@@ -104,11 +112,9 @@ export class MapTasks {
     }
     const [error] = failures;
     if (error && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
-    const index = indexInStep(task);
-    this.#open.delete(index);
     this.inputs += inputs;
     this.failed += failures.length;
-    this.isSame &&= isDeepStrictEqual(given[index]?.input, spec.input);
+    this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
     if (error && revision < (this.failure?.revision ?? Infinity))
       this.failure = { error, revision };
     if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };

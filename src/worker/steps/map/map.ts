@@ -17,6 +17,7 @@ import type { Position, Remembered } from "../../../task/step-record.ts";
 import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/steps.ts";
 import type { TakenInput } from "../../../task/taken-input.ts";
 import type { RegisteredTask } from "../../../task/task.ts";
+import type { StoredTask } from "../../../task/task-reader.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { type Reading, type Step, type StepWork, UNREAD } from "../engine/step.ts";
 import { TASKS_MAX, type Waits } from "../engine/waits.ts";
@@ -55,6 +56,8 @@ export class MapWork implements StepWork {
   readonly #chunk: number | undefined;
   /** Number of tasks, if the inputs are a list. */
   readonly #count: number | undefined;
+  /** The generation of its stored inputs, if a manual retry has come since. Its record keeps it. */
+  readonly #retriedFrom: number | undefined;
   /** The request for each task, without its input. */
   #draft: (() => EnqueueRequest) | undefined;
   #given: (() => GivenInputs) | undefined;
@@ -101,6 +104,7 @@ export class MapWork implements StepWork {
     this.#count = countOf(inputs, this.#chunk);
     // After a manual retry, a list of the same length may replace what has not succeeded.
     const isRetried = journal.retry?.redoes(key, generation);
+    this.#retriedFrom = isRetried && this.#total !== undefined ? generation : undefined;
     const needsInputs = this.#total === undefined || (isRetried && this.#count === this.#total);
     if (needsInputs) {
       this.#given = madeNow(() => {
@@ -153,19 +157,10 @@ export class MapWork implements StepWork {
 
   async read({ since, time }: Reading): Promise<void> {
     const tasks = this.#tasks;
-    const { open, seenAt, hasUnstarted, again } = await tasks.read(this.#begun, since, this.#list);
+    const { open, seenAt, hasUnstarted } = await tasks.read(this.#begun, since, this.#list);
     this.#open = open;
     if (!tasks.isSame) this.#list = [];
-    if (again.length > 0 && !this.#isStopped) {
-      this.#later(() =>
-        inLanes(again, async (task) => {
-          const { host, journal } = this.step.engine;
-          const input = this.#list[indexInStep(task)] ?? task.spec;
-          const revision = await redriveChild(host, task, input);
-          journal.revision = Math.max(journal.revision, revision);
-        }),
-      );
-    } else if (this.#isFailing && hasUnstarted) {
+    if (this.#isFailing && hasUnstarted) {
       const reason = `Another task of the step ${this.step.name} has failed`;
       this.#later(() => cancelUnstarted(this.step.engine, this.step.key, reason));
     } else if (this.#hasMore && open.length < this.#openMax) this.#later(() => this.#startTasks());
@@ -175,7 +170,7 @@ export class MapWork implements StepWork {
 
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const { inputs, failed, failure, last } = this.#tasks;
-    const unfinished = this.#begun === this.#total ? undefined : lostItsRace(this.step.name);
+    const unfinished = this.#areLeft ? lostItsRace(this.step.name) : undefined;
     const error = this.#isFailing ? failure?.error : unfinished;
     const end = { inputs, failed, time: last.time, ...(position && { position }) };
     await this.#finish(error ? { ...end, failed: Math.max(1, failed), error } : end);
@@ -198,9 +193,13 @@ export class MapWork implements StepWork {
     return !this.#collects && this.#tasks.failure !== undefined;
   }
 
-  /** Whether tasks are left to start. */
+  get #areLeft(): boolean {
+    return this.#begun < (this.#total ?? 0) || this.#tasks.again.length > 0;
+  }
+
+  /** Whether further tasks will start. */
   get #hasMore(): boolean {
-    return this.#begun < (this.#total ?? 0) && !this.#isFailing && !this.#isStopped;
+    return this.#areLeft && !this.#isFailing && !this.#isStopped;
   }
 
   /** More tasks are open than a sleep can name, so their ends wake it as failures do. */
@@ -237,7 +236,9 @@ export class MapWork implements StepWork {
   /** Stores the inputs, unless that was done, and starts as many tasks as there is room for. */
   async #startTasks(): Promise<void> {
     this.#total ??= await this.#storeInputs();
-    const end = Math.min(this.#begun + this.#openMax - this.#open.length, this.#total ?? 0);
+    const room = this.#openMax - this.#open.length;
+    if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(room));
+    const end = Math.min(this.#begun + room, this.#total ?? 0);
     while (this.#begun < end && !this.#isStopped && !this.step.engine.isClosed) {
       const stored = await this.#inputs.from(this.#begun, Math.min(end - this.#begun, BLOCK));
       const inputs = stored.map((input, at) => this.#list[this.#begun + at] ?? input);
@@ -247,6 +248,14 @@ export class MapWork implements StepWork {
       if (continues && !this.#inputs.isUsedUp(this.#begun)) continue;
       await this.#inputs.begun(this.#begun, this.#facts());
     }
+  }
+
+  async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
+    const { host, journal } = this.step.engine;
+    await inLanes(tasks, async (task) => {
+      const revision = await redriveChild(host, task, this.#list[indexInStep(task)] ?? task.spec);
+      journal.revision = Math.max(journal.revision, revision);
+    });
   }
 
   /** Returns the number of tasks; `undefined` if the source has failed. */
@@ -303,6 +312,7 @@ export class MapWork implements StepWork {
       begun: this.#begun,
       ...(total === this.#begun && { all: 1 }),
       ...(tally && { tally }),
+      ...(this.#retriedFrom !== undefined && { generation: this.#retriedFrom }),
     };
   };
 
