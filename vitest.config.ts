@@ -4,9 +4,9 @@ import { configDefaults, defineConfig, type ViteUserConfig } from "vitest/config
 import { extent } from "./test/support/extent.ts";
 
 /** What takes long, and so runs with `npm test -- --all` alone. */
-const LONG = "**/*.long.test.ts";
+const LONG = "test/**/*.long.test.ts";
 /** What needs a browser; `npm test` leaves it out where there is none, and says so. */
-const BROWSER = "**/*.browser.test.ts";
+const BROWSER = "test/**/*.browser.test.ts";
 /** What depends on how busy the machine is runs when all other tests have ended. */
 const ALONE = "test/idle/hog.long.test.ts";
 

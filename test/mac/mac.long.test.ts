@@ -14,7 +14,7 @@ const FILES = [
   "src/host/meter/cpu.test.ts",
   "src/host/meter/own-cpu.test.ts",
   "test/app/first-use.test.ts",
-  "test/cli/store.test.ts",
+  "test/cli/store.long.test.ts",
   "test/embedded/store.test.ts",
   "test/isolation/orphans.test.ts",
   "test/scenario/stop-signals.test.ts",

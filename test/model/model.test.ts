@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
+import { extent } from "../support/extent.ts";
 import { checkMany, MODES } from "./check.ts";
 import { edited } from "./edited-engine.ts";
 import { KNOWN_BUGS } from "./known-bugs.ts";
 
-const RUNS = 40;
+const RUNS = extent(30, 100);
 
 test.each(MODES)("model: the engine follows the rules in the mode %s", async (mode) => {
   const reports: string[] = [];
