@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { put } from "../../src/store/part.ts";
+import type { Entry } from "../../src/store/store.ts";
 import type { LimitsOption } from "../../src/task/limit-options.ts";
 import { defineTask } from "../../src/task/task.ts";
 import { noteEvents } from "../support/events.ts";
@@ -203,6 +205,11 @@ test("limits: what is wanted goes with the worker that asked, or when nobody wai
   await world.clock.advance(10_000);
   expect([deaf.calls.length, format.running()]).toEqual([1, 0]);
   await world.drive(handle.cancel());
+  await world.clock.advance(1_000);
+  expect(permitsIn(world)).toEqual(["permit/node/n1#0"]);
+  // A late copy of the request is withdrawn, too.
+  const { key, value, lease } = wanted as Entry;
+  await world.store.commit([{ guards: [], writes: [put(key, value, lease)] }]);
   await world.clock.advance(1_000);
   expect(permitsIn(world)).toEqual(["permit/node/n1#0"]);
   deaf.calls[0]?.end.resolve("late");

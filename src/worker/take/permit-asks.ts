@@ -60,6 +60,12 @@ export class PermitAsks {
 
   constructor(world: PermitAsksWorld) {
     this.#with = world;
+    // A request without an answer may still be written after its withdrawal.
+    world.permits.listen(() => {
+      if (!world.permits.wants.any()) return;
+      for (const permit of world.permits.wants.of(world.worker)) this.#own.add(permit);
+      this.#leaveLater();
+    });
   }
 
   /** Requests the permits that `places` more tasks need, and no others. */
