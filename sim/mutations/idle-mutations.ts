@@ -54,8 +54,8 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/permit-asks.ts",
-        find: "if (!result?.applied && !mayHaveOne)",
-        replace: "if (!result?.applied)",
+        find: "if (!world.permits.wants.any()) return;",
+        replace: "return;",
       },
     ],
     caughtBy: ["W9"],

@@ -273,3 +273,24 @@ test("regressions: a full store does not make a workflow miss a deadline or a ne
   expect(await world.drive(handle.result())).toBe("late");
   expect(world.clock.now() - since).toBeLessThan(3_000);
 });
+
+test("regressions: an attempt that has lost its task does not hear that its step is cancelled", async () => {
+  await using world = createWorld();
+  const undone: string[] = [];
+  const slow = defineTask({ name: "slow", queue: "none", run: () => {} });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) =>
+      ctx.run(slow, undefined).catch(() => ctx.step("undo", () => undone.push("undo"))),
+  });
+  const app = await world.app([flow, slow]);
+  await app.createWorker({ awake: "1h", drain: 0 }).start();
+  await flow.delay(undefined, { id: "f" });
+  await world.clock.advance(1_000);
+  // Another attempt has taken over and ended the task, and this worker has not noticed.
+  const state = JSON.stringify({ v: 1, state: "succeeded", attempt: 2, at: world.clock.now() });
+  await world.store.commit([{ guards: [], writes: [put("task/f#state", Buffer.from(state))] }]);
+  await world.drive(app.tasks.cancel("f/slow"));
+  await world.clock.advance(10_000);
+  expect(undone).toEqual([]);
+});

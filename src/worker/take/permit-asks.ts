@@ -60,7 +60,7 @@ export class PermitAsks {
 
   constructor(world: PermitAsksWorld) {
     this.#with = world;
-    // A request without an answer may still be written after its withdrawal.
+    // Every request that names this worker is its own, also one that was written late.
     world.permits.listen(() => {
       if (!world.permits.wants.any()) return;
       for (const permit of world.permits.wants.of(world.worker)) this.#own.add(permit);
@@ -121,12 +121,10 @@ export class PermitAsks {
     const want = wantKey(key);
     const guards = [session.alive(), keyUnchanged(key, revision), keyAbsent(want)];
     const writes = [put(want, encodeRecord({ worker }), session.lease.id)];
-    // The view may not show an earlier request yet. That one then refuses this one.
-    const mayHaveOne = this.#own.has(key);
     this.#asking.add(key);
     this.#own.add(key);
     const answered = ([result]: readonly PartResult[]) => {
-      if (!result?.applied && !mayHaveOne) this.#own.delete(key);
+      if (!result?.applied) this.#own.delete(key);
     };
     // Without an answer, the request may have been written.
     const asked = store.commit([{ guards, writes, witness: want }]).then(answered, () => {});

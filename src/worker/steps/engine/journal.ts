@@ -12,10 +12,11 @@ import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, put, type Write } from "../../../store/part.ts";
 import { keyRange } from "../../../store/range.ts";
-import { requireSince } from "../../../store/read-since.ts";
+import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempt.ts";
 import { decodeState } from "../../../task/decode.ts";
+import { AttemptStaleError } from "../../../task/failure.ts";
 import { WITH_STEPS } from "../../../task/form.ts";
 import { taskKey } from "../../../task/keyspace.ts";
 import type { StateRecord } from "../../../task/records.ts";
@@ -165,10 +166,21 @@ export class Journal {
       if (!state || !isFinal(state.state) || state.state === "succeeded") return seen;
       const { task, readRevision } = await readRecords(store, id);
       requireSince(page.revision, readRevision);
+      if (seen.revision > attempt.fence) await this.#requireHeld(page.revision);
       return { ...seen, failed: task };
     });
     this.tasks.set(key, read);
     return read;
+  }
+
+  /** A failure may be due to a later attempt, and this one must not act on it. */
+  async #requireHeld(since: Revision): Promise<void> {
+    const { store, attempt } = this.#host;
+    const entry = await getSince(store, taskKey(attempt.id, "state"), since);
+    const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
+    const own = attempt.state;
+    if (state === "running" && worker === own.worker && takenAt === own.takenAt) return;
+    throw new AttemptStaleError(`This attempt no longer holds task ${attempt.id}.`);
   }
 
   /** Whether a step may have tasks that have not ended. After a manual retry, failed ones may. */
