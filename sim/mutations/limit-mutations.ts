@@ -273,7 +273,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/limits/permit-book.ts",
-        find: "guards.push(this.#settingsOf(limit.name).guard, ...above);",
+        find: "guards.push(this.#settings.of(limit.name).guard, ...above);",
         replace: "guards.push(...above);",
       },
     ],

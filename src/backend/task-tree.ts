@@ -22,7 +22,7 @@ import {
   type PassedSteps,
   type RaceRecord,
   type Remembered,
-  raceIn,
+  racesIn,
   readJournal,
   readRaces,
   type StepKind,
@@ -120,7 +120,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
       unreadOf(store, id, revision),
       readRaces(store, id, revision),
     ]);
-    const races = [...raced.steps.values()].flatMap((stored) => raceIn(stored) ?? []);
+    const races = racesIn(raced.steps);
     Object.assign(node, { steps, passed: passed.steps, unread, races });
   });
   const tree = await withPayloads(treeOf(root), (shown) =>

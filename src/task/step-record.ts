@@ -4,7 +4,7 @@ import { afterKey, type KeyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { COMMON, checked, type Guards, type Kinds, type RecordOf } from "./record-members.ts";
-import { racesRange, stepKey, stepRange } from "./step-keys.ts";
+import { isRaceKey, racesRange, stepKey, stepRange } from "./step-keys.ts";
 import { readOr } from "./task-reader.ts";
 
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
@@ -121,6 +121,11 @@ export interface RaceRecord {
 /** The result in the record of a race; `undefined` if a retry has reopened it. */
 export function raceIn({ record }: Remembered): RaceRecord | undefined {
   return record.done ? (record.result as RaceRecord) : undefined;
+}
+
+/** The races among these records that have a winner. */
+export function racesIn(records: ReadonlyMap<string, Remembered>): RaceRecord[] {
+  return [...records].flatMap(([key, stored]) => (isRaceKey(key) && raceIn(stored)) || []);
 }
 
 const KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];

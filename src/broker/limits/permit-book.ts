@@ -21,7 +21,7 @@ import { decodePermit, isForStart, isGivenBack } from "../../task/decode-limit.t
 import { parsePermitKey, permitKey, poolOf } from "../../task/limit-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
 import { readOr } from "../../task/task-reader.ts";
-import { KnownSettings, type SettingsSeen } from "./known-settings.ts";
+import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
 
@@ -132,10 +132,6 @@ export class PermitBook {
     return this.#settings.newest > before;
   }
 
-  #settingsOf(name: string): SettingsSeen {
-    return this.#settings.of(name);
-  }
-
   /** Records that a permit is held. Returns its pool. */
   taken({ key, value, modRevision }: Entry): string | undefined {
     const { pool, number = 0 } = parsePermitKey(key) ?? {};
@@ -159,7 +155,7 @@ export class PermitBook {
 
   /** A task's limit, adapted to the stored kind if that has changed since the task was enqueued. */
   inForce(limit: LimitRecord): LimitRecord {
-    const { record } = this.#settingsOf(limit.name);
+    const { record } = this.#settings.of(limit.name);
     if (!record || record.kind === limit.kind || record.kind === "starts") return limit;
     if (record.kind === "ready") return { ...limit, kind: "ready" };
     const { perMs: _over, ...own } = limit;
@@ -170,7 +166,7 @@ export class PermitBook {
   /** The permits of a limit that are available to tasks that are not idle. */
   supply(given: LimitRecord, now: number): Supply {
     const limit = this.inForce(given);
-    const { record, revision } = this.#settingsOf(limit.name);
+    const { record, revision } = this.#settings.of(limit.name);
     const isShut = pauseOf(record, limit.key, now) || revision > this.#permitsSeen;
     if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
@@ -210,7 +206,7 @@ export class PermitBook {
 
   /** The number in force for a limit: the stored one, unless that is for another kind. */
   numberOf(limit: LimitRecord): LimitNumber {
-    const { record } = this.#settingsOf(limit.name);
+    const { record } = this.#settings.of(limit.name);
     if (record?.kind !== limit.kind) return limit;
     return record.keys?.[limit.key ?? ""] ?? record;
   }
@@ -256,7 +252,7 @@ export class PermitBook {
     const lent: LentPermit[] = [];
     let startBy: number | undefined;
     for (const { limit, number, revision, perMs, above } of choices) {
-      guards.push(this.#settingsOf(limit.name).guard, ...above);
+      guards.push(this.#settings.of(limit.name).guard, ...above);
       const pool = poolOf(limit);
       const spare = number === "spare" && lender?.take(pool, this.numberOf(limit).count);
       if (spare) lent.push(spare);
@@ -305,7 +301,7 @@ export class PermitBook {
   #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
     const limit = this.inForce(given);
     const pool = poolOf(limit);
-    const { record, revision } = this.#settingsOf(limit.name);
+    const { record, revision } = this.#settings.of(limit.name);
     const paused = pauseOf(record, limit.key, now);
     if (paused) return { pool, until: paused.until ?? Number.POSITIVE_INFINITY };
     if (limit.kind === "ready") return { limit, revision: 0, above: [] };

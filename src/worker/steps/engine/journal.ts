@@ -27,7 +27,7 @@ import {
   type PassedSteps,
   type RaceRecord,
   type Remembered,
-  raceIn,
+  racesIn,
   readJournal,
   readRaces,
   type StepRecord,
@@ -201,10 +201,7 @@ export class Journal {
 
   /** Whether a recorded race is like that. */
   hasRace(matches: (race: RaceRecord) => boolean): boolean {
-    return [...this.#records].some(([key, stored]) => {
-      const race = isRaceKey(key) ? raceIn(stored) : undefined;
-      return race !== undefined && matches(race);
-    });
+    return racesIn(this.#records).some(matches);
   }
 
   /** Completes a record, for a write that is part of another commit; see {@link stored}. */

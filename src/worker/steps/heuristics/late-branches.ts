@@ -7,8 +7,7 @@
  * about twice as long as that took the first time. If the time runs out, the code has changed, or
  * a failure now succeeds; that is recorded, so that no later replay waits again.
  */
-import { isRaceKey } from "../../../task/step-keys.ts";
-import { type Position, raceIn } from "../../../task/step-record.ts";
+import { type Position, racesIn } from "../../../task/step-record.ts";
 import type { History } from "../engine/history.ts";
 import type { Journal } from "../engine/journal.ts";
 import { compare, endOf } from "../engine/position.ts";
@@ -63,6 +62,5 @@ export class LateBranches {
 
 /** The keys of the steps that have lost a race. A replay does not wait for them. */
 export function losersIn({ records }: History): Set<string> {
-  const races = [...records].filter(([key]) => isRaceKey(key));
-  return new Set(races.flatMap(([, stored]) => raceIn(stored)?.lost ?? []));
+  return new Set(racesIn(records).flatMap(({ lost }) => lost));
 }
