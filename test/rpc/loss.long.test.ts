@@ -173,7 +173,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using agent = await AgentChild.start(bundle.url, "node-1");
     const handle = await hold.delay();
     await agent.seen("called");
-    agent.signal("SIGSTOP");
+    agent.freeze();
     expect(await handle.settle(WAIT)).toEqual(failedWith("AGENT_GONE"));
     agent.signal("SIGCONT");
     expect(await agent.seen("aborted")).toHaveProperty("reason");
@@ -188,7 +188,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using bundle = await setup();
     await using agent = await AgentChild.start(bundle.url, "node-1", { leaseTtl: "1m" });
     for (let times = 0; times < KILLS; times += 1) {
-      agent.signal("SIGSTOP");
+      agent.freeze();
       const handle = await wait.delay();
       for await (const { state } of handle.watch()) if (state === "running") break;
       // The call is on its way, and nobody reads it.
@@ -208,7 +208,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using agent = await AgentChild.start(bundle.url, "node-1");
     const handle = await holdTwice.delay();
     await agent.seen("called");
-    agent.signal("SIGSTOP");
+    agent.freeze();
     await using other = await AgentChild.start(bundle.url, "node-1");
     agent.signal("SIGCONT");
     expect((await agent.seen("replaced")).message).toContain(

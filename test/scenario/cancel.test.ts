@@ -68,7 +68,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await using dying = await WorkerChild.start(url, options);
     const { id } = await gate.delay({ log, gate: `${log}.never` });
     await expect.poll(() => bundle.lines(), { timeout: 10_000 }).toHaveLength(1);
-    dying.signal("SIGSTOP");
+    dying.freeze();
     await app.broker.cancel(id, { ...WHO, grace: "1h" });
     dying.signal("SIGKILL");
     await using other = await WorkerChild.start(url, options);

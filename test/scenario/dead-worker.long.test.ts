@@ -90,7 +90,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await frozen.seen("etask:task:taken", 10);
     await using other = await WorkerChild.start(url, { concurrency: 10, leaseTtl: TTL_MS });
 
-    frozen.signal("SIGSTOP");
+    frozen.freeze();
     await writeFile(gateFile, "");
     await Promise.all(handles.map((handle) => handle.result({ timeout: "30s" })));
     const before = await Promise.all(handles.map((handle) => handle.state()));

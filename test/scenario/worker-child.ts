@@ -2,6 +2,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import type { AppOptions, WorkerOptions } from "../../src/index.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
+import { freeze } from "../support/freeze.ts";
 
 /** An event that a worker process published. */
 export interface ChildEvent {
@@ -12,11 +13,13 @@ export interface ChildEvent {
 /** A worker in a process of its own, for tests that kill, freeze and block it. */
 export class WorkerChild implements AsyncDisposable {
   readonly #child: ChildProcess;
+  readonly #store: string;
   readonly #seen: ChildEvent[] = [];
   #changed: () => void = () => {};
   #exited = false;
 
-  private constructor(child: ChildProcess) {
+  private constructor(child: ChildProcess, store: string) {
+    this.#store = store;
     this.#child = child;
     child.on("message", (message) => {
       this.#seen.push(message as ChildEvent);
@@ -36,7 +39,7 @@ export class WorkerChild implements AsyncDisposable {
     program = new URL("./worker-process.ts", import.meta.url),
   ): Promise<WorkerChild> {
     const args = [store, JSON.stringify(options), JSON.stringify(appOptions)];
-    const child = new WorkerChild(fork(compiledProgram(program), args));
+    const child = new WorkerChild(fork(compiledProgram(program), args), store);
     await child.seen("etask:worker:started");
     return child;
   }
@@ -76,6 +79,11 @@ export class WorkerChild implements AsyncDisposable {
       const event = this.all(name)[count - 1];
       if (event && matches(event)) return event;
     }
+  }
+
+  /** Suspends the process, but not in the middle of a write. SIGCONT resumes it. */
+  freeze(): void {
+    freeze(this.pid, this.#store);
   }
 
   /** Sends a signal to the process. */

@@ -1,6 +1,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { freeze } from "../../support/freeze.ts";
 
 /** What an agent process told. */
 export interface AgentEvent {
@@ -17,11 +18,13 @@ export interface AgentEvent {
 export class AgentChild implements AsyncDisposable {
   readonly events: AgentEvent[] = [];
   readonly #child: ChildProcess;
+  readonly #store: string;
   #changed: () => void = () => {};
   #exited = false;
   #complaints = "";
 
-  private constructor(child: ChildProcess) {
+  private constructor(child: ChildProcess, store: string) {
+    this.#store = store;
     this.#child = child;
     child.on("message", (message) => {
       this.events.push(message as AgentEvent);
@@ -49,9 +52,15 @@ export class AgentChild implements AsyncDisposable {
       fork(program, args, {
         stdio: ["ignore", "inherit", "pipe", "ipc"],
       }),
+      store,
     );
     if (registered) await child.seen("registered");
     return child;
+  }
+
+  /** Suspends the process, but not in the middle of a write. SIGCONT resumes it. */
+  freeze(): void {
+    freeze(this.#child.pid as number, this.#store);
   }
 
   /** What it wrote to standard error. */
