@@ -26,6 +26,7 @@ const PLACES: readonly ((n: number) => string)[] = [
   (n) => `worker/${MARK}${n}`,
   (n) => `agent/${MARK}${n}`,
   (n) => `call/${AGENTS[0]}/9${"0".repeat(26)}/${MARK}${n}`,
+  (n) => `accepted/${AGENTS[0]}/${MARK}${n}`,
   (n) => `restart/${AGENTS[0]}/${MARK}${n}`,
   (n) => `beat/${MARK}${n}`,
   (n) => `queue/${MARK}${n}`,

@@ -6,6 +6,7 @@
  * first revision on. Both outlive every process, so the result does not depend on the word of a
  * single process.
  */
+import { existsSync } from "node:fs";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { availableParallelism, release, version } from "node:os";
 import { join } from "node:path";
@@ -222,7 +223,8 @@ class Run {
     for (const [index, { name, role }] of parts.entries()) {
       const store = await this.#place.urlFor(name);
       // The oldest versions do not know the agents used here.
-      const program = index % 2 === 0 || role.kind === "agent" ? newest : older;
+      const canBeOld = role.kind !== "agent" || existsSync(new URL("agents.js", older));
+      const program = index % 2 === 0 || !canBeOld ? newest : older;
       const mixed = older !== newest;
       const port = await freePort(PORTS + index);
       const options = { name, index, role, store, directory, seed, program, service, port, mixed };

@@ -5,6 +5,8 @@
  * `npm run sim -- --seed S`: runs one seed and prints everything needed to understand it: what
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
+ * With `--fleet`, both run workers and agents instead (`fleet/`).
+ *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
  */
@@ -12,6 +14,7 @@ import { execFileSync, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { readOptions } from "../test/support/program-options.ts";
+import { runFleet } from "./fleet/run-fleet.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -35,6 +38,7 @@ const { values, number } = readOptions(import.meta.url, {
   seed: { type: "string" },
   jobs: { type: "string", default: String(Math.min(4, availableParallelism())) },
   twice: { type: "boolean", default: false },
+  fleet: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -58,7 +62,9 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(await inProcess({ first: from, count, twice: values.twice }));
+      answers.push(
+        await inProcess({ first: from, count, twice: values.twice, fleet: values.fleet }),
+      );
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -66,7 +72,9 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    say(`Replay one with: npm run sim -- --seed ${all.failures[0]?.seed}`);
+    say(
+      `Replay one with: npm run sim -- ${values.fleet ? "--fleet " : ""}--seed ${all.failures[0]?.seed}`,
+    );
     process.exitCode = 1;
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
@@ -79,7 +87,8 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const report = await runPlan(planOf(seed));
+  const planned = values.fleet ? undefined : await runPlan(planOf(seed));
+  const report = planned ?? (await runFleet(seed));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (report.findings.length === 0) {
     say("Nothing was found.");
@@ -87,13 +96,14 @@ async function one(seed: number): Promise<void> {
   }
   process.exitCode = 1;
   tell(report);
-  const { report: small, runs } = await minimise(report, MINIMISE_RUNS);
+  if (!planned) return;
+  const { report: small, runs } = await minimise(planned, MINIMISE_RUNS);
   say(`\nThe smallest plan that breaks the same, after ${runs} runs:`);
   for (const line of planText(small.plan)) say(line);
   tell(small);
 }
 
-function tell({ findings, trace }: Report): void {
+function tell({ findings, trace }: Omit<Report, "plan">): void {
   const [first] = findings;
   if (!first) return;
   say(findingText(first));

@@ -1,7 +1,10 @@
 /** Runs some seeds in a separate process and sends the results. */
+import { runFleet } from "./fleet/run-fleet.ts";
 import { findingText } from "./oracle/finding.ts";
 import { planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
+
+type Counts = Omit<Report, "plan">;
 
 /** The seeds to run: `count` of them, starting with `first`. */
 export interface SeedsTask {
@@ -9,6 +12,8 @@ export interface SeedsTask {
   readonly count: number;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
+  /** Run fleets of agents instead of the usual plans. */
+  readonly fleet?: boolean;
 }
 
 /** The summed results. */
@@ -34,10 +39,11 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const report = await runPlan(planOf(seed));
+    const run = () => (task.fleet ? runFleet(seed) : runPlan(planOf(seed)));
+    const report = await run();
     add(answer, report);
     const failure =
-      failureOf(seed, report) ?? (task.twice ? await differs(seed, report) : undefined);
+      failureOf(seed, report) ?? (task.twice ? await differs(seed, report, run) : undefined);
     if (failure) answer.failures.push(failure);
   }
   return answer;
@@ -51,7 +57,7 @@ export function nothing(): SeedsAnswer {
 
 const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as const;
 
-function add(answer: SeedsAnswer, report: Report): void {
+function add(answer: SeedsAnswer, report: Counts): void {
   answer.runs += 1;
   for (const sum of SUMS) answer[sum] += report[sum];
   for (const [fault, count] of report.faults) {
@@ -59,14 +65,18 @@ function add(answer: SeedsAnswer, report: Report): void {
   }
 }
 
-function failureOf(seed: number, { findings }: Report): Failure | undefined {
+function failureOf(seed: number, { findings }: Counts): Failure | undefined {
   const [first] = findings;
   return first && { seed, text: findingText(first) };
 }
 
 /** The same seed must produce exactly the same events. */
-async function differs(seed: number, { digest }: Report): Promise<Failure | undefined> {
-  const again = await runPlan(planOf(seed));
+async function differs(
+  seed: number,
+  { digest }: Counts,
+  run: () => Promise<Counts>,
+): Promise<Failure | undefined> {
+  const again = await run();
   if (again.digest === digest) return undefined;
   return { seed, text: "two runs of this seed did not do the same" };
 }

@@ -52,7 +52,6 @@ import { isFinal, TASK_STATES, type TaskState } from "./task/state.ts";
 import type { SendSignalOptions, Signal } from "./task/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "./task/typed-by-name.ts";
 import type { TaskView } from "./task/view.ts";
-import type { AgentView, ListAgentsOptions } from "./tasks/rpc/list-agents.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see `Backend.list`. */
 export interface TaskItems extends Page<TaskView> {
@@ -293,22 +292,5 @@ export class Workers {
     const store = storeAsOf(this.#store, this.#clock, options.at);
     const revision = await currentRevision(store);
     return { items: await listLostWorkers(store), cursor: undefined, revision };
-  }
-}
-
-/** The agents of a store, which run the methods that `rpcTask` calls. */
-export class Agents {
-  readonly #store: Store;
-
-  constructor(store: Store) {
-    this.#store = store;
-  }
-
-  /** All live agents by name, on one page; each is asked for its number of running calls. */
-  async list(options?: ListAgentsOptions): Promise<Page<AgentView>> {
-    const revision = await currentRevision(this.#store);
-    // Loaded on demand, so that an app that lists no agents does not load gRPC.
-    const { listAgents } = await import("./tasks/rpc/list-agents.ts");
-    return { items: await listAgents(this.#store, options), cursor: undefined, revision };
   }
 }

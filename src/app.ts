@@ -1,5 +1,6 @@
+import { Agents } from "./app-agents.ts";
 import { enqueuerOn, enqueuerOnFirstUse } from "./app-enqueuer.ts";
-import { Agents, Tasks, Workers } from "./app-nouns.ts";
+import { Tasks, Workers } from "./app-nouns.ts";
 import { openForSchedules } from "./app-opening.ts";
 import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
@@ -108,7 +109,7 @@ export class App implements AsyncDisposable {
       handle: (id) => this.handle(id),
     });
     this.workers = new Workers(store, clock);
-    this.agents = new Agents(store);
+    this.agents = new Agents(store, clock);
     this.#beatOptions = options.beat;
     this.schedules = new Schedules(store, this.#world, {
       find: (name) => registry.find(name),

@@ -1,7 +1,8 @@
 /** Apps, tasks, workers, and everything to follow and control them. */
 
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app.ts";
-export type { Agents, TaskItems, Tasks, Workers } from "./app-nouns.ts";
+export type { Agents } from "./app-agents.ts";
+export type { TaskItems, Tasks, Workers } from "./app-nouns.ts";
 export {
   Backend,
   type BackendWatchOptions,
@@ -53,6 +54,13 @@ export {
   type SetLimitOptions,
 } from "./broker/limits.ts";
 export type { MoveOptions } from "./broker/moves/edit.ts";
+export type {
+  DrainNodeOptions,
+  ListNodesOptions,
+  NodeDrain,
+  NodeState,
+  NodeView,
+} from "./broker/nodes.ts";
 export type {
   DeadLetter,
   DeadLetterFilter,
@@ -148,6 +156,7 @@ export {
   AttemptStaleError,
   type FailureHints,
   FinalError,
+  OutcomeUnknownError,
   TaskCancelledError,
   TaskEndedError,
   TaskExpiredError,

@@ -29,10 +29,19 @@ export interface RemoteInput extends Input {
   readonly ends?: NodeJS.Signals;
 }
 
-/** The task for workers. */
-export function defineRemote(around: Around): BaseTask<RemoteInput, unknown> {
+/** Most tasks of the kind `format` that run at once. */
+export const FORMATS_MAX = 2;
+
+const FORMAT = { atMostOnce: true, limit: { running: FORMATS_MAX }, expiresIn: "10s" } as const;
+
+/** The tasks for workers. */
+export function defineRemote(
+  around: Around,
+  name: "remote" | "format",
+): BaseTask<RemoteInput, unknown> {
   const task = rpcTask<RemoteInput>({
-    name: "remote",
+    name,
+    ...(name === "format" && FORMAT),
     agent: ({ agent }) => agent,
     method: "work",
     retry: { attempts: 5, delay: "200ms" },

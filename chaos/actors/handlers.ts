@@ -47,7 +47,13 @@ export function defineTasks(
   );
   const calls = service === undefined ? [] : [defineCall(process, service, clock, around)];
   const flows = defineFlows(clock, around, hears, plain as BaseTask[]);
-  return [...plain, ...calls, defineRemote(around), ...flows];
+  return [
+    ...plain,
+    ...calls,
+    defineRemote(around, "remote"),
+    defineRemote(around, "format"),
+    ...flows,
+  ];
 }
 
 /** A snoozed attempt keeps its number. So that it ends, every second one does not snooze again. */

@@ -197,7 +197,11 @@ function remoteOf(act: Act & { kind: "enqueue" }, chance: Chance): Act {
         ...(chance.happens(0.1) && { ms: chance.between(1_000, 3_000), deaf: true }),
         ...(chance.happens(ENDS) && { ends: chance.pick(["SIGTERM", "SIGKILL"]) }),
       };
-  return { ...act, name: "remote", input };
+  return {
+    ...act,
+    name: typeof input.agent === "string" && chance.happens(0.3) ? "format" : "remote",
+    input,
+  };
 }
 
 /** Never more than the service tolerates. */

@@ -6,6 +6,7 @@ import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-model.ts";
 import type { Heard } from "../observer.ts";
 import type { Recorded } from "../recorder.ts";
+import { checkAcceptances } from "./acceptance-check.ts";
 import type { Evidence, HandlerRun } from "./evidence.ts";
 import { checkMethods } from "./method-check.ts";
 import { type Tally, tallyOf } from "./tally.ts";
@@ -71,6 +72,7 @@ export function judge(run: Case): Verdict {
   findings.push(...own);
   findings.push(...evidence.broken.map((what) => finding("I15", "process", what)));
   findings.push(...checkMethods(run.methods, history));
+  findings.push(...checkAcceptances(run.methods, history).findings);
   const store = judgeStore(run, findings);
   const tally = tallyOf(history);
   return { findings, rows: rowsOf(run, tally, store, findings) };
@@ -165,6 +167,13 @@ const TITLES: Readonly<Record<Invariant, readonly [title: string, broken?: strin
   A1: ["one method at once for a task", "unduly"],
   A2: ["no method after its task's end", "too late"],
   A3: ["agents are ended once", "again"],
+  A4: ["methods within limits", "too many"],
+  A5: ["no method after its result", "again"],
+  A6: ["atMostOnce begins once", "twice"],
+  A7: ["nothing begins after its expiry", "too late"],
+  A8: ["nodes get their tasks in order"],
+  A9: ["drained nodes begin nothing"],
+  A10: ["no result is thrown away"],
 };
 
 function rowsOf(run: Case, tally: Tally, store: StoreFacts, findings: readonly Finding[]): Row[] {
@@ -190,6 +199,7 @@ function countsOf(
 ): Readonly<Record<Invariant, string>> {
   const { evidence, methods } = run;
   const { ledger, events } = evidence;
+  const { counts: recorded } = checkAcceptances(methods, run.history);
   const beside = methods.filter((method) => method.beside).length;
   const answers = count(ledger.orders.map(({ answer }) => answer.kind));
   const stale = events.get("etask:task:stale") ?? 0;
@@ -240,6 +250,13 @@ function countsOf(
     A1: `${n(methods.length)} calls of methods, ${n(beside)} side by side`,
     A2: `${n(tally.absences)} times a task waited for its agent`,
     A3: `${n(tally.endings)} methods ended their agent`,
+    A4: `${n(recorded.formats)} calls under a limit`,
+    A5: `${n(recorded.stored)} results stored by agents`,
+    A6: `${n(recorded.formats)} calls`,
+    A7: `${n(recorded.accepted)} calls recorded`,
+    A8: "judged without faults, by the simulation",
+    A9: "judged by the simulation",
+    A10: "judged by the simulation",
   };
 }
 

@@ -14,11 +14,21 @@ import type { Recorded } from "../recorder.ts";
  * Keys of waiting or held tasks: must be gone once everything has ended and a worker has cleaned
  * up.
  */
-const HELD = ["ready/", "due/", "hand/", "signal/", "unique/", "permit/", "call/", "restart/"];
+const HELD = [
+  "ready/",
+  "due/",
+  "hand/",
+  "signal/",
+  "unique/",
+  "permit/",
+  "call/",
+  "restart/",
+  "unreachable/",
+];
 /** Keys of processes: must be gone when every process has stopped. */
 const PRESENT = ["worker/", "agent/", "beat/"];
-/** Keys that remain when all tasks are gone. */
-const LASTING = ["meta", "queue/", "schedule/", "limit/", LINEAR_PREFIX];
+/** Keys that remain when all tasks are gone; the record of a lost call does for a day. */
+const LASTING = ["meta", "queue/", "schedule/", "limit/", "node/", "accepted/", LINEAR_PREFIX];
 /** Permits of starts count for a period, and are removed by the next sweep. */
 const COUNTING = ["permit/starts/", "permit/calls/"];
 

@@ -53,6 +53,9 @@ export class AttemptCheck {
     const wanted = new Set(this.#wanted);
     for (const event of events) this.#noteWish(event);
     for (const step of steps) {
+      const fence = this.#holders.get(step.id)?.fence;
+      // An attempt that is left at a node may be continued by its own worker.
+      if (isNoted(step) && step.isAtNode) this.#takes.set(`${step.id}@${fence}`, false);
       if (isNoted(step)) continue;
       if (wanted.has(step.id)) this.#checkWish(step);
       this.#checkRetention(step);
@@ -108,7 +111,8 @@ export class AttemptCheck {
     const { key, entry, modRevision } = event;
     const parsed = parseTaskKey(key);
     if (parsed?.part === "progress") {
-      const { attempt, detail, bySteps } = decodeProgress(entry.value);
+      const { attempt, detail, bySteps, late } = decodeProgress(entry.value);
+      if (late) return;
       // While the task sleeps, its progress is written by those who end its steps.
       if (bySteps && this.#asleep.has(parsed.id)) return;
       const fence = (detail as { fence?: number } | undefined)?.fence;

@@ -27,7 +27,7 @@ export class BlameCheck {
       const from = before?.state === "running" ? (before.worker ?? "") : undefined;
       if (from !== undefined && next?.by !== undefined && next.by !== before?.by) {
         if (!this.#stopping.has(from)) this.#losses.set(id, (this.#losses.get(id) ?? 0) + 1);
-        if (next.reason === "worker-lost") this.#judge(revision, id, from);
+        if (next.error?.code === "WORKER_LOST") this.#judge(revision, id, from);
         this.#rescued.set(from, (this.#rescued.get(from) ?? 0) + 1);
       }
       if (from !== undefined) this.#running.get(from)?.delete(id);

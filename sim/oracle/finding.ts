@@ -33,7 +33,14 @@ export type Invariant =
   | "W13"
   | "A1"
   | "A2"
-  | "A3";
+  | "A3"
+  | "A4"
+  | "A5"
+  | "A6"
+  | "A7"
+  | "A8"
+  | "A9"
+  | "A10";
 
 /** A violation of an invariant. */
 export interface Finding {

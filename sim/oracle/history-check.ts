@@ -1,5 +1,5 @@
 import type { Revision, WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { parseCallKey } from "../../src/task/call-keys.ts";
+import { parseAcceptanceKey, parseCallKey } from "../../src/task/call-keys.ts";
 import { claimOf } from "../../src/task/claim.ts";
 import { currentState } from "../../src/task/current.ts";
 import {
@@ -54,6 +54,8 @@ export interface TaskStep {
   readonly beforeRevision: Revision;
   /** `undefined`: the record was deleted. */
   readonly next: StateRecord | undefined;
+  /** An agent has accepted a call of the task. */
+  readonly isAtNode?: boolean;
   /** The task after the revision; without `spec` if it was removed. */
   readonly task: TaskNow;
 }
@@ -79,6 +81,8 @@ export class HistoryCheck {
   /** The tasks listed by each shared expire entry. */
   readonly #listings = new Map<string, readonly string[]>();
   readonly #nonces = new Set<string>();
+  /** The tasks of which an agent has ever accepted a call. */
+  readonly #atNodes = new Set<string>();
   /** The task that holds a key under `unique/`, and the key that a task holds. */
   readonly #holders = new Map<string, string>();
   readonly #held = new Map<string, string>();
@@ -163,7 +167,8 @@ export class HistoryCheck {
   #applyToAll(event: WatchEvent): void {
     const { key } = event;
     if (isHeartbeatKey(key)) return;
-    if (key.startsWith("queue/")) {
+    if (key.startsWith("accepted/")) this.#atNodes.add(parseAcceptanceKey(key)?.id ?? "");
+    else if (key.startsWith("queue/")) {
       const queue = queueOfKey(key);
       const record = event.type === "put" ? decodeQueue(event.entry.value) : undefined;
       if (record?.paused) this.#paused.add(queue);
@@ -192,7 +197,8 @@ export class HistoryCheck {
     task.state = event.type === "put" ? decodeState(event.entry.value) : undefined;
     task.stateRevision = event.type === "put" ? event.modRevision : 0;
     const { modRevision: revision } = event;
-    steps.set(id, { revision, id, before, beforeRevision, next: task.state, task });
+    const isAtNode = this.#atNodes.has(id);
+    steps.set(id, { revision, id, before, beforeRevision, next: task.state, task, isAtNode });
   }
 
   #applyReady(event: WatchEvent): string[] {
@@ -269,6 +275,11 @@ export class HistoryCheck {
     if (!next) {
       if (task.spec) find("I3", "its state was deleted");
       if (from === "running") find("I3", "it was removed while it ran");
+      return;
+    }
+    if (from === "running" && next.state === "running" && step.isAtNode) {
+      if (this.isAlive(before?.worker ?? "")) find("I4", "it was adopted from a live worker");
+      if (next.attempt !== before?.attempt) find("I3", "its adoption began another attempt");
       return;
     }
     // Only a task that waits for a step can be taken together with the end of that step.
@@ -361,10 +372,15 @@ export class HistoryCheck {
   }
 }
 
-/** Whether a running attempt has only recorded that its task has steps. */
-export function isNoted({ before, next }: TaskStep): boolean {
+/**
+ * Whether a running attempt has only recorded that its task has steps, has begun, or is left at a
+ * node.
+ */
+export function isNoted({ before, next, isAtNode }: TaskStep): boolean {
   if (before?.state !== "running" || next?.state !== "running") return false;
-  return next.steps === 1 && before.steps !== 1 && next.takenAt === before.takenAt;
+  if (next.takenAt !== before.takenAt || next.worker !== before.worker) return false;
+  if (next.steps === 1 && before.steps !== 1) return true;
+  return next.hand === before.hand && (next.began !== before.began || isAtNode === true);
 }
 
 /** Attempts that do not count for the retry policy. */

@@ -10,10 +10,11 @@ import { type App, createApp } from "../../src/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
+import type { Store } from "../../src/store/store.ts";
 import type { BaseTask } from "../../src/task/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
-import { chanceFor } from "../engine/chance.ts";
+import { type Chance, chanceFor } from "../engine/chance.ts";
 import { lifeClock } from "../engine/life-clock.ts";
 import type { Network, Process } from "../network/network.ts";
 import { SimStore } from "../network/sim-store.ts";
@@ -32,6 +33,42 @@ export interface ActorWorld {
   readonly seed: number;
   readonly network: Network;
   readonly ledger: Ledger;
+  /** Other tasks than the usual ones, and what to do with each new app. */
+  program?(life: SimLife): { readonly tasks: readonly BaseTask[]; opened(app: App): unknown };
+}
+
+/** One life of a process, with a store of its own. */
+export interface SimLife {
+  readonly process: Process;
+  readonly clock: Clock;
+  readonly random: Chance;
+  readonly store: Store;
+}
+
+/** Creates a life. */
+export function beginLife(
+  { network, seed }: Pick<ActorWorld, "seed" | "network">,
+  name: string,
+  skewMs: number,
+): SimLife {
+  const until = { pausedUntil: 0, mutedUntil: 0, deafUntil: 0 };
+  const process: Process = { name, dead: false, skewMs, ...until, watches: new Set() };
+  const random = chanceFor(seed, name);
+  const clock = lifeClock(network.scheduler, process, chanceFor(seed, `${name} timers`));
+  const store = createGroupCommitStore(
+    createResolvingStore(new SimStore(network, process), { clock, random }),
+    { clock },
+  );
+  return { process, clock, random, store };
+}
+
+function usualTasks({ process, clock }: SimLife, ledger: Ledger): BaseTask[] {
+  const around = aroundFor(process.name, clock, ledger);
+  const plain = defineTasks(clock, ledger, around) as BaseTask[];
+  return [
+    ...plain,
+    ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
+  ];
 }
 
 const RETRY_MS = 500;
@@ -81,37 +118,21 @@ export class Actor {
   /** Starts a new life, unless the process is running or retired. */
   start(): void {
     if (this.alive || this.#retired) return;
-    const { network, seed } = this.#with;
+    const { network, ledger } = this.#with;
     this.#lives += 1;
-    const process: Process = {
-      name: `${this.name}.${this.#lives}`,
-      dead: false,
-      pausedUntil: 0,
-      skewMs: this.#skewMs,
-      mutedUntil: 0,
-      deafUntil: 0,
-      watches: new Set(),
-    };
-    const random = chanceFor(seed, process.name);
-    const clock = lifeClock(network.scheduler, process, chanceFor(seed, `${process.name} timers`));
+    const life = beginLife(this.#with, `${this.name}.${this.#lives}`, this.#skewMs);
+    const { process, clock, random, store } = life;
     this.#process = process;
     this.#clock = clock;
     this.#app = undefined;
     this.#stopping = undefined;
-    const store = createGroupCommitStore(
-      createResolvingStore(new SimStore(network, process), { clock, random }),
-      { clock },
-    );
-    const { ledger } = this.#with;
-    const around = aroundFor(process.name, clock, ledger);
-    const plain = defineTasks(clock, ledger, around);
-    const hears = ledger.hears.bind(ledger);
-    const flows = defineFlows(clock, around, hears, plain as BaseTask[]);
-    const tasks = [...plain, ...flows];
+    const program = this.#with.program?.(life);
+    const tasks = program?.tasks ?? usualTasks(life, ledger);
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
     void this.#run(async () => {
       this.#app = await createApp({ store, tasks, clock, random, beat, logger: false });
+      program?.opened(this.#app);
       this.#worker = role.kind === "worker" ? this.#app.createWorker(role.options) : undefined;
       await this.#worker?.start();
       if (role.kind === "beat") this.#app.createBeat().start();

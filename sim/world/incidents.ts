@@ -6,6 +6,9 @@ import type { Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";
 import type { Accident, Incident } from "./plan.ts";
 
+/** A process to which something can happen. */
+export type Victim = Pick<Actor, "name" | "process" | "start" | "stop" | "kill" | "setSkew">;
+
 /** Causes the incidents of a plan and repairs them afterwards. */
 export class Incidents {
   /** Largest difference so far between any two clocks. */
@@ -14,10 +17,10 @@ export class Incidents {
   beatSkewMsMax = 0;
   readonly #range = { least: 0, most: 0 };
   readonly #network: Network;
-  readonly #actors: ReadonlyMap<string, Actor>;
+  readonly #actors: ReadonlyMap<string, Victim>;
   readonly #chance: Chance;
 
-  constructor(network: Network, actors: ReadonlyMap<string, Actor>, chance: Chance) {
+  constructor(network: Network, actors: ReadonlyMap<string, Victim>, chance: Chance) {
     this.#network = network;
     this.#actors = actors;
     this.#chance = chance;
@@ -107,11 +110,11 @@ export class Incidents {
     for (const actor of this.#actors.values()) actor.setSkew(0);
   }
 
-  #startLater(actor: Actor, ms: number): void {
+  #startLater(actor: Victim, ms: number): void {
     this.#network.scheduler.after(ms, () => actor.start());
   }
 
-  #skew(actor: Actor, ms: number): void {
+  #skew(actor: Victim, ms: number): void {
     actor.setSkew(ms);
     this.#range.least = Math.min(this.#range.least, ms);
     this.#range.most = Math.max(this.#range.most, ms);
@@ -142,7 +145,7 @@ function apart(skews: readonly number[]): number {
   return Math.max(0, ...skews) - Math.min(0, ...skews);
 }
 
-function cutOff({ process }: Actor, until: number): void {
+function cutOff({ process }: Victim, until: number): void {
   if (!process) return;
   process.mutedUntil = until;
   process.deafUntil = until;

@@ -330,7 +330,7 @@ function calmFrom({ rates, incidents }: Plan): number {
  * An error that a loop survives must come from an unavailable store. A bug in the program, or a
  * request that the store refuses for good, is a finding.
  */
-function noteErrors(world: World): Disposable {
+export function noteErrors(world: Pick<World, "fail">): Disposable {
   const failed = (event: unknown) => {
     const { loop, error } = event as Events["etask:loop:failed"];
     const passes = isEtaskError(error) && !["STORE_DENIED", "INVALID_COMMIT"].includes(error.code);

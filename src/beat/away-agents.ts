@@ -3,7 +3,7 @@
  * moment an agent's key goes until the agent is back, for {@link KEPT_MS} at most.
  *
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
- * possible. Only explanations for people depend on them.
+ * possible. Only explanations for people, and the list of nodes with older agents, depend on them.
  */
 import { Wakeup } from "../base/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
@@ -12,6 +12,7 @@ import type { Entry, WatchBatch } from "../store/store.ts";
 import { decodeAgent, decodeAway } from "../task/decode-members.ts";
 import { AGENTS_RANGE, AWAY_RANGE, agentOfAway, agentOfKey, awayKey } from "../task/keyspace.ts";
 import type { AwayRecord } from "../task/member-records.ts";
+import { NODES_RANGE, nodeOfKey } from "../task/node-keys.ts";
 import { encodeRecord } from "../task/records.ts";
 import { readOr } from "../task/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
@@ -28,8 +29,8 @@ export function runAwayAgents(beat: Household, signal: AbortSignal): Promise<voi
 
 class AwayAgents implements ActingSink {
   readonly #beat: Household;
-  /** Host by name of each live agent. */
-  readonly #hosts = new Map<string, string>();
+  /** Host and labels by name of each live agent. */
+  readonly #hosts = new Map<string, Omit<AwayRecord, "since">>();
   /** Changes that are not recorded yet: an agent went away, or came back. */
   readonly #changes = new Map<string, AwayRecord | undefined>();
   #isNew = true;
@@ -59,7 +60,7 @@ class AwayAgents implements ActingSink {
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
       if (signal.aborted) return;
-      if (this.#isNew) await this.#tidy();
+      if (this.#isNew) await Promise.all([this.#tidy(), this.#tidyNodes()]);
       this.#isNew = false;
       const changes = [...this.#changes];
       this.#changes.clear();
@@ -73,13 +74,14 @@ class AwayAgents implements ActingSink {
     const name = agentOfKey(entry.key);
     // Nothing has changed for agents that were alive already.
     if (!this.#hosts.has(name)) this.#changes.set(name, undefined);
-    this.#hosts.set(name, readOr(entry, decodeAgent)?.host ?? "");
+    const { host = "", labels = {} } = readOr(entry, decodeAgent) ?? {};
+    this.#hosts.set(name, { host, labels });
   }
 
   #left(name: string): void {
     const host = this.#hosts.get(name);
     this.#hosts.delete(name);
-    if (host !== undefined) this.#changes.set(name, { since: this.#beat.clock.now(), host });
+    if (host !== undefined) this.#changes.set(name, { since: this.#beat.clock.now(), ...host });
   }
 
   /** Removes old and surplus records, and drops changes that are recorded already. */
@@ -98,6 +100,14 @@ class AwayAgents implements ActingSink {
     for (const [index, { name, since }] of newestFirst.entries()) {
       if (since < oldest || index >= KEPT_MAX) await this.#write(del(awayKey(name)));
     }
+  }
+
+  /** Forgets the nodes that registered longest ago, if too many are off. */
+  async #tidyNodes(): Promise<void> {
+    const { entries } = await listAll(this.#beat.store, NODES_RANGE);
+    const off = entries.filter(({ key }) => !this.#hosts.has(nodeOfKey(key)));
+    const newestFirst = off.toSorted((a, b) => b.modRevision - a.modRevision);
+    for (const { key } of newestFirst.slice(KEPT_MAX)) await this.#write(del(key));
   }
 
   async #write(write: Write): Promise<void> {

@@ -28,6 +28,7 @@ import { runHeartbeat } from "./heartbeat.ts";
 import { runKeeper } from "./keeper.ts";
 import { type Leadership, OWN_LEADERS } from "./leadership.ts";
 import { runLeftovers } from "./leftovers.ts";
+import { runLostCalls } from "./lost-calls.ts";
 import { runLostWorkers } from "./lost-workers.ts";
 import { runPermitSweeper } from "./permit-sweeper.ts";
 import { runPromoter } from "./promoter.ts";
@@ -45,6 +46,7 @@ const LOOPS = {
   leftovers: runLeftovers,
   callers: runCallers,
   "away agents": runAwayAgents,
+  "lost calls": runLostCalls,
   "lost workers": runLostWorkers,
   ticker: runTicker,
   "rescue audit": runRescueAudit,

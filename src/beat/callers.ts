@@ -7,8 +7,11 @@
  * Then as many tasks are released as the agent accepts, in their order. While more are waiting and
  * it still has room, others follow every {@link PACE_MS}.
  *
+ * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
+ * some worker tries again. If none repeats its report, the record goes, and the others follow.
+ *
  * With labels there is no single key to guard. So such a task is also checked after some time, soon
- * at first (`tasks/rpc/rpc-task.ts`). All others are checked rarely, in case something was lost.
+ * at first (`tasks/rpc/put-off.ts`). All others are checked rarely, in case something was lost.
  *
  * Each step is guarded by the entry and the task as they were read, so any number of these loops is
  * harmless. If the process dies, the next leader checks all agents.
@@ -16,7 +19,8 @@
 import { Wakeup } from "../base/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
 import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
-import type { Part } from "../store/part.ts";
+import { listAll } from "../coordination/follower.ts";
+import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import {
@@ -27,9 +31,10 @@ import {
   parseCallKey,
 } from "../task/call-keys.ts";
 import { decodeCall } from "../task/decode.ts";
-import { decodeAgent } from "../task/decode-members.ts";
+import { decodeAgent, decodeUnreachable } from "../task/decode-members.ts";
 import { AGENTS_RANGE, agentOfKey } from "../task/keyspace.ts";
 import type { AgentRecord } from "../task/member-records.ts";
+import { nodeOfKey, UNREACHABLE_RANGE } from "../task/node-keys.ts";
 import { positionOf } from "../task/position.ts";
 import { readOr, readRecords } from "../task/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
@@ -40,6 +45,9 @@ const PACE_MS = 1_000;
 /** Tasks released at once for an agent that has never been full. */
 const ROOM = 1_000;
 const READS_AT_ONCE = 32;
+const PROBE_MS = 2_000;
+/** How long the report that an agent is unreachable counts. */
+const REPORTED_MS = 4_500;
 
 /** Releases tasks until `signal` aborts; throws what the store throws. */
 export function runCallers(beat: Household, signal: AbortSignal): Promise<void> {
@@ -51,12 +59,21 @@ interface Seen {
   readonly revision: Revision;
 }
 
+interface Report {
+  readonly incarnation: string | undefined;
+  readonly revision: Revision;
+  readonly seenAt: number;
+}
+
 class Callers implements ActingSink {
   readonly #beat: Household;
   readonly #agents = new Map<string, Seen>();
   /** The agents to check, and when, in monotonic time. */
   readonly #due = new Map<string, number>();
   readonly #wakeup = new Wakeup();
+  /** The unreachable lives of agents by name, and when their report was first seen. */
+  #reports = new Map<string, Report>();
+  #probeAt = 0;
 
   constructor(beat: Household) {
     this.#beat = beat;
@@ -78,13 +95,38 @@ class Callers implements ActingSink {
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#beat;
     while (!signal.aborted) {
+      if (this.#agents.size + this.#reports.size === 0)
+        this.#probeAt = clock.monotonic() + PROBE_MS;
+      else if (this.#probeAt <= clock.monotonic()) await this.#probe();
       const now = clock.monotonic();
       const due = [...this.#due].filter(([, at]) => at <= now).map(([name]) => name);
       for (const name of due) this.#due.delete(name);
       if (due.length > 0) await this.#answer(due);
-      const next = Math.min(...this.#due.values());
+      const probes = this.#agents.size + this.#reports.size > 0 ? [this.#probeAt] : [];
+      const next = Math.min(...this.#due.values(), ...probes);
       await this.#wakeup.waitFor(Math.max(0, next - clock.monotonic()), clock, signal);
     }
+  }
+
+  /** Reads the reports, deletes old ones, and checks the agents of both. */
+  async #probe(): Promise<void> {
+    const { store, clock } = this.#beat;
+    const { entries } = await listAll(store, UNREACHABLE_RANGE);
+    const now = clock.monotonic();
+    const reports = new Map<string, Report>();
+    for (const entry of entries) {
+      const { key, modRevision: revision } = entry;
+      const name = nodeOfKey(key);
+      const known = this.#reports.get(name);
+      const seenAt = known?.revision === revision ? known.seenAt : now;
+      const incarnation = readOr(entry, decodeUnreachable)?.incarnation;
+      const gone = { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
+      if (now < seenAt + REPORTED_MS) reports.set(name, { incarnation, revision, seenAt });
+      else await store.commit([gone]);
+      this.#due.set(name, now);
+    }
+    this.#reports = reports;
+    this.#probeAt = now + PROBE_MS;
   }
 
   #see(entry: Entry): void {
@@ -114,13 +156,14 @@ class Callers implements ActingSink {
       const fitting = byLabels.filter(({ labels }) =>
         Object.entries(labels).every(([label, value]) => record.labels[label] === value),
       );
-      let left = Math.min(record.free ?? ROOM, ROOM);
+      const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
+      let left = isUnreachable ? 1 : Math.min(record.free ?? ROOM, ROOM);
       for (const callee of [name, ...fitting.map(({ callee }) => callee)]) {
         const range = callRange(callee, record.room?.idle !== false);
         if (left > 0) left -= await this.#letGoOn(range, left, revision);
       }
       // If the agent has changed meanwhile, it is checked again because of that.
-      if (left <= 0 && this.#agents.get(name) === agent && !this.#due.has(name)) {
+      if (left <= 0 && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
         this.#due.set(name, this.#beat.clock.monotonic() + PACE_MS);
       }
     }

@@ -16,6 +16,7 @@ export interface TaskPlan {
   readonly expiresIn?: Duration;
   readonly when?: "always" | "idle";
   readonly preempt?: boolean;
+  readonly atMostOnce?: boolean;
   readonly retry?: StoredRetryOptions;
   readonly timeout?: Duration | TimeoutOptions;
   readonly limit?: LimitsOption;
@@ -24,7 +25,7 @@ export interface TaskPlan {
 }
 
 /** Options of a canvas that hold for each of its parts, unless the part has its own. */
-const SHARED = ["retry", "timeout", "when", "preempt"] as const;
+const SHARED = ["retry", "timeout", "when", "preempt", "atMostOnce"] as const;
 
 /** See {@link SHARED}. */
 export type SharedOptions = Pick<DelayOptions, (typeof SHARED)[number]>;
@@ -70,6 +71,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
     ["expiresIn", expiresIn],
     ["when", task.when ?? shared.when],
     ["preempt", task.preempt ?? shared.preempt],
+    ["atMostOnce", task.atMostOnce || shared.atMostOnce],
     ["retry", policy("retry")],
     ["timeout", policy("timeout")],
     keyed ? ["keyed", true] : ["limit", limit],

@@ -48,6 +48,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   WAIT_TIMEOUT: failed("The task continues; etask tasks get shows its progress."),
   ATTEMPT_STALE: failed("Another worker has the task now."),
   ATTEMPT_ABORTED: failed("The task returns to its queue."),
+  OUTCOME_UNKNOWN: failed("Check what the task has done; etask tasks retry runs it again."),
   ATTEMPT_TIMEOUT: failed("The task timed out; etask tasks get shows its timeouts."),
   TASK_NOT_LOADABLE: usage("Export the task from the module that defines it."),
   RUNNER_DIED: failed("The thread or process of the attempt ended; etask tasks get shows how."),

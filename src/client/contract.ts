@@ -8,6 +8,7 @@
 
 import type { Arrived } from "../base/arrived.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
+import type { NodeView } from "../broker/nodes.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
 import type { LogLine } from "../task/log.ts";
@@ -214,6 +215,8 @@ export interface WorkerList extends ShownMoment {
   /** The last 10 that died with tasks; kept for a week. */
   readonly lost?: readonly LostWorkerRow[];
   readonly agents: readonly AgentRow[];
+  /** All nodes, as from `app.agents.nodes`. */
+  readonly nodes?: readonly Arrived<NodeView>[];
 }
 
 /** A group of tasks with similar failures. */
@@ -356,6 +359,11 @@ export type Act =
       readonly for?: string | undefined;
       readonly reason?: string | undefined;
       readonly revision?: number | undefined;
+    }
+  | {
+      readonly action: "drainAgent" | "resumeAgent";
+      readonly agent: string;
+      readonly reason?: string | undefined;
     }
   | {
       readonly action: "trigger" | "pauseSchedule" | "resumeSchedule" | "removeSchedule";

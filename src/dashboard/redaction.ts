@@ -10,7 +10,7 @@ import type { Visitor } from "./access.ts";
 
 /**
  * Removes what the user must not see from a task. Every error, including those of earlier attempts
- * and of steps, is passed to it as the `error` of its task.
+ * and of steps, is passed to it as the `error` of its task, and a late result as its `result`.
  */
 export type Redact = (task: TaskView, user: string | undefined) => TaskView;
 
@@ -55,7 +55,13 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
       ? { ...attempt, error: leftOf(attempt.error, cutWith(attempt.error).error) }
       : attempt,
   );
-  return { ...cut, error, attempts };
+  const late = cut.lateResult && {
+    lateResult: {
+      ...cut.lateResult,
+      result: redact({ ...task, result: cut.lateResult.result }, user).result,
+    },
+  };
+  return { ...cut, error, attempts, ...late };
 }
 
 /**
@@ -77,7 +83,7 @@ function leftOf(
 }
 
 /** Removes payloads given by callers and handlers; the name of an error remains. */
-function withoutPayloads(task: TaskView): TaskView {
+function withoutPayloads({ lateResult: _payload, ...task }: TaskView): TaskView {
   const nameOf = (error: TaskFailure | undefined) => error && { name: error.name, message: "" };
   return {
     ...task,

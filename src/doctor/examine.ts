@@ -10,6 +10,7 @@ import { checkBeat } from "./beat.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkEtcd } from "./etcd.ts";
 import { error, type Finding, ok } from "./finding.ts";
+import { nodeFindings } from "./nodes.ts";
 import { probeStore } from "./probe.ts";
 import { listenForRecords, readSomeTasks, recordFindings } from "./records.ts";
 import { checkSchedules } from "./schedules.ts";
@@ -53,6 +54,7 @@ export async function* examineWork(
   yield* queueFindings(workers, queues);
   yield* await checkKinds(store, workers, queues);
   yield* await checkRunning(store, running, workers);
+  yield* nodeFindings((await app.agents.nodes()).items);
   yield* await checkBeat(store, () => clock.now());
   yield await checkSchedules(app);
   const { driver } = parseStoreUrl(url);

@@ -1,6 +1,7 @@
 import { type Guard, keyUnchanged } from "../store/part.ts";
 import type { Revision } from "../store/store.ts";
-import type { IndexedTask } from "./index-entries.ts";
+import type { Acceptance } from "./acceptances.ts";
+import { briefOf, type IndexedTask } from "./index-entries.ts";
 import { taskKey } from "./keyspace.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import type { ReadyPosition } from "./ready-keys.ts";
@@ -24,6 +25,8 @@ export interface Attempt {
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
   /** Permits that its worker lends it. */
   readonly lent?: readonly LentPermit[];
+  /** Set if the attempt continues although another call of its handler began it: its calls. */
+  readonly accepted?: readonly Acceptance[];
   /** Its own trace, as `traceparent`. */
   readonly trace?: string;
   /** The ready entry that it was taken from. */
@@ -74,14 +77,7 @@ export function indexedTask(
   { ready, position }: Attempt,
   spec: IndexedTask | undefined = ready.spec,
 ): IndexedTask {
-  const { id, name, expiresAt, preempt, parent, limits } = ready;
-  if (spec?.id === id) return spec;
-  const { queue, priority } = position;
-  return {
-    ...{ id, name, queue, priority },
-    ...(expiresAt === undefined ? undefined : { expiresAt }),
-    ...(preempt === undefined ? undefined : { preempt }),
-    ...(parent === undefined ? undefined : { parent }),
-    ...(limits === undefined ? undefined : { limits }),
-  };
+  if (spec?.id === ready.id) return spec;
+  const { id, name, ...brief } = briefOf(ready);
+  return { id, name, queue: position.queue, priority: position.priority, ...brief };
 }

@@ -23,18 +23,18 @@ export function calleeOf(choice: AgentChoice): string {
 
 /** `call/{callee}/{order}/{id}` */
 export function callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
-  return `call/${calleeOf(choice)}/${levelOf(at)}${at.sequence}/${id}`;
+  return `call/${calleeOf(choice)}/${callOrder(at)}/${id}`;
+}
+
+/** The place of a task in the line of its agent, as text that sorts. */
+export function callOrder(at: ReadyPosition): string {
+  return `${levelOf(at)}${at.sequence}`;
 }
 
 /** Tasks that wait for a callee, in the order in which they resume, with or without idle ones. */
 export function callRange(callee: string, idle: boolean): KeyRange {
   const { start, end } = prefixRange(`call/${callee}/`);
   return { start, end: idle ? end : `${start}x` };
-}
-
-/** Whether the task of a call key is idle. */
-export function isIdleCall(key: string): boolean {
-  return key.startsWith("x", key.indexOf("/", "call/".length) + 1);
 }
 
 /** All tasks that wait for an agent by its labels. */
@@ -55,10 +55,34 @@ export function taskOfRestart(key: string): string {
   return key.slice(key.indexOf("/", "restart/".length) + 1);
 }
 
-/** The callee and the id in a call key; `undefined` for other keys. */
-export function parseCallKey(key: string): { callee: string; id: string } | undefined {
-  const match = CALL_KEY.exec(key);
-  return match ? { callee: match[1] as string, id: match[2] as string } : undefined;
+/** `accepted/{agent}/{id}`: the agent has accepted a call of the task; see `acceptances.ts`. */
+export function acceptanceKey(agent: string, id: string): string {
+  return `accepted/${agent}/${id}`;
 }
 
-const CALL_KEY = /^call\/([^/]+)\/x?\d[0-9A-Z]{26}\/(.+)$/;
+/** The calls that one agent has accepted, or all agents. */
+export function acceptancesRange(agent?: string): KeyRange {
+  return prefixRange(agent === undefined ? "accepted/" : acceptanceKey(agent, ""));
+}
+
+/** The agent and the id in such a key; `undefined` for other keys. */
+export function parseAcceptanceKey(key: string): { agent: string; id: string } | undefined {
+  const match = /^accepted\/([^/]+)\/(.+)$/.exec(key);
+  return match ? { agent: match[1] as string, id: match[2] as string } : undefined;
+}
+
+/** The parts of a call key; `undefined` for other keys. */
+export function parseCallKey(key: string): WaitingCall | undefined {
+  const [, callee, order = "", id = ""] = CALL_KEY.exec(key) ?? [];
+  return callee === undefined ? undefined : { callee, order, id };
+}
+
+/** A task in the line of an agent. */
+export interface WaitingCall {
+  readonly callee: string;
+  /** See {@link callOrder}. */
+  readonly order: string;
+  readonly id: string;
+}
+
+const CALL_KEY = /^call\/([^/]+)\/(x?\d[0-9A-Z]{26})\/(.+)$/;

@@ -11,8 +11,43 @@ export interface AttemptFacts {
   readonly idle: boolean;
   /** Whether an idle task can be stopped while it runs, to start again later. */
   readonly preemptible: boolean;
-  /** Records which agent has the task. */
-  calledAt(agent: string): void;
+  readonly calls: AgentCalls;
+}
+
+/** What an attempt knows of its call at an agent that records calls (`acceptances.ts`). */
+export type CallStatus =
+  /** It was sent; `seen` is the revision of the record before, or 0. */
+  | { readonly is: "offered"; readonly seen: Revision }
+  /**
+   * `open`: the method may be running. `stored`: the record has its end. `returned`: the handler has
+   * its result or failure. `stopped`: it was cut off, and may begin again. `lost`: its agent is gone.
+   */
+  | { readonly is: "open" | "stored" | "returned" | "stopped" | "lost" };
+
+/** What the calls of agents need from their attempt, and tell it. */
+export interface AgentCalls {
+  /** The attempt's worker and the revision of the task's state, which guard an acceptance. */
+  readonly worker: string;
+  readonly revision: Revision;
+  /** The task's place in the line of its agent. */
+  readonly order: string;
+  /** How often an agent has begun a method for the task. */
+  readonly begun: number;
+  /** How often no agent has accepted it. */
+  readonly refused: number;
+  /** The task has `atMostOnce`. */
+  readonly isAtMostOnce: boolean;
+  /** The time by which the task must begin, if it has one and has not begun. */
+  readonly expiresAt: number | undefined;
+  /** Whether an agent may have a record of the task. */
+  mayBeAt(agent: string): boolean;
+  note(agent: string, status: CallStatus): void;
+  /** Call this before a call that its agent will not record. */
+  beginUnrecorded(): Promise<void>;
+  /** An agent has begun a method for the task, for the `begun`th time. */
+  accepted(agent: string, begun: number): void;
+  /** The handler gives up its slot and its time limit until the returned function has resolved. */
+  rest(): () => Promise<void>;
 }
 
 /** The context of one attempt, which its handler gets. */

@@ -9,8 +9,27 @@ export function currentState(spec: SpecRecord, state: StateRecord | undefined): 
 }
 
 /** Whether any work on the task has been done, even if that used up no attempt. */
-export function hasBegun({ attempt = 0, snoozed = 0, steps = 0 }: Partial<Counts>): boolean {
-  return attempt + snoozed + steps > 0;
+export function hasBegun(counts: Partial<Counts>): boolean {
+  const { attempt = 0, unbegun = 0, snoozed = 0, steps = 0 } = counts;
+  return attempt - unbegun + snoozed + steps > 0;
+}
+
+/** Changes when a task with this id is created again, by a manual retry or after its removal. */
+export function editionOf(spec: SpecRecord | undefined, { generation = 1 }: Counts): string {
+  return `${spec?.createdAt}.${generation}`;
+}
+
+/**
+ * The number of a running attempt among those of its generation that count: snoozes do, lost
+ * workers do not.
+ */
+export function outcomesOf({ attempt, lost = 0, spent = 0, snoozed = 0 }: Counts): number {
+  return attempt - lost - spent + snoozed;
+}
+
+/** Whether no earlier attempt of a running task's generation has come to anything. */
+export function isFirstTry(counts: Counts): boolean {
+  return outcomesOf(counts) === 1 && !counts.steps;
 }
 
 /** Whether the task has steps or is a step, also after its end. */

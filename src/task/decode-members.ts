@@ -1,17 +1,25 @@
 /** Decodes the records of workers and agents, see `member-records.ts`. */
 import {
+  ACCEPTANCE,
+  type AcceptanceRecord,
   AGENT,
   type AgentRecord,
   AWAY,
   type AwayRecord,
+  DRAIN,
+  type DrainRecord,
   type LeaderRecord,
   LOST,
   type LostRecord,
   type MemberKinds,
+  NODE,
+  type NodeRecord,
   OBSTACLE,
   RESTART,
   type RestartRecord,
   ROOM,
+  UNREACHABLE,
+  type UnreachableRecord,
   WORKER,
   type WorkerRecord,
 } from "./member-records.ts";
@@ -21,6 +29,7 @@ const GUARDS: Guards<MemberKinds> = {
   ...COMMON,
   scale: fitting(COMMON, { min: "number", max: "number" }),
   room: fitting(COMMON, ROOM),
+  methodEnd: fitting(COMMON, { is: "text", failure: "failure?", code: "text?" }),
   hanging: COMMON.number,
   awake: (value) => typeof value === "object" && Object.values(value ?? {}).every(COMMON.number),
   obstacle: fitting(COMMON, OBSTACLE),
@@ -43,3 +52,15 @@ export const decodeLost: Decoder<LostRecord> = decoder(COMMON, LOST);
 
 /** Reads the outcome of a call that stopped its agent. */
 export const decodeRestart: Decoder<RestartRecord> = decoder(COMMON, RESTART);
+
+/** Reads the record of a call that an agent has accepted. */
+export const decodeAcceptance: Decoder<AcceptanceRecord> = decoder(GUARDS, ACCEPTANCE);
+
+/** Reads what is known of a node. */
+export const decodeNode: Decoder<NodeRecord> = decoder(COMMON, NODE);
+
+/** Reads why a node is drained. */
+export const decodeDrain: Decoder<DrainRecord> = decoder(COMMON, DRAIN);
+
+/** Reads why a worker could not reach an agent. */
+export const decodeUnreachable: Decoder<UnreachableRecord> = decoder(COMMON, UNREACHABLE);

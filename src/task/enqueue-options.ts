@@ -80,6 +80,12 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly preempt?: boolean;
   /**
+   * Once the task has begun, only a manual retry starts it again. Where another attempt would follow
+   * a lost worker, a stop or a preemption, it fails with `OUTCOME_UNKNOWN`; `retry` applies only to
+   * attempts that fail before it has begun. Default false.
+   */
+  readonly atMostOnce?: boolean;
+  /**
    * Where the handler runs: in the worker (`"inline"`, the default), in a thread or in a process of
    * its own, which can be ended by force. Only for definitions.
    */
@@ -189,6 +195,14 @@ export const OPTION_TABLE = {
     inherits: true,
     default: false,
     flag: { name: "--preempt", help: "with --when idle: a host that becomes busy gives it back" },
+  },
+  atMostOnce: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "atMostOnce",
+    check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
+    inherits: true,
+    default: false,
+    flag: { name: "--at-most-once", help: "once begun, only a manual retry starts it again" },
   },
   timeout: {
     for: ["definition", "delay", "schedule", "step"],
@@ -311,6 +325,11 @@ function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSett
     const isSaid = value !== undefined && !(value === null && row.hasDefault);
     const checked = isSaid ? row.check(value as never) : row.otherwise;
     if (checked !== undefined) settings[row.stored] = checked;
+  }
+  if (definition.atMostOnce && !settings.atMostOnce) {
+    throw new InvalidOptionsError(
+      "atMostOnce cannot be false for a task that is defined with it. Leave the option out.",
+    );
   }
   if (settings.preempt && settings.when === undefined) {
     if (given.preempt) {

@@ -107,6 +107,8 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly agent?: string;
   /** There is no progress yet; the record only names the agent. */
   readonly silent?: 1;
+  /** What a method returned after its task had ended. */
+  readonly late?: { readonly agent: string; readonly result?: unknown };
 }
 
 /** Reads a progress report. */

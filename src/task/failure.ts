@@ -271,6 +271,20 @@ export class FinalError extends EtaskError implements FailureHints {
   readonly final = true;
 }
 
+/** A task with `atMostOnce` was cut off after it had begun, so a person has to decide. */
+export class OutcomeUnknownError extends EtaskError implements FailureHints {
+  readonly code = "OUTCOME_UNKNOWN";
+  readonly final = true;
+
+  /** `why` completes "The task had begun when …". */
+  constructor(id: string, why: string) {
+    super(
+      `The task had begun when ${why}, so its outcome is unknown. It has atMostOnce: check what it ` +
+        `has done, and to run it again: etask tasks retry ${id}`,
+    );
+  }
+}
+
 /** Reads the {@link FailureHints} of whatever was thrown; invalid ones are ignored. */
 export function hintsOf(thrown: unknown): FailureHints {
   if (!isError(thrown)) return {};

@@ -209,7 +209,8 @@ function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Arr
 }
 
 /** The members that a worker needs to take a task without reading its spec. */
-function briefOf({ id, name, expiresAt, preempt, parent, limits }: ReadyRecord): ReadyRecord {
+export function briefOf(task: ReadyRecord): ReadyRecord {
+  const { id, name, expiresAt, preempt, parent, limits, atMostOnce } = task;
   return {
     id,
     name,
@@ -217,5 +218,6 @@ function briefOf({ id, name, expiresAt, preempt, parent, limits }: ReadyRecord):
     ...(preempt === undefined ? undefined : { preempt }),
     ...(parent === undefined ? undefined : { parent }),
     ...(limits === undefined ? undefined : { limits }),
+    ...(atMostOnce === undefined ? undefined : { atMostOnce }),
   };
 }

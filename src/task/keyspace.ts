@@ -160,6 +160,12 @@ export function workerOfHandKey(key: string): string | undefined {
   return parts.length === 3 && parts[0] === "hand" ? parts[1] : undefined;
 }
 
+/** The number in the key of a batch; `undefined` for other keys. */
+export function batchOfHandKey(key: string): number | undefined {
+  const number = /\/(\d+)$/.exec(key)?.[1];
+  return number === undefined ? undefined : Number(number);
+}
+
 /** `worker/{worker}`: exists while the worker's lease lives. */
 export function workerKey(worker: string): string {
   return `worker/${worker}`;

@@ -9,15 +9,17 @@ import { del, put, type Write } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import {
   callRange,
-  isIdleCall,
   LABEL_CALLS_RANGE,
+  parseCallKey,
   restartKey,
   restartsRange,
   taskOfRestart,
+  type WaitingCall,
 } from "./call-keys.ts";
 import { decodeAgent, decodeAway, decodeLeader, decodeRestart } from "./decode-members.ts";
 import { AGENTS_RANGE, AWAY_RANGE, agentOfAway, agentOfKey, LEADER_KEY } from "./keyspace.ts";
 import type { AgentRecord, AwayRecord, RestartRecord } from "./member-records.ts";
+import { isIdleOrder } from "./ready-keys.ts";
 import { encodeRecord } from "./records.ts";
 import { readOr } from "./task-reader.ts";
 
@@ -71,18 +73,21 @@ export function followAgents(
   return follow(store, AGENTS_RANGE, sink, signal, clock, true);
 }
 
-/** Which kind of task waits for this agent, or for any agent with certain labels. */
+/** The first tasks that wait for an agent by its name, in their order. */
+export async function readLine(store: Store, agent: string, limit: number): Promise<WaitingCall[]> {
+  const { entries } = await store.range(callRange(agent, true), { limit });
+  return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+}
+
+/** Which kind of task waits for an agent, given the order of the first one that names it. */
 export async function waitingFor(
   store: Store,
-  agent: string,
+  first: string | undefined,
 ): Promise<"ordinary" | "idle" | undefined> {
-  const [own, byLabels] = await Promise.all(
-    [callRange(agent, true), LABEL_CALLS_RANGE].map((range) => store.range(range, { limit: 1 })),
-  );
-  const [first] = own?.entries ?? [];
-  if (first && !isIdleCall(first.key)) return "ordinary";
-  if ((byLabels?.entries.length ?? 0) > 0) return "ordinary";
-  return first && "idle";
+  if (first !== undefined && !isIdleOrder(first)) return "ordinary";
+  const byLabels = await store.range(LABEL_CALLS_RANGE, { limit: 1 });
+  if (byLabels.entries.length > 0) return "ordinary";
+  return first === undefined ? undefined : "idle";
 }
 
 /** Whether the leading Beat resumes tasks when an agent has room. */

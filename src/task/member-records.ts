@@ -2,6 +2,7 @@
  * Records that workers, agents and the Beat keep about themselves, and those about agents that
  * left.
  */
+import type { TaskFailure } from "./failure.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
 /** The features that a process knows, see `may-touch.ts`. */
@@ -45,6 +46,7 @@ export interface MemberKinds extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
   readonly room: RoomRecord;
+  readonly methodEnd: MethodEnd;
   /** A number; `undefined` clears the previous one. */
   readonly hanging: number | undefined;
   /** Numbers by queue; `undefined` clears the previous ones. */
@@ -130,10 +132,77 @@ export const AWAY = {
   since: "number",
   /** Where it ran. */
   host: "text",
+  /** Absent in records of older versions. */
+  labels: "textsByName?",
 } as const;
 
 /** `away/{name}` */
 export interface AwayRecord extends RecordOf<typeof AWAY> {}
+
+/** The members of {@link NodeRecord}. */
+export const NODE = {
+  host: "text",
+  labels: "textsByName",
+  /** When its agent last registered. */
+  at: "number",
+} as const;
+
+/** `node/{name}` */
+export interface NodeRecord extends RecordOf<typeof NODE> {}
+
+/** The members of {@link DrainRecord}. */
+export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
+
+/** `drain/{name}` */
+export interface DrainRecord extends RecordOf<typeof DRAIN> {}
+
+/** The members of {@link UnreachableRecord}. */
+export const UNREACHABLE = {
+  /** The life of the agent that was called. */
+  incarnation: "text",
+  /** Why the call failed. */
+  error: "text",
+  /** The host of the worker that called. */
+  from: "text",
+  at: "number",
+} as const;
+
+/** `unreachable/{name}` */
+export interface UnreachableRecord extends RecordOf<typeof UNREACHABLE> {}
+
+/** Why the outcome of a call is unknown, as the code of its error. */
+export type CallLoss = "AGENT_GONE" | "AGENT_RESTARTED" | "AGENT_NOT_BACK";
+
+/** How the method of an accepted call has ended. */
+export type MethodEnd =
+  | { readonly is: "result"; readonly result?: unknown }
+  /** `failure` has the members of `Failure` in `agent.proto`. */
+  | { readonly is: "failure"; readonly failure: TaskFailure }
+  /** It was told to stop, by its agent or a worker that stopped in good order, or preempted. */
+  | { readonly is: "stopped" }
+  /** Its agent is gone, and has left no result. */
+  | { readonly is: "lost"; readonly code: CallLoss };
+
+/** The members of {@link AcceptanceRecord}. */
+export const ACCEPTANCE = {
+  /** The life of the agent that has accepted the call, and its address. */
+  incarnation: "text",
+  address: "text",
+  /** A digest of method and input. */
+  call: "text",
+  /** The task's edition, its number of outcomes, and the fence, as the call had them. */
+  edition: "text",
+  outcomes: "number",
+  fence: "number",
+  /** How often a method has begun for the task, including this time. */
+  begun: "number",
+  at: "number",
+  /** Absent while the method runs. */
+  end: "methodEnd?",
+} as const;
+
+/** `accepted/{agent}/{id}` */
+export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, MemberKinds> {}
 
 /** The checked members of {@link RestartRecord}. */
 export const RESTART = {
@@ -183,4 +252,8 @@ export interface AgentRecord extends RecordOf<typeof AGENT, MemberKinds> {
   readonly leaving?: true;
   /** If a caller disappears, its call goes on for a while, for the task's next attempt. */
   readonly keeps?: true;
+  /** It records the calls that it accepts, and can be drained. */
+  readonly records?: true;
+  /** Its node is drained, and its last call has ended. */
+  readonly drained?: true | undefined;
 }

@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireInteger, shown } from "../base/options.ts";
+import { requireInteger, requireText, shown } from "../base/options.ts";
 
 /** Longest task id. */
 export const ID_LENGTH_MAX = 200;
@@ -95,4 +95,25 @@ function requireName(what: string, name: unknown, lengthMax: number): string {
 function only(member: "id" | "name", given: unknown): string {
   const isWhole = typeof given === "object" && typeof Object(given)[member] === "string";
   return isWhole ? ` Give its ${member} alone.` : "";
+}
+
+const LABELS_MAX = 64;
+const LABEL_LENGTH_MAX = 100;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option` unless they are valid labels. */
+export function requireLabels(option: string, labels: unknown): Readonly<Record<string, string>> {
+  if (labels === null || typeof labels !== "object" || Array.isArray(labels)) {
+    throw new InvalidOptionsError(
+      `${option} must be an object such as { zone: "b" }; got ${shown(labels)}.`,
+    );
+  }
+  const entries = Object.entries(labels);
+  if (entries.length > LABELS_MAX) {
+    throw new InvalidOptionsError(`${option} has ${entries.length} of at most ${LABELS_MAX}.`);
+  }
+  for (const [name, value] of entries) {
+    requireTaskName(name, `a name in ${option}`);
+    requireText(`${option}.${name}`, value, LABEL_LENGTH_MAX);
+  }
+  return { ...labels };
 }

@@ -20,6 +20,8 @@ export interface Snooze {
   readonly calls?: AgentWait | undefined;
   /** The agent with the task stopped; this uses up an attempt only if it happens repeatedly. */
   readonly stopped?: Error | undefined;
+  /** No agent has accepted the call, so the attempt has not begun the task. */
+  readonly unbegun?: true;
 }
 
 /**
@@ -28,6 +30,8 @@ export interface Snooze {
 export interface AgentWait {
   readonly choice: AgentChoice;
   readonly seen: Revision;
+  /** It is registered, and recorded as unreachable. */
+  readonly unreachable?: true;
 }
 
 /** Made by {@link retryAt}. */

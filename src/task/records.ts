@@ -64,6 +64,8 @@ export const SETTINGS = {
   retention: "retention?",
   /** Its limits; at least one. */
   limits: "limits?",
+  /** 1: once it has begun, only a person starts it again. */
+  atMostOnce: "number?",
 } as const;
 
 /** The settings of a task with defaults filled in, as its spec and a schedule store them. */
@@ -125,6 +127,8 @@ export const PARENT = {
   root: "id?",
   /** 1: its success wakes the parent like a failure, because it makes room for another task. */
   wakes: "number?",
+  /** 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it. */
+  atMostOnce: "number?",
 } as const;
 
 /**
@@ -185,6 +189,12 @@ export const COUNTED = {
   snoozed: "number?",
   /** How often in a row an agent stopped while it had the task. */
   stopped: "number?",
+  /** How often an agent has begun a method for it. */
+  accepted: "number?",
+  /** How often it was given back because no agent accepted it. */
+  refused: "number?",
+  /** Attempts that were lost before any agent had accepted it. */
+  unbegun: "number?",
   /** 1, plus the number of retries by hand after it had ended; absent: 1. */
   generation: "number?",
   /** 1 if there may be entries under `log/`. */
@@ -217,6 +227,7 @@ export const READY = {
   expiresAt: "number?",
   parent: "parent?",
   limits: "limits?",
+  atMostOnce: "number?",
 } as const;
 
 /**
@@ -254,6 +265,10 @@ export const STATE = {
   takenAt: "number?",
   /** Running: the keys of permits that it holds while it runs. */
   permits: "permits?",
+  /** Running: 1 if it has `atMostOnce`, and this attempt has begun. */
+  began: "number?",
+  /** Running: how often it has changed its worker since its method ended at an agent. */
+  adopted: "number?",
   /** When this record was written, by the writer's clock. */
   at: "number",
   /** Why the task failed, or why its last attempt did. */
@@ -338,13 +353,8 @@ export interface Joined {
 
 /** The members of a task that its index entries need besides its state. */
 export interface BriefTask
-  extends Pick<SpecRecord, "id" | "name" | "queue" | "priority">,
-    Partial<
-      Pick<
-        SpecRecord,
-        "sequence" | "when" | "unique" | "parent" | "preempt" | "expiresAt" | "limits"
-      >
-    > {}
+  extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
+    Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce"> {}
 
 /** `meta` */
 export interface MetaRecord {

@@ -12,6 +12,8 @@ export interface RegisteredTask extends TaskOptions {
   readonly origin?: string;
   /** Set by `batched`: the size of a batch, and how long it waits for tasks. */
   readonly batch?: BatchLimits;
+  /** Set by `rpcTask`: the task begins when an agent accepts its call, and may outlive a worker. */
+  readonly callsAgent?: true;
   run(input: never, context: TaskContext<never>): unknown;
   /** See `BaseTask.mapError`. */
   mapError?(error: unknown, context: TaskContext<never>): unknown;

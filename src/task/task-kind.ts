@@ -2,7 +2,7 @@
  * The API for the kinds of tasks that come with etask (`src/tasks/`): what every user of etask has,
  * and etask's own checks of options, schemas and reports.
  */
-export type { AttemptFacts, TaskContext } from "./context.ts";
+export type { AgentCalls, AttemptFacts, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
 export { isSnooze, type Snooze, snooze } from "./outcome.ts";

@@ -65,11 +65,14 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly isolate?: NonNullable<TaskOptions["isolate"]>;
   readonly when?: NonNullable<TaskOptions["when"]>;
   readonly preempt?: NonNullable<TaskOptions["preempt"]>;
+  readonly atMostOnce?: NonNullable<TaskOptions["atMostOnce"]>;
   readonly unique?: NonNullable<TaskOptions["unique"]>;
   readonly throttle?: NonNullable<TaskOptions["throttle"]>;
   readonly debounce?: NonNullable<TaskOptions["debounce"]>;
   readonly limit?: NonNullable<TaskOptions["limit"]>;
   readonly batch?: BatchLimits;
+  /** @internal */
+  readonly callsAgent?: true;
   /** The stack trace of its definition, to find a handler that does not stop when it must. */
   readonly origin: string = new Error("Defined").stack ?? "";
 
@@ -280,6 +283,7 @@ class DerivedTask extends BaseTask {
     this.#extension = extension;
     noteDerived(this, base, extension);
     if (base.batch) Object.assign(this, { batch: base.batch });
+    if (base.callsAgent) Object.assign(this, { callsAgent: true });
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
       if (value !== undefined) Object.assign(this, { [option]: value });

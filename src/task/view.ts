@@ -21,13 +21,15 @@ export interface SettingsView {
   readonly when: "always" | "idle";
   /** Whether it can be stopped while it runs, when its host has no room any more. */
   readonly preempt: boolean;
+  /** Set if only a manual retry starts it again once it has begun. */
+  readonly atMostOnce?: true;
   readonly headers: Readonly<Record<string, string>>;
 }
 
 /** Fills in the defaults. */
 export function settingsView(settings: TaskSettings): SettingsView {
   const { when = "always", preempt = false, headers = {} } = settings;
-  return { when, preempt, headers };
+  return { when, preempt, ...(settings.atMostOnce && { atMostOnce: true }), headers };
 }
 
 /** A task with its state, settings and attempts, as of one moment. */
@@ -61,6 +63,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly agent?: string | undefined;
   /** The return value of the handler, if the task succeeded. */
   readonly result: unknown;
+  /** What its method returned at an agent after the task had ended without it. */
+  readonly lateResult?: { readonly agent: string; readonly result?: unknown };
   /** Why it failed, or why the last attempt did. */
   readonly error: TaskFailure | undefined;
   /** Of a failed task: the kind of reason. */
@@ -151,6 +155,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     worker: current.worker,
     agent: agentOf(progress, current),
     result: current.result,
+    ...(progress?.late && { lateResult: progress.late }),
     error: current.error,
     reason: current.reason,
     cancel: cancelView(current.cancel ?? cancel),

@@ -7,37 +7,34 @@
  * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
  * new ones.
  *
- * The steps after `stop`: take no more tasks; if tasks are running, record in the store that the
- * worker is stopping; wait for them up to `drainMs`; tell the rest to stop and give them back; end
- * the loops; close the session (`departure.ts`), which shows other workers that this one is gone.
- * If the process dies first, a rescuer gives its tasks back, and the record says not to blame them.
+ * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
+ * close the session (`departure.ts`), which shows other workers that this one is gone.
  */
 import { setMaxListeners } from "node:events";
 import { aborted } from "../base/aborted.ts";
 import { publish } from "../base/events.ts";
 import { type LoopWorld, runLoop } from "../base/loop.ts";
-import { Wakeup } from "../base/wakeup.ts";
-import { stoppingPart, strayPart } from "../broker/moves/rescue.ts";
+import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
 import type { Session } from "../coordination/session.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import type { RoomWatch } from "../host/room/room-watch.ts";
-import { del } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
 import type { WorkerRecord } from "../task/member-records.ts";
 import type { Middleware } from "../task/middleware.ts";
 import type { Registry } from "../task/registry.ts";
-import { stoppingKey } from "../task/stopping-key.ts";
 import { Departure } from "./departure.ts";
+import { drainWorker } from "./drain.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import { Inbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
 import { Presence } from "./peers/presence.ts";
 import { Rescuer } from "./peers/rescuer.ts";
 import { Roster } from "./peers/roster.ts";
+import { Unattended } from "./peers/unattended.ts";
 import { Executor } from "./run/executor.ts";
 import { MinuteBook } from "./run/minute-book.ts";
 import { preempt } from "./run/preempt.ts";
@@ -52,11 +49,11 @@ import { PermitView } from "./take/permit-view.ts";
 import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
+import { NO_SEAT } from "./take/seat.ts";
 import type { Slots } from "./take/slots.ts";
 import { Taker, type TakerWorld } from "./take/taker.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
-const DRAIN_CHECK_MS = 20;
 const KINDS_REPORTED_MAX = 1_000;
 
 /** Dependencies that all lives of a worker share. */
@@ -94,6 +91,7 @@ export class Incarnation {
   readonly #inbox: Inbox;
   readonly #roster: Roster;
   readonly #rescuer: Rescuer;
+  readonly #unattended: Unattended;
   readonly #book: MinuteBook | undefined;
   readonly #tasks: Pick<Registry, "find">;
   readonly #permits: PermitView;
@@ -121,12 +119,14 @@ export class Incarnation {
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
     setMaxListeners(0, giveUp);
     this.#settings = new QueueSettings(options.queues, () => this.#following.assign());
-    this.#permits = new PermitView(worker, store, world.world.clock);
+    const callsAgent = (name: string) => registry.find(name)?.callsAgent === true;
+    this.#permits = new PermitView(worker, store, world.world.clock, callsAgent);
     const own = { worker, session, record, permits: this.#permits };
     this.departure = new Departure({ store, clock: world.world.clock, ...own });
     this.#inbox = new Inbox(store, world.world, worker, {
       cancelWanted: (id, wish) => this.#executor.cancel(id, wish),
       runs: (id) => this.#executor.runs(id),
+      listed: () => this.#unattended.ring(),
     });
     this.#executor = new Executor({
       store,
@@ -158,8 +158,21 @@ export class Incarnation {
     const lookAgain = () => this.#following.lookAgain();
     this.#endedTrees = new EndedTrees({ store, world: world.world, lookAgain });
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
-    this.#rescuer = new Rescuer(store, world.world, worker, this.#roster);
+    this.#unattended = this.#createUnattended(hands);
+    this.#rescuer = new Rescuer(store, world.world, worker, this.#roster, this.#unattended);
     this.#taker = this.#createTaker(hands);
+  }
+
+  #createUnattended(hands: Hands): Unattended {
+    const { store, world, options } = this.#with;
+    return new Unattended({
+      ...{ store, world, worker: this.worker, session: this.#session, hands },
+      serves: (name, queue) =>
+        !this.#stopTaking.signal.aborted &&
+        options.queues.includes(queue) &&
+        !!this.#tasks.find(name),
+      run: (attempt) => void this.#run(attempt, NO_SEAT),
+    });
   }
 
   #createTaker(hands: Hands): Taker {
@@ -287,6 +300,7 @@ export class Incarnation {
       runLoop("queues", world, ends, (signal) => this.#settings.follow(store, signal, world.clock)),
       runLoop("inbox", world, ends, (signal) => this.#inbox.follow(signal)),
       runLoop("rescuer", world, ends, (signal) => this.#rescuer.run(signal)),
+      runLoop("own tasks", world, takingEnds, (signal) => this.#unattended.run(signal)),
       runLoop("statistics", world, ends, async (signal) => this.#book?.run(signal)),
       runLoop("left queues", world, takingEnds, (signal) => this.#watchLeftQueues(signal)),
       runLoop("ended trees", world, takingEnds, (signal) => this.#endedTrees.run(signal)),
@@ -304,7 +318,7 @@ export class Incarnation {
     this.#stopTaking.abort();
     this.#presence.end();
     if (lost) this.#abandon();
-    await Promise.all([taking, following]);
+    await Promise.all([taking, following, this.#unattended.settled()]);
     const released = lost ? 0 : await this.#drain();
     if (!lost) await this.#executor.leftBehind.wakeRecent();
     this.#ending.abort();
@@ -335,37 +349,10 @@ export class Incarnation {
     this.#executor.abortAll("lease-lost");
   }
 
-  async #drain(): Promise<number> {
-    this.#executor.awake.end();
-    if (this.running === 0) return 0;
-    const { store } = this.#with;
-    // Not awaited: if the write fails, the tasks are judged like those of any lost worker.
-    store.commit([stoppingPart(this.worker, this.#session.alive())]).catch(() => {});
-    const released = await this.#endRunning();
-    // If the store was away, tasks remain, and the record must stay for their rescuer.
-    const done = { guards: [], writes: [del(stoppingKey(this.worker))] };
-    if (!this.#giveUp.signal.aborted) await store.commit([done]).catch(() => {});
-    return released;
-  }
-
-  /** Waits for the running tasks and gives back those that take too long. Returns their number. */
-  async #endRunning(): Promise<number> {
-    const { world, options } = this.#with;
-    const until = world.clock.monotonic() + options.drainMs;
-    const ended = new Wakeup();
-    const ring = () => world.clock.nextTurn(() => ended.ring());
-    while (this.running > 0 && world.clock.monotonic() < until && !this.#session.lost.aborted) {
-      const [run] = this.#executor.attempts;
-      (run?.recorded ?? run?.handlerDone)?.then(ring, ring);
-      await ended.waitFor(DRAIN_CHECK_MS, world.clock, this.#session.lost);
-    }
-    if (this.running === 0) return 0;
-    // If the store stays away, the end of the lease gives the tasks back.
-    const cancel = world.clock.after(options.leaseTtlMs, () => this.#giveUp.abort());
-    this.#executor.abortAll("shutdown");
-    const released = await this.#executor.releaseAll();
-    cancel();
-    return released;
+  #drain(): Promise<number> {
+    const { store, world, options } = this.#with;
+    const own = { worker: this.worker, session: this.#session, giveUp: this.#giveUp };
+    return drainWorker(this.#executor, { store, world, options, ...own });
   }
 
   #knows(task: ReadyEntry): boolean {

@@ -20,7 +20,7 @@ const ENTRY: ReadyEntry = {
 async function raised(world: World) {
   const { store, clock } = world;
   await changeLimit(store, "api", () => ({ kind: "running", count: 9 }));
-  const view = new PermitView("w", store, clock);
+  const view = new PermitView("w", store, clock, () => false);
   const [limits, permits] = [new TroubledStore(store), new TroubledStore(store)];
   let following = new AbortController();
   const ending = new AbortController();

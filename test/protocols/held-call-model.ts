@@ -23,28 +23,37 @@ export type Mistake = (typeof MISTAKES)[number];
 
 interface Task {
   state: "pending" | "running" | "ended";
-  worker: number;
+  worker: One;
   fence: number;
   cancel: boolean;
   /** `held/{agent}/{id}` */
   record: { life: number; is: "open" | "result" | "lost" } | null;
   /** The agent's side: a call that is offered, runs, or has a result. */
-  call: { fence: number; worker: number; is: "offered" | "running" | "done" } | null;
+  call: { fence: number; worker: One; is: "offered" | "running" | "done" } | null;
   begun: number;
 }
 
 interface Attempt {
-  task: number;
+  task: One;
   fence: number;
   is: "taken" | "calling" | "following" | "freeing";
 }
 
+interface Worker {
+  alive: boolean;
+  attempt: Attempt | null;
+}
+
+/** The number of a task or a worker. */
+type One = 0 | 1;
+const BOTH = [0, 1] as const;
+
 export interface State {
-  tasks: Task[];
-  permit: { task: number; worker: number } | null;
-  workers: { alive: boolean; attempt: Attempt | null }[];
+  tasks: [Task, Task];
+  permit: { task: One; worker: One } | null;
+  workers: [Worker, Worker];
   /** The tasks that had no record when a rescuer listed them, after their worker was gone. */
-  listed: { worker: number; bare: number[] } | null;
+  listed: { worker: One; bare: One[] } | null;
   agent: { life: number; up: boolean };
   faults: number;
   cancels: number;
@@ -54,7 +63,7 @@ export interface State {
 
 export function start(faults: number): State {
   const task = (): Task => ({
-    ...{ state: "pending", worker: -1, fence: 0, cancel: false },
+    ...{ state: "pending", worker: 0, fence: 0, cancel: false },
     ...{ record: null, call: null, begun: 0 },
   });
   const worker = () => ({ alive: true, attempt: null });
@@ -80,11 +89,11 @@ export function stepsFrom(now: State, mistake?: Mistake): [name: string, next: S
     change(next);
     steps.push([name, renumbered(next)]);
   };
-  for (const w of [0, 1]) {
+  for (const w of BOTH) {
     workerSteps(now, w, step, mistake);
     rescueSteps(now, w, step, mistake);
   }
-  for (const t of [0, 1]) {
+  for (const t of BOTH) {
     agentSteps(now, t, step, mistake);
     beatSteps(now, t, step);
   }
@@ -92,10 +101,11 @@ export function stepsFrom(now: State, mistake?: Mistake): [name: string, next: S
   return steps;
 }
 
-function workerSteps(now: State, w: number, step: Step, mistake?: Mistake): void {
+function workerSteps(now: State, w: One, step: Step, mistake?: Mistake): void {
   const { alive, attempt } = now.workers[w];
   if (!attempt) {
-    for (const [t, task] of now.tasks.entries()) {
+    for (const t of BOTH) {
+      const task = now.tasks[t];
       const adopts = task.state === "running" && !now.workers[task.worker].alive && holds(task);
       step(`${w} takes ${t}`, alive && task.state === "pending" && !now.permit, (s) =>
         take(s, w, t),
@@ -143,17 +153,18 @@ function workerSteps(now: State, w: number, step: Step, mistake?: Mistake): void
   step(`${w} judges ${t}`, is === "following" && isGone(now, task), (s) => lose(s, t));
 }
 
-function take(s: State, w: number, t: number): void {
+function take(s: State, w: One, t: One): void {
   const wasRunning = s.tasks[t].state === "running";
   Object.assign(s.tasks[t], { state: "running", worker: w, fence: NEWEST });
   s.permit = { task: t, worker: w };
   s.workers[w].attempt = { task: t, fence: NEWEST, is: wasRunning ? "following" : "taken" };
 }
 
-function agentSteps(now: State, t: number, step: Step, mistake?: Mistake): void {
+function agentSteps(now: State, t: One, step: Step, mistake?: Mistake): void {
   const task = now.tasks[t];
   const { call, record } = task;
-  step(`the agent answers the offer of ${t}`, call?.is === "offered", (s) => {
+  if (!call) return;
+  step(`the agent answers the offer of ${t}`, call.is === "offered", (s) => {
     const guards = {
       "acceptance ignores the fence": task.state === "running" && task.fence === call.fence,
       "acceptance ignores the worker's session": now.workers[call.worker].alive,
@@ -167,23 +178,24 @@ function agentSteps(now: State, t: number, step: Step, mistake?: Mistake): void 
     its.call = { ...call, is: "running" };
     if (task.cancel || task.state === "ended") s.wrong = "a method began after its cancel";
     if (task.begun > 0) s.wrong = "a method began twice";
-    if (now.tasks[1 - t].call?.is === "running") s.wrong = "two methods run under a limit of one";
+    if (now.tasks[t === 0 ? 1 : 0].call?.is === "running")
+      s.wrong = "two methods run under a limit of one";
   });
-  step(`the method of ${t} returns`, call?.is === "running", (s) => {
+  step(`the method of ${t} returns`, call.is === "running", (s) => {
     s.tasks[t].call = { ...call, is: "done" };
   });
-  step(`the agent stores the result of ${t}`, call?.is === "done", (s) => {
+  step(`the agent stores the result of ${t}`, call.is === "done", (s) => {
     s.tasks[t].call = null;
     if (!record || mistake === "the agent stores no result") return;
     s.tasks[t].record = { ...record, is: "result" };
   });
 }
 
-function rescueSteps(now: State, w: number, step: Step, mistake?: Mistake): void {
+function rescueSteps(now: State, w: One, step: Step, mistake?: Mistake): void {
   if (now.workers[w].alive) return;
   const ignores = mistake === "rescue ignores the record";
   step(`a rescuer lists the records after the end of ${w}`, !now.listed, (s) => {
-    s.listed = { worker: w, bare: [0, 1].filter((t) => ignores || !holds(now.tasks[t])) };
+    s.listed = { worker: w, bare: BOTH.filter((t) => ignores || !holds(now.tasks[t])) };
   });
   step(`a rescuer puts back the tasks of ${w}`, now.listed?.worker === w, (s) => {
     s.listed = null;
@@ -202,7 +214,7 @@ function rescueSteps(now: State, w: number, step: Step, mistake?: Mistake): void
   });
 }
 
-function beatSteps(now: State, t: number, step: Step): void {
+function beatSteps(now: State, t: One, step: Step): void {
   const task = now.tasks[t];
   step(`the Beat judges ${t}`, isGone(now, task), (s) => lose(s, t));
   step(`the Beat ends ${t} by force`, task.state === "running" && task.cancel, (s) => {
@@ -220,7 +232,8 @@ function faultSteps(now: State, step: Step): void {
       s.faults -= 1;
       change(s);
     });
-  for (const [w, { alive, attempt }] of now.workers.entries()) {
+  for (const w of BOTH) {
+    const { alive, attempt } = now.workers[w];
     fault(`${w} loses its session`, alive, (s) => {
       s.workers[w].alive = false;
     });
@@ -255,7 +268,7 @@ function isGone({ agent }: State, { record }: Task): boolean {
   return record?.is === "open" && (!agent.up || agent.life !== record.life);
 }
 
-function lose(s: State, t: number): void {
+function lose(s: State, t: One): void {
   s.tasks[t].record = { life: 0, is: "lost" };
 }
 
@@ -270,7 +283,7 @@ function renumbered(s: State): State {
     for (const each of [task, ...attempts, ...(task.call ? [task.call] : [])]) {
       each.fence = each.fence === current ? 1 : 0;
     }
-    if (task.state !== "running") task.worker = -1;
+    if (task.state !== "running") task.worker = 0;
   }
   return s;
 }

@@ -50,9 +50,9 @@ test("simulation: no workflow needs the look after those that were forgotten", a
 }, 60_000);
 
 test("simulation: one line is enough for a feature that older versions must not touch", async () => {
-  const last = '{ version: 2, mark: "+", shard: 80, needs: hasStepsOrLimits },';
+  const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
   // As if only the next version knew how to run steps that are tasks.
-  const next = `{ version: 3, mark: ",", shard: 70, needs: ({ parent }, _counts, ended) =>
+  const next = `{ version: 4, mark: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
     parent !== undefined && !ended },`;
   const run = await simulationWith({
     name: "one level more",

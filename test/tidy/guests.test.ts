@@ -28,6 +28,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   coordination: ["session", "until-answered", "until-gone"],
   task: [
+    "acceptances",
     "as-of",
     "current-revision",
     "diagnosis-keys",
@@ -40,6 +41,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "member-records",
     "meta",
     "names",
+    "nodes",
     "read-statistics",
     "run-task",
     "state",
@@ -53,6 +55,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   broker: [
     "limits/limit-view",
+    "nodes",
     "queues/dead-letters",
     "queues/startable",
     "queues/work-view",

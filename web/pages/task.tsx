@@ -295,6 +295,9 @@ function Facts({ of: task }: { readonly of: Task }) {
     priority: task.priority,
     worker: task.worker,
     agent: task.agent,
+    begins: task.atMostOnce && "at most once",
+    "late result":
+      task.lateResult && (JSON.stringify(task.lateResult.result) ?? "returned").slice(0, 500),
     schedule: task.schedule && (
       <a href={linkTo("schedule", task.schedule.name)}>{task.schedule.name}</a>
     ),

@@ -1,9 +1,10 @@
-import type { LostWorkerRow, WorkerList, WorkerRow } from "../../src/client/index.ts";
+import type { LostWorkerRow, WorkerRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { linkTo } from "../state.ts";
+import { Agents } from "./agents.tsx";
 
 /** A worker is slow from this many times the others' running time on. */
 const SLOW = 2;
@@ -16,7 +17,7 @@ export function WorkersPage() {
     <>
       <Heading>Workers</Heading>
       <Answer of={workers}>
-        {({ rows, lost = [], agents }) => (
+        {({ rows, lost = [], agents, nodes = [] }) => (
           <>
             {rows.length === 0 ? (
               <p class="note bad">
@@ -37,7 +38,7 @@ export function WorkersPage() {
               </p>
             )}
             {lost.length > 0 && <LostWorkers rows={lost} />}
-            {agents.length > 0 && <Agents of={agents} />}
+            {nodes.length > 0 && <Agents nodes={nodes} agents={agents} />}
           </>
         )}
       </Answer>
@@ -164,31 +165,6 @@ function Became({ of: { became, count } }: { readonly of: LostWorkerRow }) {
       ))}
       {count > became.length && <span class="faint">{count - became.length} more</span>}
     </span>
-  );
-}
-
-function Agents({ of }: { readonly of: WorkerList["agents"] }) {
-  return (
-    <>
-      <h2>Agents</h2>
-      <Table label="Agents" head={["Agent", "Address", "Methods", "Labels", "Started"]}>
-        {of.map((agent) => (
-          <tr key={agent.name}>
-            <th scope="row">{agent.name}</th>
-            <td>{agent.address}</td>
-            <td class="cut">{agent.methods.join(", ")}</td>
-            <td class="cut">
-              {Object.entries(agent.labels)
-                .map(([name, value]) => `${name}=${value}`)
-                .join(", ")}
-            </td>
-            <td>
-              <Ago at={agent.startedAt} />
-            </td>
-          </tr>
-        ))}
-      </Table>
-    </>
   );
 }
 

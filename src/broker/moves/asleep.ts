@@ -108,6 +108,7 @@ function briefTask(spec: SpecRecord): BriefTask {
     ...(parent === undefined ? undefined : { parent }),
     ...(preempt === undefined ? undefined : { preempt }),
     ...(limits === undefined ? undefined : { limits }),
+    ...(spec.atMostOnce && { atMostOnce: 1 }),
   };
 }
 

@@ -39,7 +39,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import { released, retried, sleeps, snoozed } from "./wait-again.ts";
+import { released, retried, sleeps, snoozeAgain, snoozed } from "./wait-again.ts";
 
 /** The outcome of an attempt, decided by the process that ran it. */
 export type Outcome =
@@ -65,6 +65,10 @@ export type Outcome =
       readonly calls?: AgentWait;
       /** Its agent has stopped. */
       readonly stopped?: true;
+      /** No agent has accepted it, so this attempt has begun nothing. */
+      readonly unbegun?: true;
+      /** The agent has changed since `calls` was read, so the part is not guarded by it. */
+      readonly unguarded?: true;
     }
   /** Given back: the attempt does not count, and the task returns to its old place. */
   | { readonly kind: "released" }
@@ -146,11 +150,9 @@ export async function endAttempt(
     const cancelled: Outcome = { kind: "cancelled", cancel: factsIn(cancel, facts.at) };
     return endAttempt(commit, attempt, cancelled, facts);
   }
-  if (outcome.kind === "snoozed" && outcome.calls) {
-    // Either the agent has changed meanwhile, or the task is lost, and then this is refused as
-    // well.
-    const { calls: _changed, ...soon } = outcome;
-    return endAttempt(commit, attempt, { ...soon, delayMs: CALL_AGAIN_MS }, facts);
+  if (outcome.kind === "snoozed") {
+    const again = snoozeAgain(outcome, reads[1]);
+    return again && endAttempt(commit, attempt, again, facts);
   }
   if (outcome.kind !== "asleep") return undefined;
   const next = sleepless(outcome, reads, facts.at);
@@ -160,12 +162,6 @@ export async function endAttempt(
   const also = [...facts.also, ...next.writes, ...deadlinesWithSteps(attempt, facts.spec)];
   return endAttempt(commit, asked, { kind: "released" }, { ...facts, also });
 }
-
-/**
- * Delay after an agent changed while its task was put off. The worker that takes the task next may
- * not have seen the agent yet.
- */
-const CALL_AGAIN_MS = 500;
 
 const ENDS: ReadonlySet<Outcome["kind"]> = new Set(["succeeded", "failed", "cancelled"]);
 

@@ -5,7 +5,7 @@
  * (`task/index-entries.ts`). There is one exception: an attempt that took too long or did not obey
  * a cancellation may be ended while its handler still runs. Its permits stay taken until its worker
  * sees the handler end, or until a rescuer finds that worker dead. So a limit counts running
- * handlers, not records.
+ * handlers, not records. The same goes for a method that still runs at an agent.
  */
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -95,18 +95,28 @@ export async function freePermits(
  * Frees the permits of a vanished worker once all its tasks have moved on, except start permits,
  * which expire as usual. It reads the permits themselves, because a task may have been removed
  * while its handler still ran.
+ *
+ * The tasks in `atNodes` keep theirs. Returns whether there were none of these.
  */
-export async function freePermitsOf(store: Store, worker: string, goneAt: Revision): Promise<void> {
+export async function freePermitsOf(
+  store: Store,
+  worker: string,
+  goneAt: Revision,
+  atNodes: ReadonlySet<string>,
+): Promise<boolean> {
   const { entries, revision } = await listAll(store, PERMITS_RANGE);
   requireSince(goneAt, revision);
   const lent: Part[] = [];
+  let isAll = true;
   for (const entry of entries) {
     const permit = readOr(entry, decodePermit);
     if (permit?.worker !== worker || permit.at !== undefined) continue;
     const { id } = permit;
-    if (id !== undefined) await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
-    else lent.push(freePart(entry.key, entry.modRevision));
+    if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
+    else if (atNodes.has(id)) isAll = false;
+    else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
   const { error } = await commitBulk(store, lent);
   if (error !== undefined) throw error;
+  return isAll;
 }

@@ -102,9 +102,10 @@ export async function redrivePart(
 
 /** The counts of the new generation; nothing of the old one counts against it. */
 function nextCounts({ attempt, generation = 1, ...rest }: StateRecord, anew: boolean) {
-  const { logged = 0, steps = 0, told = 0, toldAt = 0, awakeMs = 0, trace } = rest;
+  const { logged = 0, steps = 0, told = 0, toldAt = 0, awakeMs = 0, accepted = 0, trace } = rest;
   const kept = {
     logged,
+    accepted,
     ...(anew ? { steps: 0 } : { steps, told, toldAt, awakeMs }),
     ...(trace === undefined ? undefined : { trace }),
   };

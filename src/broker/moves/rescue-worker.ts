@@ -10,47 +10,43 @@
  * worker's end depends on the whole list, and on whether it says that the worker was told to stop
  * ({@link stoppingPart}). So if the rescuer dies halfway, the next one comes to the same verdict.
  *
+ * A task that a node has is not returned. The rescuer adopts it (`adopt.ts`), or else leaves it and
+ * the list to the next one. An agent accepts nothing for a worker that is gone, so its records are
+ * complete, too.
+ *
  * Finding that a task is done relies on a read alone, and a read may be old: it may show the task
  * as it was before the worker took it. So a guarded commit first proves a revision at which the
  * worker was gone, and reads older than that do not count.
  */
 
-import { publish } from "../../base/events.ts";
-import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
-import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { del, keyAbsent, type Part } from "../../store/part.ts";
+import { del, keyAbsent, keyPresent } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { isUnderWay, listAcceptances } from "../../task/acceptances.ts";
 import { decodeHand } from "../../task/decode.ts";
-import { DEFAULT_RETENTION } from "../../task/enqueue-options.ts";
 import {
   handRange,
   signalRange,
-  taskKey,
   workerKey,
   workerOfHandKey,
   workerOfSignalKey,
 } from "../../task/keyspace.ts";
 import type { WorkerRecord } from "../../task/member-records.ts";
-import { positionOf } from "../../task/position.ts";
-import type { RetentionRecord, StateRecord } from "../../task/records.ts";
-import { remembersSince } from "../../task/step-record.ts";
 import { stoppingKey, strayKey } from "../../task/stopping-key.ts";
-import { readOr, readRecords, type StoredTask } from "../../task/task-reader.ts";
-import { readRetention } from "../queues/queue-settings.ts";
+import { readOr } from "../../task/task-reader.ts";
+import type { Adopter } from "./adopt.ts";
 import { noteLoss } from "./note-loss.ts";
-import { readParent } from "./parent-news.ts";
 import { freePermitsOf } from "./permits.ts";
-import { forgetHandPart, orphanPart, rescuePart } from "./rescue.ts";
-import { isSuspect, type Remains } from "./suspects.ts";
+import { forgetHandPart } from "./rescue.ts";
+import type { Remains } from "./suspects.ts";
+import { TaskRescue } from "./task-rescue.ts";
 
 const TASKS_AT_ONCE = 200;
 const PARTS_AT_ONCE = 40;
 const SIGNALS_AT_ONCE = 30;
-const TRIES_MAX = 5;
 
 /** The vanished worker and its rescuer. */
 export interface RescueOf {
@@ -60,12 +56,8 @@ export interface RescueOf {
   readonly by: string;
   /** The record of the vanished worker, if the other one saw it alive. */
   readonly known?: WorkerRecord | undefined;
-}
-
-/** A rescue with a revision at which the worker was gone, and the tasks that it held. */
-interface ProvenRescueOf extends RescueOf {
-  readonly goneAt: Revision;
-  readonly remains: Remains;
+  /** Set if the rescuer runs tasks. */
+  readonly adopter?: Adopter;
 }
 
 /**
@@ -112,7 +104,10 @@ export async function rescueWorker(
   const { entries, revision } = await listAll(store, handRange(who.worker));
   requireSince(goneAt, revision);
   const hands = readHands(entries);
-  const rescue = { ...who, goneAt, remains: remainsOf(who.worker, hands) };
+  const remains = remainsOf(who.worker, hands);
+  const accepted = hands.length > 0 ? await listAcceptances(store, { since: goneAt }) : [];
+  const from = keyAbsent(workerKey(who.worker));
+  const rescue = new TaskRescue(store, world, { ...who, since: goneAt, from, remains, accepted });
   // If the worker took a task twice, after a failure, two batches list it. The tasks taken last are
   // returned first: if one of them is accused, workers should find it before the others.
   const ids = [...new Set(hands.toReversed().flatMap((hand) => hand.ids))];
@@ -120,28 +115,56 @@ export async function rescueWorker(
   for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
     if (signal.aborted) return;
     const some = ids.slice(index, index + TASKS_AT_ONCE);
-    const rescues = await judgeAll(store, world, rescue, some);
-    if (index === 0 && rescues.length > 0) {
-      const [found, others] = [rescues.map(({ id }) => id), ids.length - some.length];
-      const loss = { ...rescue, at: world.clock.now(), ids: found, count: found.length + others };
-      await noteLoss(store, loss);
+    const rescues = await rescue.judge(some);
+    // A worker that stops in good order leaves its tasks at their nodes.
+    const lost = rescues.filter((each) => "part" in each || !remains.stopping).map(({ id }) => id);
+    if (index === 0 && lost.length > 0) {
+      const count = lost.length + ids.length - some.length;
+      await noteLoss(store, { ...who, remains, at: world.clock.now(), ids: lost, count });
     }
-    done = (await rescueTasks(store, world, rescue, rescues)) && done;
+    done = (await rescue.perform(rescues)) && done;
   }
-  if (done && hands.length > 0) await freePermitsOf(store, who.worker, goneAt);
-  // If some tasks kept changing, they are left to the next rescuer, which needs the whole list.
-  if (done) await forgetHands(store, who.worker, hands);
+  const atNodes = new Set([...rescue.left, ...accepted.filter(isUnderWay).map(({ id }) => id)]);
+  if (done && hands.length > 0) done = await freePermitsOf(store, who.worker, goneAt, atNodes);
+  // What remains is left to the next rescuer, which needs the whole list.
+  if (done && rescue.left.size === 0) await forgetHands(store, who.worker, hands);
   if (!signal.aborted) await clearSignals(store, who.worker);
 }
 
+/** A batch of a live worker, as it was listed at `since`. */
+export interface OwnBatch {
+  readonly worker: string;
+  readonly batch: number;
+  readonly since: Revision;
+  readonly adopter: Adopter;
+}
+
+/**
+ * Lets a worker rescue tasks of one of its own batches that it does not run. Returns whether none
+ * of them runs in that batch any more.
+ */
+export async function rescueOwn(
+  store: Store,
+  world: LoopWorld,
+  own: OwnBatch,
+  ids: readonly string[],
+): Promise<boolean> {
+  const { worker, since } = own;
+  const accepted = await listAcceptances(store, { since });
+  const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
+  const from = keyPresent(workerKey(worker));
+  const rescue = new TaskRescue(store, world, { ...own, by: worker, from, remains, accepted });
+  return (await rescue.perform(await rescue.judge(ids))) && rescue.left.size === 0;
+}
+
 /** The tasks that a worker took in one commit. */
-interface Hand {
+export interface Hand {
   readonly key: string;
   readonly ids: readonly string[];
 }
 
 /** Skips damaged entries, which stay for an operator to inspect. */
-function readHands(entries: readonly Entry[]): Hand[] {
+export function readHands(entries: readonly Entry[]): Hand[] {
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeHand);
     return record ? [{ key: entry.key, ids: Object.values(record.queues).flat() }] : [];
@@ -182,94 +205,4 @@ export async function clearSignals(store: Store, worker: string): Promise<void> 
     if (writes.length > 0) await store.commit([{ guards: [], writes }]);
     if (!more) return;
   }
-}
-
-/** Returns some tasks to their queues; false if any of them kept changing. */
-async function rescueTasks(
-  store: Store,
-  world: LoopWorld,
-  who: ProvenRescueOf,
-  rescues: readonly Rescue[],
-): Promise<boolean> {
-  let left = rescues;
-  for (let tries = 0; left.length > 0 && tries < TRIES_MAX; tries += 1) {
-    const refused: string[] = [];
-    for (let index = 0; index < left.length; index += PARTS_AT_ONCE) {
-      refused.push(...(await commit(store, who, left.slice(index, index + PARTS_AT_ONCE))));
-    }
-    left = await judgeAll(store, world, who, refused);
-  }
-  return left.length === 0;
-}
-
-interface Rescue {
-  readonly id: string;
-  readonly part: Part;
-  readonly state: "pending" | "failed" | "cancelled";
-}
-
-/**
- * Builds one part for each task that still runs under the vanished worker, in the order of `ids`.
- */
-async function judgeAll(
-  store: Store,
-  world: LoopWorld,
-  who: ProvenRescueOf,
-  ids: readonly string[],
-): Promise<Rescue[]> {
-  const rescues = await inLanes(ids, (id) => judge(store, world, who, id));
-  return rescues.filter((rescue) => rescue !== undefined);
-}
-
-async function judge(
-  store: Store,
-  { clock }: LoopWorld,
-  { worker, by, goneAt, remains }: ProvenRescueOf,
-  id: string,
-): Promise<Rescue | undefined> {
-  const { task, state, stateRevision: modRevision, readRevision } = await readRecords(store, id);
-  requireSince(goneAt, readRevision);
-  if (state?.state !== "running" || state.worker !== worker) return undefined;
-  const facts = { at: clock.now(), by, failedMs: DEFAULT_RETENTION.failedMs, remains };
-  const entry = { key: taskKey(id, "state"), modRevision };
-  // A task with an unreadable spec may still have a state.
-  if (!task) return { id, part: orphanPart(entry, id, state, facts), state: "failed" };
-  facts.failedMs = (await retentionOf(store, task)).failedMs;
-  const parent = await readParent(store, task.spec);
-  // The state was last written when the attempt took the task or recorded its first step, so steps
-  // recorded since then are this attempt's.
-  const gotOn = hasCounted(state) && (await remembersSince(store, id, modRevision, goneAt));
-  return { id, ...rescuePart(entry, state, task, { ...facts, parent, gotOn }) };
-}
-
-/** Whether the steps of the lost attempt matter: only for a workflow that was lost before. */
-function hasCounted({ steps, lost = 0 }: StateRecord): boolean {
-  return steps === 1 && lost > 0;
-}
-
-/** Reads the queue's settings only for tasks that may end now, which are few. */
-async function retentionOf(store: Store, task: StoredTask): Promise<RetentionRecord> {
-  const { spec, state, cancel } = task;
-  const goesOn = !cancel && !isSuspect(state ?? {});
-  if (goesOn) return DEFAULT_RETENTION;
-  return readRetention(store, spec, positionOf(spec, state).queue);
-}
-
-/**
- * Commits some parts; returns the ids of refused tasks, which have changed or were rescued by
- * another worker.
- */
-async function commit(
-  store: Store,
-  { worker: from, by }: RescueOf,
-  rescues: readonly Rescue[],
-): Promise<string[]> {
-  const parts = rescues.map(({ part }) => part);
-  const { outcomes, error } = await commitBulk(store, parts);
-  if (error !== undefined) throw error;
-  return rescues.flatMap(({ id, state }, index) => {
-    if (!isApplied(outcomes[index])) return [id];
-    publish("etask:task:rescued", { id, from, by, state });
-    return [];
-  });
 }

@@ -9,7 +9,7 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import type { TaskFailure } from "../../task/failure.ts";
+import { failureOf, OutcomeUnknownError, type TaskFailure } from "../../task/failure.ts";
 import { taskKey, workerKey } from "../../task/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/names.ts";
 import { positionOf } from "../../task/position.ts";
@@ -38,6 +38,8 @@ export interface RescueFacts {
   /** The worker that rescues. */
   readonly by: string;
   readonly failedMs: number;
+  /** Holds while the task's worker is gone, or is the one that rescues. */
+  readonly from: Guard;
   /** The tasks that the vanished worker held. */
   readonly remains: Remains;
   /** The parent, if the task is a step. */
@@ -48,8 +50,8 @@ export interface RescueFacts {
 
 /**
  * Returns the running task of a vanished worker to its old place in the queue, or ends it: as
- * failed if it is blamed for the loss of its workers ({@link blameFor}), as cancelled if that was
- * requested.
+ * failed if it is blamed for the loss of its workers ({@link blameFor}) or must not begin again, as
+ * cancelled if that was requested.
  *
  * It applies if the worker is gone, the task still runs under it, and no cancellation was requested
  * or answered meanwhile. Any number of rescuers may try.
@@ -79,7 +81,7 @@ export function rescuePart(
   const next: StateRecord = { ...state, ...counts, at: facts.at, by: facts.by };
   const cancelKey = taskKey(spec.id, "cancel");
   const guards = [
-    keyAbsent(workerKey(from)),
+    facts.from,
     keyUnchanged(stateEntry.key, stateEntry.modRevision),
     cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey),
   ];
@@ -89,8 +91,10 @@ export function rescuePart(
     const also = acknowledgeWrites(spec.id, from);
     return { part: movePart(spec, state, final, { guards, also, parent }), state: "cancelled" };
   }
-  if (guilty) {
-    const error = workerLost([...losses.map(({ worker }) => worker), from], lost);
+  if (guilty || state.began) {
+    const error = state.began
+      ? outcomeUnknown(spec.id, `its worker ${from} was lost`)
+      : workerLost([...losses.map(({ worker }) => worker), from], lost);
     const failing: StateRecord = { ...next, error, reason: "worker-lost" };
     const final = finalState(failing, "failed", facts.at, facts.failedMs);
     return { part: movePart(spec, state, final, { guards, parent }), state: "failed" };
@@ -114,6 +118,12 @@ function countedLosses(
   return losses
     .slice(Math.max(0, losses.length - lost))
     .filter(({ endedAt }) => Math.abs(now - endedAt) < LOSS_COUNTS_MS);
+}
+
+/** The failure of a task with `atMostOnce` that was cut off; see {@link OutcomeUnknownError}. */
+export function outcomeUnknown(id: string, why: string): TaskFailure {
+  const { stack: _ours, ...failure } = failureOf(new OutcomeUnknownError(id, why));
+  return failure;
 }
 
 function workerLost(workers: readonly string[], lost: number): TaskFailure {
@@ -177,9 +187,6 @@ export function orphanPart(
 ): Part {
   const failing: StateRecord = { ...state, logged: 1, error: specDamaged(id), reason: "invalid" };
   const failed = finalState(failing, "failed", facts.at, facts.failedMs);
-  const guards = [
-    keyAbsent(workerKey(state.worker as string)),
-    keyUnchanged(stateEntry.key, stateEntry.modRevision),
-  ];
+  const guards = [facts.from, keyUnchanged(stateEntry.key, stateEntry.modRevision)];
   return movePart(unknownTask(id, state), state, failed, { guards });
 }

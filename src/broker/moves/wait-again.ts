@@ -4,12 +4,24 @@
  * cancellation.
  */
 import { RecordMalformedError } from "../../base/errors.ts";
-import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
+import {
+  type Guard,
+  keyAbsent,
+  keyPresent,
+  keyUnchanged,
+  put,
+  type Write,
+} from "../../store/part.ts";
+import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
+import { isFirstTry } from "../../task/current.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { formOf } from "../../task/form.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keyspace.ts";
+import { agentIn } from "../../task/live-agents.ts";
+import { unreachableKey } from "../../task/node-keys.ts";
+import type { AgentWait } from "../../task/outcome.ts";
 import { sequenceWithin } from "../../task/ready-keys.ts";
 import {
   type AttemptOutcome,
@@ -74,36 +86,73 @@ export function retried(
 
 /** The task waits as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
-  const { id, ready, state } = attempt;
-  const waits = waiting(attempt, state.attempt - 1, facts.at);
+  const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
+  return waitsAgain(attempt, waits, withExpiry(attempt, facts));
+}
+
+/** The start deadline applies again, and Beat may have removed its entry while the task ran. */
+function withExpiry({ id, ready, state }: Attempt, facts: FinishFacts): FinishFacts {
   const expiresAt = ready.spec?.expiresAt ?? ready.expiresAt;
-  // The start deadline applies again, and Beat may have removed its entry while the task ran.
   const form = formOf(ready, state);
   const again = expiresAt === undefined ? [] : [deadlineWrite(expiresAt, id, form)];
   // A task that has just got its first step writes that entry anyway.
   const missing = again.filter(({ key }) => !facts.also.some((write) => write.key === key));
-  return waitsAgain(attempt, waits, { ...facts, also: [...missing, ...facts.also] });
+  return { ...facts, also: [...missing, ...facts.also] };
 }
 
+type Snoozed = Outcome & { kind: "snoozed" };
+
 /** The task waits as if it had not been taken, but becomes ready later. */
-export function snoozed(
-  attempt: Attempt,
-  { delayMs, waitsFor, calls, stopped }: Outcome & { kind: "snoozed" },
-  facts: FinishFacts,
-): FinishPart {
+export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
+  const { delayMs, waitsFor, calls, stopped, unbegun, unguarded } = outcome;
   const { at } = facts;
+  const { refused = 0, snoozed = 0 } = attempt.state;
+  const waits = waiting(attempt, attempt.state.attempt - 1, at);
   const state = {
-    ...waiting(attempt, attempt.state.attempt - 1, at),
+    ...(unbegun && isFirstTry(attempt.state) ? neverBegun(waits) : waits),
     ...acquitted(attempt.state),
-    snoozed: (attempt.state.snoozed ?? 0) + 1,
+    ...(unbegun ? { refused: refused + 1 } : { snoozed: snoozed + 1 }),
     ...(waitsFor === undefined ? undefined : { waitsFor }),
     ...(calls && { calls: calls.choice }),
     ...(stopped && { stopped: (attempt.state.stopped ?? 0) + 1 }),
   };
+  const guards = calls && !unguarded ? agentAsSeen(calls) : [];
+  const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
+  const all = unbegun ? withExpiry(attempt, facts) : facts;
+  return waitsAgain(attempt, waitingState(state, at + delayMs, at), all, guards, otherwise);
+}
+
+/** A task that no agent has accepted keeps no permit, and may expire. */
+function neverBegun({ kept: _returned, ...state }: StateRecord): StateRecord {
+  return state.attempt > 0 ? { ...state, unbegun: state.attempt } : state;
+}
+
+/** Holds while nothing has happened to the agent for which the Beat would release the task. */
+function agentAsSeen({ choice, seen, unreachable }: AgentWait): Guard[] {
   // If any agent with some labels will do, no single key shows whether one has changed.
-  const asSeen =
-    typeof calls?.choice === "string" ? [keyUnchanged(agentKey(calls.choice), calls.seen)] : [];
-  return waitsAgain(attempt, waitingState(state, at + delayMs, at), facts, asSeen);
+  if (typeof choice !== "string") return [];
+  const asSeen = keyUnchanged(agentKey(choice), seen);
+  return unreachable ? [asSeen, keyPresent(unreachableKey(choice))] : [asSeen];
+}
+
+/**
+ * Delay after an agent got room while its task was put off. The worker that takes the task next may
+ * not have seen that yet.
+ */
+const CALL_AGAIN_MS = 200;
+
+/**
+ * What to try after a snooze was refused, given the agent's entry as of then; `undefined` if the
+ * attempt has lost its task.
+ */
+export function snoozeAgain(outcome: Snoozed, entry: Entry | undefined): Snoozed | undefined {
+  const { calls, unguarded } = outcome;
+  if (typeof calls?.choice !== "string" || unguarded) return undefined;
+  const seen = entry?.modRevision ?? 0;
+  const agent = entry && agentIn(entry);
+  const hasRoom = agent && agent.free !== 0 && !agent.leaving;
+  if (seen !== calls.seen && !hasRoom) return { ...outcome, calls: { choice: calls.choice, seen } };
+  return { ...outcome, delayMs: CALL_AGAIN_MS, unguarded: true };
 }
 
 /** The task sleeps; its handler is called again when its steps have ended. */
@@ -120,7 +169,7 @@ export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): Fini
 /** The state of a task that waits again, at its old position unless the caller changes it. */
 function waiting({ state, position }: Attempt, attempt: number, at: number): StateRecord {
   // An older version may have left the agent for which the task had waited.
-  const { calls: _past, ...rest } = state;
+  const { calls: _past, began: _over, adopted: _too, ...rest } = state;
   return { ...rest, state: "pending", attempt, at, ...position };
 }
 

@@ -24,6 +24,8 @@ export type WhyCode =
   | "put-off"
   | "agent-away"
   | "agent-busy"
+  | "agent-drained"
+  | "agent-unreachable"
   | "steps"
   | "debounced"
   | "due"
@@ -33,6 +35,7 @@ export type WhyCode =
   | "steps-passed-by"
   // It runs.
   | "running"
+  | "at-node"
   | "worker-gone"
   | "told-to-stop"
   // It has ended, or is gone.
@@ -40,6 +43,7 @@ export type WhyCode =
   | "failed"
   | "cancelled"
   | "expired"
+  | "late-result"
   | "removed"
   | "unknown";
 

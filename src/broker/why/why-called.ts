@@ -1,10 +1,18 @@
+import { byWhom } from "../../base/by-whom.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { type AgentChoice, restartKey } from "../../task/call-keys.ts";
-import { decodeAgent, decodeAway, decodeRestart } from "../../task/decode-members.ts";
+import {
+  decodeAgent,
+  decodeAway,
+  decodeDrain,
+  decodeRestart,
+  decodeUnreachable,
+} from "../../task/decode-members.ts";
 import { agentKey, awayKey } from "../../task/keyspace.ts";
 import type { AgentRecord } from "../../task/member-records.ts";
+import { drainKey, unreachableKey } from "../../task/node-keys.ts";
 import { readOr } from "../../task/task-reader.ts";
 import type { TaskView } from "../../task/view.ts";
 import { because, type WhyReason } from "./reason.ts";
@@ -28,6 +36,20 @@ export async function whyCalled(
   const name = shows ? `agent ${calls}` : "its agent";
   const entry = await store.get(agentKey(calls));
   const agent = entry && readOr(entry, decodeAgent);
+  const [drain, report] = await Promise.all([
+    store.get(drainKey(calls)),
+    store.get(unreachableKey(calls)),
+  ]);
+  if (drain && (!agent || agent.records)) {
+    const text = `It waits for ${name}, which is drained${byWhom(readOr(drain, decodeDrain) ?? {})}`;
+    return because("agent-drained", text, `etask agents resume ${shows ? calls : "NAME"}`);
+  }
+  const cut = report && readOr(report, decodeUnreachable);
+  if (cut && cut.incarnation === agent?.incarnation) {
+    const why = shows ? ` from ${cut.from}: ${cut.error}` : "";
+    const text = `It waits for ${name}, which is registered but unreachable${why}`;
+    return because("agent-unreachable", text, REMEDY);
+  }
   if (agent) return because("agent-busy", `It waits for ${name}, which ${busyText(agent, seen)}`);
   const [away, restart] = await Promise.all([
     store.get(awayKey(calls)),

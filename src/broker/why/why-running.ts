@@ -7,23 +7,26 @@ import type { StoredTask } from "../../task/task-reader.ts";
 import type { TaskView } from "../../task/view.ts";
 import { placeText } from "../../task/worker-name.ts";
 import { because, type WhyReason } from "./reason.ts";
+import { whyAtNode } from "./why-at-node.ts";
 
 /** Which worker runs a task, whether it was told to stop, and what happens without its worker. */
 export async function whyRunning(
   store: Store,
   clock: Clock,
-  { id, state, cancel }: StoredTask,
+  task: StoredTask,
   seen: TaskView,
 ): Promise<readonly WhyReason[]> {
+  const { id, state, cancel } = task;
   const now = clock.now();
+  const atNode = await whyAtNode(store, clock, task, seen);
   const workers = await readWorkers(store);
   const worker = workers.find((each) => each.id === state?.worker);
   const reasons: WhyReason[] = [];
   if (!worker) {
     const others = workers.some(({ concurrency }) => concurrency > 0);
-    const next = others
-      ? "another one puts it back within seconds"
-      : "none is there to put it back";
+    const verb =
+      atNode.length > 0 ? ["takes it over", "take it over"] : ["puts it back", "put it back"];
+    const next = others ? `another one ${verb[0]} within seconds` : `none is there to ${verb[1]}`;
     const remedy = others ? undefined : "etask worker --app FILE";
     reasons.push(
       because("worker-gone", `Its worker ${state?.worker} is gone, and ${next}`, remedy),
@@ -43,5 +46,5 @@ export async function whyRunning(
     const look = state?.steps === 1 ? `etask tasks tree ${id}` : `etask tasks log ${id} --follow`;
     reasons.push(because("running", text, look));
   }
-  return reasons;
+  return worker ? [...reasons, ...atNode] : [...atNode, ...reasons];
 }

@@ -11,6 +11,7 @@ import { currentState } from "../../task/current.ts";
 import { readTask, type StoredTask } from "../../task/task-reader.ts";
 import { viewOf } from "../../task/view.ts";
 import type { See, TaskWhy, WhyReason } from "./reason.ts";
+import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
 import { whyOver } from "./why-over.ts";
@@ -68,6 +69,6 @@ async function reasonsOf(
     case "running":
       return whyRunning(store, clock, task, seen);
     default:
-      return [whyEnded(clock, task, seen)];
+      return [whyEnded(clock, task, seen), ...(await whyAtNode(store, clock, task, seen))];
   }
 }

@@ -1,8 +1,12 @@
 import type { Command } from "commander";
 import { ageText } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
+import { shown } from "../../base/options.ts";
+import type { NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../tasks/rpc/list-agents.ts";
-import { type Cli, type GlobalOptions, withStore } from "../cli.ts";
+import { collectOption, durationArgument } from "../arguments.ts";
+import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
 import type { Output } from "../output.ts";
 
 const AWAY_SHOWN_MAX = 20;
@@ -10,62 +14,161 @@ const AWAY_SHOWN_MAX = 20;
 const EXAMPLES = `
 Examples:
   $ etask agents list
+  $ etask agents list --label zone=b --json
   $ etask agents list --tls-ca ca.pem --tls-cert me.pem --tls-key me.key
 `;
 
-interface AgentsOptions extends GlobalOptions {
+interface ListArguments extends GlobalOptions {
+  readonly all?: boolean;
+  readonly label?: readonly string[];
   readonly tlsCa?: string;
   readonly tlsCert?: string;
   readonly tlsKey?: string;
 }
 
-/** Adds `etask agents` with its subcommand. */
+interface DrainArguments extends GlobalOptions {
+  readonly reason?: string;
+  readonly by?: string;
+  readonly wait?: string;
+}
+
+/** Adds `etask agents` with its subcommands. */
 export function addAgents(program: Command, cli: Cli): void {
-  program
+  const agents = program
     .command("agents")
-    .summary("list live agents")
-    .description("Shows agents, the processes on nodes whose methods tasks call.")
-    .addHelpText("after", EXAMPLES)
+    .summary("list, drain and resume agents")
+    .description("Shows and drains agents, the processes on nodes whose methods tasks call.")
+    .addHelpText("after", EXAMPLES);
+  agents
     .command("list")
     .description(
       "Lists live agents by name, with their running calls; ? if an agent does not answer.",
+    )
+    .option("--all", "also list the nodes that are off")
+    .option(
+      "--label <name=value>",
+      "all nodes with this label; may be given several times",
+      collectOption,
     )
     .option("--tls-ca <file>", "trusted certificate authorities for agents with TLS")
     .option("--tls-cert <file>", "client certificate for agents that require one")
     .option("--tls-key <file>", "the key of the client certificate")
     .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => list(cli, command.optsWithGlobals<AgentsOptions>()));
+    .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
+  const onNode = (name: string, description: string, example: string) =>
+    agents
+      .command(name)
+      .description(description)
+      .argument("<name>", "the agent's name")
+      .addHelpText("after", `\nExample:\n  $ etask agents ${name} ${example}\n`);
+  onNode(
+    "drain",
+    "Lets a node finish its calls; it gets no new ones, also after a reboot.",
+    "node-7 --wait 1h",
+  )
+    .option("--reason <text>", "the reason, shown to others")
+    .option("--by <text>", "your name, shown to others")
+    .option("--wait <duration>", "wait at most this long for the end of its calls")
+    .action((name: string, _options, command: Command) =>
+      drain(cli, name, command.optsWithGlobals()),
+    );
+  onNode("resume", "Lets a drained node get calls again.", "node-7").action(
+    async (name: string, _options, command: Command) => {
+      const changed = await withApp(cli, command.optsWithGlobals(), (app) =>
+        app.agents.resume(name),
+      );
+      say(cli, name, changed, changed ? "gets calls again" : "was not drained");
+    },
+  );
+  onNode("forget", "Removes a node that is off for good from the list.", "node-7").action(
+    async (name: string, _options, command: Command) => {
+      await withApp(cli, command.optsWithGlobals(), (app) => app.agents.forget(name));
+      say(cli, name, true, "is forgotten");
+    },
+  );
 }
 
-async function list(cli: Cli, options: AgentsOptions): Promise<void> {
+async function drain(cli: Cli, name: string, options: DrainArguments): Promise<void> {
+  const { reason, by, wait } = options;
+  const given = {
+    ...(reason !== undefined && { reason }),
+    ...(by !== undefined && { by }),
+    ...(wait !== undefined && { wait: durationArgument(wait) }),
+  };
+  const changed = await withApp(cli, options, (app) => app.agents.drain(name, given));
+  const calls = wait === undefined ? "finishes its calls" : "has no calls";
+  say(cli, name, changed, `${calls}, and gets no new ones until: etask agents resume ${name}`);
+}
+
+function say({ output }: Cli, name: string, changed: boolean, text: string): void {
+  if (output.json) output.record({ name, changed });
+  else output.line(`Node ${name} ${text}`);
+}
+
+async function list(cli: Cli, options: ListArguments): Promise<void> {
   const { output } = cli;
-  // Loaded on demand: with an embedded store, only this command needs gRPC.
-  const { listAgents, readAway } = await import("../../tasks/rpc/list-agents.ts");
-  const [agents, away] = await withStore(cli, { ...options, reads: true }, (store) =>
-    Promise.all([listAgents(store, tlsOf(options)), readAway(store)]),
+  const labels = labelsOf(options.label ?? []);
+  const [{ items: agents }, { items: nodes }] = await withApp(
+    cli,
+    { ...options, reads: true },
+    (app) => Promise.all([app.agents.list(tlsOf(options)), app.agents.nodes({ labels })]),
   );
+  const withOff = options.all === true || options.label !== undefined;
+  const live = new Map(agents.map((agent) => [agent.name, agent]));
+  const rows = nodes
+    .filter(({ name }) => withOff || live.has(name))
+    .map((node) => ({ node, agent: live.get(node.name) }));
   if (output.json) {
-    for (const agent of agents) output.record({ ...agent, running: agent.running ?? null });
+    for (const { node, agent } of rows)
+      output.record({ ...agent, ...node, running: agent?.running ?? null });
     return;
   }
   const now = cli.clock.now();
-  if (agents.length > 0) sayLive(output, agents, now);
-  else output.note("No live agents.");
-  if (away.length === 0) return;
-  const latest = away.toSorted((a, b) => b.since.getTime() - a.since.getTime());
-  const shown = latest.map(({ name, since }) => `${name} for ${ageText(now - since.getTime())}`);
-  output.note(`Away: ${firstFew(shown, AWAY_SHOWN_MAX)}`);
-}
-
-function sayLive(output: Output, agents: readonly AgentView[], now: number): void {
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
-  output.table(
-    titles,
-    agents.map((agent) => rowOf(agent, now)),
-  );
+  if (rows.length === 0) output.note(withOff ? "No such nodes." : "No live agents.");
+  else
+    output.table(
+      titles,
+      rows.map(({ node, agent }) => rowOf(node, agent, now)),
+    );
+  sayMore(output, nodes, withOff, now);
 }
 
-function tlsOf({ tlsCa, tlsCert, tlsKey }: AgentsOptions): ListAgentsOptions {
+function sayMore(output: Output, nodes: readonly NodeView[], withOff: boolean, now: number): void {
+  for (const { name, unreachable } of nodes) {
+    if (unreachable) output.note(`Workers cannot reach ${name}. ${unreachable}`);
+  }
+  const plain = nodes.filter(({ state, recordsCalls }) => state !== "off" && !recordsCalls);
+  if (plain.length > 0) {
+    const names = firstFew(
+      plain.map(({ name }) => name),
+      AWAY_SHOWN_MAX,
+    );
+    output.note(
+      `These do not record their calls, so limits may be exceeded during a deploy: ${names}`,
+    );
+  }
+  const timeOf = ({ offSince }: NodeView) => offSince?.getTime() ?? 0;
+  const off = nodes
+    .filter(({ state }) => state === "off")
+    .toSorted((a, b) => timeOf(b) - timeOf(a));
+  const names = off.map((node) =>
+    node.offSince ? `${node.name} for ${ageText(now - timeOf(node))}` : node.name,
+  );
+  if (!withOff && off.length > 0) output.note(`Away: ${firstFew(names, AWAY_SHOWN_MAX)}`);
+}
+
+function labelsOf(pairs: readonly string[]): Record<string, string> {
+  const labels = pairs.map((pair) => {
+    const at = pair.indexOf("=");
+    if (at > 0) return [pair.slice(0, at), pair.slice(at + 1)] as const;
+    throw new InvalidOptionsError(`--label must be name=value, as in zone=b; got ${shown(pair)}.`);
+  });
+  if (new Map(labels).size === labels.length) return Object.fromEntries(labels);
+  throw new InvalidOptionsError("--label names one label twice; a node has one value for each.");
+}
+
+function tlsOf({ tlsCa, tlsCert, tlsKey }: ListArguments): ListAgentsOptions {
   if ([tlsCa, tlsCert, tlsKey].every((file) => file === undefined)) return {};
   return {
     tls: {
@@ -76,16 +179,17 @@ function tlsOf({ tlsCa, tlsCert, tlsKey }: AgentsOptions): ListAgentsOptions {
   };
 }
 
-function rowOf(agent: AgentView, now: number): readonly string[] {
-  const labels = Object.entries(agent.labels).map(([name, value]) => `${name}=${value}`);
+function rowOf(node: NodeView, agent: AgentView | undefined, now: number): readonly string[] {
+  const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
+  const since = agent?.startedAt ?? node.offSince;
   return [
-    agent.name,
-    agent.address,
+    node.name,
+    agent?.address ?? "-",
     labels.join(",") || "-",
-    agent.version,
-    agent.methods.join(","),
-    agent.running === undefined ? "?" : String(agent.running),
-    ageText(now - agent.startedAt.getTime()),
-    agent.leaving ? "leaving" : "open",
+    agent?.version ?? "-",
+    agent?.methods.join(",") ?? "-",
+    agent ? String(agent.running ?? "?") : "-",
+    since ? ageText(now - since.getTime()) : "-",
+    node.state === "off" && node.drain ? "off, drained" : node.state,
   ];
 }

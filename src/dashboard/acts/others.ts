@@ -4,14 +4,16 @@ import { type ActWorld, acted, type Deed, ifSeen, isGiven } from "./act.ts";
 
 type OnQueue = Extract<Act, { readonly queue: string; readonly settings?: unknown }>;
 type OnLimit = Extract<Act, { readonly limit: string }>;
+type OnAgent = Extract<Act, { readonly agent: string }>;
 type OnSchedule = Extract<Act, { readonly schedule: string }>;
 
 const SETTINGS = ["retry", "timeout", "retention", "order", "concurrency", "keep"];
 
-/** The actions on queues, limits and schedules. */
+/** The actions on queues, limits, agents and schedules. */
 export const OTHER_DEEDS: Readonly<
   Record<OnQueue["action"], Deed<OnQueue>> &
     Record<OnLimit["action"], Deed<OnLimit>> &
+    Record<OnAgent["action"], Deed<OnAgent>> &
     Record<OnSchedule["action"], Deed<OnSchedule>>
 > = {
   pause: onQueue("pause", ({ app, by }, { queue, reason, ...seen }) =>
@@ -39,6 +41,17 @@ export const OTHER_DEEDS: Readonly<
   resumeLimit: onLimit("pause", ({ app }, { limit, ...given }) =>
     app.limits.resume(limit, { ...ofKey(given), ...ifSeen(given) }),
   ),
+  drainAgent: {
+    right: "pause",
+    act: async ({ app, by }, { agent, reason }) => {
+      await app.agents.drain(agent, { ...(reason && { reason }), ...(by && { by }) });
+      return acted([agent]);
+    },
+  },
+  resumeAgent: {
+    right: "pause",
+    act: async ({ app }, { agent }) => acted((await app.agents.resume(agent)) ? [agent] : []),
+  },
   trigger: onSchedule(async ({ app }, { schedule }) => (await app.schedules.trigger(schedule)).id),
   pauseSchedule: onSchedule(async ({ app, by }, { schedule, reason, ...seen }) => {
     const note = { ...(reason && { reason }), ...(by && { by }), ...ifSeen(seen) };

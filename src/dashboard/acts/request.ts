@@ -26,6 +26,8 @@ const MEMBERS: Readonly<Record<Act["action"], readonly string[]>> = {
   setLimit: ["limit", "key", "number", "revision"],
   pauseLimit: ["limit", "key", "for", "reason", "revision"],
   resumeLimit: ["limit", "key", "revision"],
+  drainAgent: ["agent", "reason"],
+  resumeAgent: ["agent"],
   trigger: ["schedule"],
   pauseSchedule: ["schedule", "reason", "revision"],
   resumeSchedule: ["schedule", "revision"],

@@ -2,10 +2,12 @@
 import { counted } from "../../base/counted.ts";
 import { ageText } from "../../base/duration.ts";
 import { inLanes } from "../../base/lanes.ts";
+import { listNodes } from "../../broker/nodes.ts";
 import { mergeHeld } from "../../broker/why/why-queue.ts";
 import type { Concern } from "../../client/overview-answer.ts";
 import { checkBeat } from "../../doctor/beat.ts";
 import type { Finding } from "../../doctor/finding.ts";
+import { nodeFindings } from "../../doctor/nodes.ts";
 import { checkSpace } from "../../doctor/space.ts";
 import { countIn } from "../../store/range.ts";
 import { failedRange } from "../../task/keyspace.ts";
@@ -35,6 +37,7 @@ export async function concernsOf(
   const ofWork = isWorked ? await heldConcerns(world, queues) : [noWorkers(queues, now)];
   const findings = [
     ...(isWorked ? await checkBeat(store, () => now) : []),
+    ...nodeFindings(await listNodes(store)),
     // The store's history does not contain its size.
     ...(await checkSpace(app.store, now)),
   ];

@@ -1,5 +1,6 @@
 import { inLanes } from "../../base/lanes.ts";
 import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
+import { listNodes } from "../../broker/nodes.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
 import type { WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
@@ -42,6 +43,7 @@ export const WORKERS: View = {
       rows: rows as unknown as readonly WorkerRow[],
       lost: await inLanes(lost.slice(0, LOST_MAX), (each) => becameOf(store, each)),
       agents,
+      nodes: (await listNodes(store)) as unknown as NonNullable<WorkerList["nodes"]>,
       ...momentOf(world),
     } satisfies WorkerList;
   },

@@ -1,6 +1,7 @@
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import type { MethodDefinition } from "@grpc/proto-loader";
 import type { Clock } from "../../base/clock.ts";
+import type { LoopWorld } from "../../base/loop.ts";
 import type { TlsMaterial } from "../../base/tls-files.ts";
 import { createGrpcClient } from "./grpc-client.ts";
 import {
@@ -13,15 +14,27 @@ import {
 } from "./protocol.ts";
 
 const ANSWER_MS_MAX = 2_000;
-/** Agents accept pings at any interval. */
-const PING_MS = 10_000;
+
+/** The part of a gRPC client that a connection uses. */
+export type AgentClient = Pick<Client, "makeServerStreamRequest" | "makeUnaryRequest" | "close">;
+
+/** Creates the client for an address. The simulation has its own network. */
+export type Dial = (address: string, tls: TlsMaterial | undefined) => AgentClient;
+
+/** What callers of agents depend on. */
+export interface DialWorld extends LoopWorld {
+  readonly dial: Dial;
+}
+
+/** Creates a real client. */
+export const dialByGrpc: Dial = createGrpcClient;
 
 /** One connection to an agent, with a method for each of its gRPC calls. */
 export class AgentConnection implements Disposable {
-  readonly #client: Client;
+  readonly #client: AgentClient;
 
-  constructor(address: string, tls: TlsMaterial | undefined) {
-    this.#client = createGrpcClient(address, tls, PING_MS);
+  constructor(address: string, tls: TlsMaterial | undefined, dial: Dial = dialByGrpc) {
+    this.#client = dial(address, tls);
   }
 
   /** Calls a method; the stream reports its progress and its end. */

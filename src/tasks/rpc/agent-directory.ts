@@ -14,19 +14,31 @@
 import { type CancelTimer, systemClock } from "../../base/clock.ts";
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
 import { isEtaskError } from "../../base/errors.ts";
-import { type LoopWorld, runLoop } from "../../base/loop.ts";
+import { runLoop } from "../../base/loop.ts";
 import { systemRandom } from "../../base/random.ts";
+import { within } from "../../base/within.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
-import { type AgentChoice, agentIn, agentOfKey, followAgents } from "../../task/live-agents.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
+import {
+  type AgentChoice,
+  type AgentRecord,
+  agentIn,
+  agentOfKey,
+  followAgents,
+} from "../../task/live-agents.ts";
+import { type DialWorld, dialByGrpc } from "./agent-connection.ts";
 import { KnownAgent } from "./known-agent.ts";
 
 const LINGER_MS = 5_000;
+const LISTED_MS_MAX = 10_000;
+
+const REAL: DialWorld = { clock: systemClock, random: systemRandom, dial: dialByGrpc };
 
 const directories = new WeakMap<Store, AgentDirectory>();
 
 /** Finds live agents, and is shared by all callers of a store. */
 export class AgentDirectory {
-  readonly world: LoopWorld;
+  readonly world: DialWorld;
   readonly #store: Store;
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
@@ -35,16 +47,15 @@ export class AgentDirectory {
   #changed: Deferred<void> = createDeferred<void>();
   #cancelLinger: CancelTimer = () => {};
 
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, world: DialWorld) {
     this.#store = store;
     this.world = world;
   }
 
-  /** The directory of a store. */
-  static of(store: Store): AgentDirectory {
+  /** The directory of a store. The first caller's `world` counts. */
+  static of(store: Store, world: DialWorld = REAL): AgentDirectory {
     const known = directories.get(store);
     if (known) return known;
-    const world = { clock: systemClock, random: systemRandom };
     const directory = new AgentDirectory(store, world);
     directories.set(store, directory);
     return directory;
@@ -53,6 +64,23 @@ export class AgentDirectory {
   /** Whether the agents have been listed. */
   get known(): boolean {
     return this.#known;
+  }
+
+  /**
+   * Resolves when the agents have been listed.
+   *
+   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when that takes too long.
+   * @throws the reason of `signal` when that aborts first.
+   */
+  async listed(signal?: AbortSignal): Promise<void> {
+    const { clock } = this.world;
+    const until = clock.monotonic() + LISTED_MS_MAX;
+    while (!this.#known) {
+      signal?.throwIfAborted();
+      const ms = until - clock.monotonic();
+      if (ms <= 0) throw new StoreUnavailableError("The agents could not be listed in time.", "no");
+      await within(this.changed, { ms, clock, signals: signal ? [signal] : [] });
+    }
   }
 
   /** Follows the agents until the returned function is called. */
@@ -86,6 +114,27 @@ export class AgentDirectory {
   get(name: string): KnownAgent | undefined {
     const agent = this.#agents.get(name);
     return agent?.gone.aborted ? undefined : agent;
+  }
+
+  /**
+   * One life of an agent, even if it has no key; `undefined` if another life has the name. It
+   * counts as called until its `end`.
+   */
+  lifeOf(
+    name: string,
+    life: Pick<AgentRecord, "incarnation" | "address" | "tls">,
+  ): KnownAgent | undefined {
+    let agent: KnownAgent | undefined = this.#agents.get(name);
+    if (agent?.record.incarnation !== life.incarnation) {
+      if (this.get(name)) return undefined;
+      agent?.replace();
+      const record = { ...life, labels: {}, methods: [], ttlMs: 0, keeps: true };
+      agent = new KnownAgent(name, 0, record as unknown as AgentRecord, this.world);
+      agent.vanish();
+      this.#agents.set(name, agent);
+    }
+    agent.calls += 1;
+    return agent;
   }
 
   /** Resolves at the next change, or when the agents have been listed. */
@@ -148,7 +197,7 @@ export class AgentDirectory {
       return;
     }
     this.#agents.delete(name);
-    if (record) this.#agents.set(name, new KnownAgent(name, entry.modRevision, record));
+    if (record) this.#agents.set(name, new KnownAgent(name, entry.modRevision, record, this.world));
     known?.replace();
   }
 

@@ -28,7 +28,7 @@ export class AgentEnd {
   readonly #world: AgentEndWorld;
   readonly #request: CallRequest;
   readonly #withinMs: number;
-  readonly #by: number;
+  #by = 0;
 
   /**
    * @throws InvalidOptionsError for an invalid time, or for a call that may go to another agent
@@ -44,15 +44,19 @@ export class AgentEnd {
     }
     this.#world = world;
     this.#request = request;
-    this.#by = world.clock.now() + this.#withinMs;
   }
 
   /**
-   * Records the promise that the call will succeed. @throws what the store throws: then the agent
-   * must not be ended.
+   * Records the promise that the call will succeed, however long the store is away.
+   *
+   * @throws what the store throws when `signal` has aborted: then the agent must not be ended.
    */
-  async promise(result?: unknown): Promise<void> {
-    await this.#world.restarts()?.promise(this.#request, this.#by, result);
+  async promise(signal: AbortSignal): Promise<void> {
+    const promise = async () => {
+      this.#by = this.#world.clock.now() + this.#withinMs;
+      await this.#world.restarts()?.promise(this.#request, this.#by);
+    };
+    await untilAnswered(promise, this.#world, signal);
   }
 
   /**
@@ -64,7 +68,8 @@ export class AgentEnd {
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
     const { clock, stopping } = this.#world;
     // Without the result, the next life still knows that the method was called.
-    if (result !== undefined) await this.promise(result).catch(() => {});
+    const keep = async () => this.#world.restarts()?.promise(this.#request, this.#by, result);
+    if (result !== undefined) await untilAnswered(keep, this.#world, stopping).catch(() => {});
     await untilOver({ ms: this.#withinMs, clock, signals: [stopping, signal] });
     if (stopping.aborted) return;
     signal.throwIfAborted();

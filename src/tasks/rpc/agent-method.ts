@@ -13,6 +13,11 @@ export interface AgentCall {
   /** The number of the task's attempt, from 1. */
   readonly attempt: number;
   /**
+   * How often a method has begun for the task, including this time. More than 1 also after a stop
+   * of the agent, which uses up no attempt: some of the work may be done already.
+   */
+  readonly begun: number;
+  /**
    * Grows with each attempt of the task. The agent refuses an older attempt once it has seen a
    * newer one, and systems behind it can do the same.
    */
@@ -43,8 +48,10 @@ export interface AgentCall {
    * to 1 day, default 10 min), the task fails with `AGENT_NOT_BACK`. If the method throws and the
    * agent survives, the task fails as usual.
    *
+   * From then on the agent accepts no other call. While the store is away, this waits for it.
+   *
    * @throws InvalidOptionsError for another time, and for tasks that choose their agent by labels.
-   * @throws what the store throws: then the method must not go on.
+   * @throws the store's error if the call must stop first, or for good: then the method must not go on.
    */
   endsAgent(options?: { readonly within?: Duration }): Promise<void>;
 }

@@ -12,7 +12,7 @@ import {
   resolveIdleOptions,
 } from "../../host/room/idle-room.ts";
 import type { Store } from "../../store/store.ts";
-import { requireTaskName } from "../../task/names.ts";
+import { requireLabels, requireTaskName } from "../../task/names.ts";
 import type { AgentMethod } from "./agent-method.ts";
 
 /** The TLS files of an agent, all in PEM. */
@@ -96,8 +96,6 @@ const OPTIONS = [
   ...["store", "name", "labels", "methods", "address", "advertise", "tls", "insecure"],
   ...["leaseTtl", "callsMax", "callerGrace", "idle", "drain", "clock", "random"],
 ];
-const LABELS_MAX = 64;
-const LABEL_LENGTH_MAX = 100;
 const METHODS_MAX = 1_000;
 const DRAIN_MS_MAX = 3_600_000;
 
@@ -134,24 +132,6 @@ export function resolveAgentOptions(given: AgentOptions): ResolvedAgentOptions {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is from 0 to 1 h. */
 export function drainMsOf(drain: Duration): number {
   return durationMs("drain", drain, 0, DRAIN_MS_MAX);
-}
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option` unless they are valid labels. */
-export function requireLabels(option: string, labels: unknown): Readonly<Record<string, string>> {
-  if (labels === null || typeof labels !== "object" || Array.isArray(labels)) {
-    throw new InvalidOptionsError(
-      `${option} must be an object such as { zone: "b" }; got ${shown(labels)}.`,
-    );
-  }
-  const entries = Object.entries(labels);
-  if (entries.length > LABELS_MAX) {
-    throw new InvalidOptionsError(`${option} has ${entries.length} of at most ${LABELS_MAX}.`);
-  }
-  for (const [name, value] of entries) {
-    requireTaskName(name, `a name in ${option}`);
-    requireText(`${option}.${name}`, value, LABEL_LENGTH_MAX);
-  }
-  return { ...labels };
 }
 
 /**

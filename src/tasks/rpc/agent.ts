@@ -8,21 +8,12 @@
  * serves again, as another life, when the name is free.
  *
  * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
- * the rest is told to stop, and abandoned after {@link OBEY_MS}; the presence is removed; the
- * server closes. If the process dies at any step, its lease expires.
+ * the rest is told to stop, and abandoned after {@link OBEY_MS}; the results that no worker has
+ * confirmed are stored; the presence is removed; the server closes. If the process dies at any step, its lease expires.
  */
-
-import {
-  Server,
-  type ServerUnaryCall,
-  type ServiceDefinition,
-  type sendUnaryData,
-} from "@grpc/grpc-js";
-import { aborted } from "../../base/aborted.ts";
-import { addressText } from "../../base/address-text.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { hostname } from "node:os";
+import { aborted, onAbort } from "../../base/aborted.ts";
 import type { Duration } from "../../base/duration.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events.ts";
 import { leaveAtSignals } from "../../base/leave-at-signals.ts";
 import { runLoop } from "../../base/loop.ts";
@@ -36,23 +27,20 @@ import { openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
 import { waitingFor } from "../../task/live-agents.ts";
 import { ensureSchema } from "../../task/meta.ts";
-import { agentCredentials } from "./agent-certificates.ts";
+import { enrolNode, followDrain, isDrained } from "../../task/nodes.ts";
+import { type Dial, dialByGrpc } from "./agent-connection.ts";
 import {
   type AgentOptions,
   drainMsOf,
   type ResolvedAgentOptions,
   resolveAgentOptions,
 } from "./agent-options.ts";
+import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
+import { CallBook } from "./call-book.ts";
 import { CallDesk } from "./call-desk.ts";
-import type { CallStream } from "./outbox.ts";
+import { CallLine } from "./call-line.ts";
 import { type AgentPresence, newIncarnation, register } from "./presence.ts";
-import {
-  AGENT_SERVICE,
-  type CancelRequest,
-  type HealthResponse,
-  MESSAGE_BYTES_MAX,
-  PROTOCOL,
-} from "./protocol.ts";
+import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { RoomTeller } from "./room-teller.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
@@ -60,64 +48,86 @@ import { isTaskWanted } from "./task-wanted.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const OBEY_MS = 5_000;
-const CLOSE_MS = 1_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
+/** How often the watch of the drain begins anew, because it may have fallen silent. */
+const LOOK_MS = 30_000;
 
 /** A running agent, created by {@link serveAgent}. */
 export class Agent implements AsyncDisposable {
   readonly name: string;
-  /** The address for workers, as `host:port`. */
-  readonly address: string;
   readonly #options: ResolvedAgentOptions;
   readonly #store: Store;
-  readonly #server: Server;
+  readonly #dial: Dial;
   readonly #desk: CallDesk;
-  readonly #teller: RoomTeller;
-  readonly #stop: AbortController;
+  readonly #line: CallLine;
+  readonly #book: CallBook;
+  readonly #idleRoom: IdleRoom;
   readonly #standstill: Standstill;
-  readonly #open: (incarnation: string) => Promise<void>;
-  readonly #lives: Promise<unknown>;
-  readonly #forgetSignals: () => void;
-  #presence: AgentPresence;
+  readonly #teller = new RoomTeller();
+  readonly #stop = new AbortController();
+  readonly #giveUp = new AbortController();
+  #server: AgentServer | undefined;
+  #presence: AgentPresence | undefined;
+  #restarts: Restarts | undefined;
+  /** Its role in the store lets it record calls. */
+  #records = false;
+  #lives: Promise<unknown> | undefined;
+  #forgetSignals = () => {};
   #stopped: Promise<void> | undefined;
 
   /** @internal Use {@link serveAgent}. */
-  constructor(
-    options: ResolvedAgentOptions,
-    parts: {
-      store: Store;
-      server: Server;
-      desk: CallDesk;
-      address: string;
-      presence: AgentPresence;
-      teller: RoomTeller;
-      idleRoom: IdleRoom;
-      standstill: Standstill;
-      stop: AbortController;
-      open: (incarnation: string) => Promise<void>;
-    },
-  ) {
-    this.name = options.name;
-    this.address = parts.address;
+  constructor(options: ResolvedAgentOptions, store: Store, dial: Dial) {
+    const { name, clock, random, methods, callsMax, callerGraceMs: graceMs } = options;
+    this.name = name;
     this.#options = options;
-    this.#store = parts.store;
-    this.#server = parts.server;
-    this.#desk = parts.desk;
-    this.#presence = parts.presence;
-    this.#teller = parts.teller;
-    this.#stop = parts.stop;
-    this.#standstill = parts.standstill;
-    this.#open = parts.open;
-    const say = (what: Parameters<AgentPresence["say"]>[0]) => this.#presence.say(what);
-    const waits = () => waitingFor(this.#store, this.name);
-    const stop = this.#stop.signal;
+    this.#store = store;
+    this.#dial = dial;
+    this.#standstill = new Standstill(clock);
+    this.#line = new CallLine(store, name, clock);
+    const [address, giveUp] = [() => this.address, this.#giveUp.signal];
+    this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
+    this.#idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
+      this.#desk.preempt();
+      this.#teller.tell();
+    });
+    this.#desk = new CallDesk({
+      ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
+      ...{ line: this.#line, book: this.#book, idleRoom: this.#idleRoom },
+      restarts: () => this.#restarts,
+      isWanted: ({ task }) => isTaskWanted(store, task),
+      wasAway: () => this.#standstill.lately,
+      refused: () => this.#teller.tell(),
+      freed: () => this.#teller.freed(),
+    });
+  }
+
+  /** @internal Listens and registers. If that fails, the agent has stopped. */
+  async start(listen: Listen): Promise<this> {
+    const [options, desk, stop] = [this.#options, this.#desk, this.#stop.signal];
+    try {
+      this.#server = await listen(handlersOf(desk), options, stop);
+      await ensureSchema(this.#store, options.clock);
+      await this.#register(newIncarnation(options.random));
+    } catch (error) {
+      await this.stop().catch(() => {});
+      throw error;
+    }
+    const say = async (what: Parameters<AgentPresence["say"]>[0]) => this.#presence?.say(what);
+    const waits = async () => waitingFor(this.#store, await this.#line.read());
     this.#lives = Promise.all([
       this.#live(),
-      parts.teller.run({ places: parts.desk, say, waits }, options, stop),
-      parts.idleRoom.run(stop),
+      runLoop("drain", options, stop, () => this.#followDrain()),
+      this.#teller.run({ places: desk, say, waits }, options, stop),
+      this.#idleRoom.run(stop),
     ]);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
+    return this;
+  }
+
+  /** The address for workers, as `host:port`. */
+  get address(): string {
+    return this.#server?.address ?? "";
   }
 
   /** Number of calls whose handler has not ended. */
@@ -163,33 +173,78 @@ export class Agent implements AsyncDisposable {
   }
 
   async #live(): Promise<void> {
-    const { clock, random } = this.#options;
-    const world = { clock, random };
     const stop = this.#stop.signal;
-    this.#opened();
     while (!stop.aborted) {
-      const { lost } = this.#presence.session;
+      const { lost } = (this.#presence as AgentPresence).session;
       await aborted(AbortSignal.any([lost, stop]));
       if (!lost.aborted) return;
       publish("etask:agent:lease-lost", { agent: this.name, running: this.running });
-      await runLoop("agent", world, stop, async () => {
-        const { incarnation } = this.#desk;
-        try {
-          const named = [this.#store, this.#options, this.address, incarnation] as const;
-          this.#presence = await register(...named, this.#open);
-        } catch (error) {
+      await runLoop("agent", this.#options, stop, () =>
+        this.#register(this.#desk.incarnation).catch((error: unknown) => {
           if (error instanceof AgentNameTakenError) this.#replaced(error);
           throw error;
-        }
-        this.#opened();
-      });
+        }),
+      );
     }
   }
 
-  #opened(): void {
-    const { incarnation } = this.#presence;
-    this.#teller.renewed();
-    publish("etask:agent:registered", { agent: this.name, incarnation, address: this.address });
+  async #register(incarnation: string): Promise<void> {
+    const { name: agent, address } = this;
+    let free = 0;
+    const open = async () => {
+      await this.#open(incarnation);
+      free = this.#desk.free === 0 ? 0 : this.#desk.callsMax;
+      return { free, ...(this.#records && { records: true as const }) };
+    };
+    const life = { address, incarnation, dial: this.#dial };
+    this.#presence = await register(this.#store, this.#options, life, open);
+    this.#teller.renewed(free);
+    this.#teller.freed();
+    publish("etask:agent:registered", { agent, incarnation, address });
+  }
+
+  /** Reads the store only now, because an earlier life could write there while it had the name. */
+  async #open(incarnation: string): Promise<void> {
+    const [store, desk, { name, labels, clock }] = [this.#store, this.#desk, this.#options];
+    this.#records = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
+    if (desk.open) return;
+    desk.isDrained = this.#records && (await isDrained(store, name));
+    this.#restarts = await Restarts.read(store, name);
+    this.#restarts.forgetEnded(clock, this.#stop.signal);
+    await this.#line.read();
+    desk.incarnation = incarnation;
+    desk.open = !this.#stop.signal.aborted;
+  }
+
+  async #followDrain(): Promise<void> {
+    const [desk, stop] = [this.#desk, this.#stop.signal];
+    const tell = (drained: boolean) => {
+      const hasChanged = drained !== desk.isDrained;
+      desk.isDrained = drained;
+      if (hasChanged) this.#teller.tell();
+      if (hasChanged || drained) void this.#sayDrained();
+    };
+    while (!stop.aborted) {
+      const round = new AbortController();
+      const forget = [
+        onAbort(stop, () => round.abort()),
+        this.#options.clock.after(LOOK_MS, () => round.abort()),
+      ];
+      try {
+        if (this.#records) await followDrain(this.#store, this.name, tell, round.signal);
+        else await aborted(round.signal);
+      } finally {
+        for (const each of forget) each();
+      }
+      if (this.#records && !stop.aborted) await this.#book.audit(desk.incarnation);
+    }
+  }
+
+  /** Publishes whether the node is drained, once it has no calls. The next round repeats it. */
+  async #sayDrained(): Promise<void> {
+    const desk = this.#desk;
+    if (desk.isDrained) await desk.idle();
+    await this.#presence?.say({ drained: desk.isDrained || undefined }).catch(() => {});
   }
 
   /** Another agent has taken the name, and the tasks with it. */
@@ -206,8 +261,9 @@ export class Agent implements AsyncDisposable {
     this.#stop.abort();
     this.#desk.open = false;
     await this.#lives;
+    const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
-      const left = this.#presence.say({ leaving: true }).catch(() => {});
+      const left = (this.#presence as AgentPresence).say({ leaving: true }).catch(() => {});
       await within(left, { ms: LEAVE_MS, clock });
       await within(this.#desk.idle(), { ms: drainMs, clock });
     }
@@ -215,15 +271,14 @@ export class Agent implements AsyncDisposable {
     this.#desk.abortAll("stopping");
     await within(this.#desk.idle(), { ms: OBEY_MS, clock });
     this.#desk.refuseAll();
-    await this.#presence.session.close();
-    const closed = createDeferred<void>();
-    this.#server.tryShutdown(() => closed.resolve());
-    await within(closed.promise, { ms: CLOSE_MS, clock });
-    this.#server.forceShutdown();
+    await within(this.#book.flush(), { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
+    this.#giveUp.abort();
+    await this.#presence?.session.close();
+    await this.#server?.close();
     if (typeof this.#options.store === "string") await this.#store.close();
     this.#standstill.stop();
     this.#forgetSignals();
-    publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
+    if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
   }
 }
 
@@ -248,96 +303,18 @@ export class Agent implements AsyncDisposable {
  */
 export async function serveAgent(given: AgentOptions): Promise<Agent> {
   const options = resolveAgentOptions(given);
-  const { clock, random, methods, callsMax, callerGraceMs } = options;
-  const [teller, standstill] = [new RoomTeller(), new Standstill(clock)];
-  const stop = new AbortController();
-  const idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
-    desk.preempt();
-    teller.tell();
-  });
-  let store: Store | undefined;
-  let restarts: Restarts | undefined;
-  const desk = new CallDesk({
-    ...{ methods, callsMax, clock, random, graceMs: callerGraceMs, stopping: stop.signal },
-    restarts: () => restarts,
-    isWanted: async ({ task }) => store === undefined || isTaskWanted(store, task),
-    wasAway: () => standstill.lately,
-    idleRoom,
-    refused: () => teller.tell(),
-    freed: () => teller.freed(),
-  });
-  const server = createServer(desk);
-  const address = await listen(server, options, stop.signal);
-  const open = async (incarnation: string) => {
-    if (desk.open) return;
-    // Read only now, because an earlier life could write there as long as it had the name.
-    restarts = await Restarts.read(store as Store, options.name);
-    restarts.forgetEnded(clock, stop.signal);
-    desk.incarnation = incarnation;
-    desk.open = !stop.signal.aborted;
+  const { store: named, clock, random } = options;
+  const store = typeof named === "string" ? await openStore(named, { clock, random }) : named;
+  return new Agent(options, store, dialByGrpc).start(listenByGrpc);
+}
+
+function handlersOf(desk: CallDesk): AgentHandlers {
+  return {
+    call: (stream) => desk.admit(stream),
+    cancel: (request) => ({ found: desk.cancel(request) }),
+    health: () => {
+      const { incarnation, open: serving, running } = desk;
+      return { protocol: PROTOCOL, incarnation, serving, running, version: VERSION };
+    },
   };
-  let opened: Store | undefined;
-  try {
-    const { store: named } = options;
-    if (typeof named === "string") opened = await openStore(named, { clock, random });
-    store = opened ?? (named as Store);
-    await ensureSchema(store, clock);
-    const presence = await register(store, options, address, newIncarnation(random), open);
-    const parts = { store, server, desk, address, presence, teller, idleRoom, standstill, stop };
-    return new Agent(options, { ...parts, open });
-  } catch (error) {
-    stop.abort();
-    standstill.stop();
-    server.forceShutdown();
-    await opened?.close().catch(() => {});
-    throw error;
-  }
-}
-
-function createServer(desk: CallDesk): Server {
-  const server = new Server({
-    "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
-    // Detects a worker that disappeared without closing its connection.
-    "grpc.keepalive_time_ms": 10_000,
-    "grpc.keepalive_timeout_ms": 20_000,
-  });
-  server.addService(AGENT_SERVICE as unknown as ServiceDefinition, {
-    Call: (stream: CallStream) => desk.admit(stream),
-    Cancel: (
-      { request }: ServerUnaryCall<CancelRequest, { found: boolean }>,
-      answer: sendUnaryData<{ found: boolean }>,
-    ) => answer(null, { found: desk.cancel(request) }),
-    Health: (
-      _call: ServerUnaryCall<object, HealthResponse>,
-      answer: sendUnaryData<HealthResponse>,
-    ) =>
-      answer(null, {
-        protocol: PROTOCOL,
-        incarnation: desk.incarnation,
-        serving: desk.open,
-        running: desk.running,
-        version: VERSION,
-      }),
-  });
-  return server;
-}
-
-/** Listens, and returns the address for callers. */
-async function listen(
-  server: Server,
-  options: ResolvedAgentOptions,
-  stop: AbortSignal,
-): Promise<string> {
-  const credentials = agentCredentials(options.tls, options.clock, stop);
-  const bound = createDeferred<number>();
-  const at = addressText(options.listen);
-  server.bindAsync(at, credentials, (error, port) => {
-    if (error === null) bound.resolve(port);
-    else {
-      const text = `address must be one to listen on; ${at} is not: ${error.message}`;
-      bound.reject(new InvalidOptionsError(text, { cause: error }));
-    }
-  });
-  const port = await bound.promise;
-  return addressText({ host: options.advertise.host, port: options.advertise.port ?? port });
 }

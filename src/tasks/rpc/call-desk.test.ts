@@ -43,6 +43,13 @@ function deskOf(x: AgentMethod, clock: VirtualClock, more: Partial<CallDeskOptio
     ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
     wasAway: () => false,
     idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
+    line: { admits: async () => true, refused: () => {} },
+    book: {
+      accept: async () => true,
+      ended: () => {},
+      flush: async () => {},
+      isWriting: () => false,
+    },
     refused: () => {},
     freed: () => {},
     random: createSeededRandom(1),

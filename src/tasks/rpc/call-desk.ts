@@ -20,13 +20,17 @@
  * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
  * one could be back first.
  *
+ * A call that has a place still needs its turn (`call-line.ts`) and, if its caller asks for that,
+ * its record (`call-book.ts`). A node that is drained or has announced its end has no places.
+ *
  * After an agent was frozen, it finds calls that arrived meanwhile, while later messages about them
- * are still on their way. So for a moment it asks the store before it starts a handler.
+ * are still on their way. So for a moment it asks the store before it starts a call that is not
+ * recorded.
  *
  * Nothing outlives the process: a restarted agent remembers no fences. There the incarnation helps,
  * which every call contains: a call for the agent's former life is refused. What remains is a
- * worker that has lost its task without knowing it, and hears of the agent's new life first; the
- * store then refuses its result.
+ * call without a record from a worker that has lost its task without knowing it, and hears of the
+ * agent's new life first; the store then refuses its result.
  *
  * If the agent dies, its calls die with it.
  */
@@ -37,6 +41,8 @@ import { within } from "../../base/within.ts";
 import type { IdleRoom } from "../../host/room/idle-room.ts";
 import type { RoomRecord } from "../../task/live-agents.ts";
 import type { AgentMethod } from "./agent-method.ts";
+import type { CallBook } from "./call-book.ts";
+import type { CallLine } from "./call-line.ts";
 import { EndedCalls } from "./ended-calls.ts";
 import { FenceBook } from "./fence-book.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
@@ -58,7 +64,9 @@ export interface CallDeskOptions extends KeepOptions {
   readonly wasAway: () => boolean;
   /** The node's room for idle calls. */
   readonly idleRoom: IdleRoom;
-  /** Called when a call was refused for lack of room. */
+  readonly line: Pick<CallLine, "admits" | "refused">;
+  readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
+  /** Called when a call was refused or stopped, and waits for room. */
   readonly refused: () => void;
   /** Called when a call has ended. */
   readonly freed: () => void;
@@ -70,6 +78,8 @@ export class CallDesk {
   incarnation = "";
   /** Whether calls are accepted. */
   open = false;
+  /** The node is to get no new calls. */
+  isDrained = false;
   readonly #with: CallDeskOptions;
   readonly #fences = new FenceBook(TASKS_REMEMBERED);
   /** By task, the call whose handler is running. */
@@ -77,6 +87,8 @@ export class CallDesk {
   /** By task, the call that waits for the end of the running one. */
   readonly #waiting = new Map<string, ServedCall>();
   readonly #ended: EndedCalls;
+  /** The running calls that end the agent. */
+  readonly #ending = new Set<ServedCall>();
   #idle: Deferred<void> | undefined;
 
   constructor(options: CallDeskOptions) {
@@ -91,7 +103,13 @@ export class CallDesk {
 
   /** Number of calls that can be accepted besides those under way. */
   get free(): number {
+    if (this.#whyShut) return 0;
     return Math.max(0, this.callsMax - this.#running.size - this.#waiting.size);
+  }
+
+  get #whyShut(): string | undefined {
+    if (this.isDrained) return "The node is drained.";
+    return this.#ending.size > 0 ? "The agent has announced its end." : undefined;
   }
 
   /** Most concurrent calls. */
@@ -127,15 +145,27 @@ export class CallDesk {
     if (isNewest && known?.isFor(request)) {
       this.#fences.note(task, fence);
       known.takeOver(stream);
+      // Its record may be that of an earlier attempt, or it may have none.
+      if (known.isRecorded && known === this.#running.get(task) && !known.outcome) {
+        void this.#with.book.accept(request, this.incarnation);
+      }
       return;
     }
     const claim = this.open ? this.#claim(request) : GONE;
     if (claim) {
-      refuse(stream, claim);
+      // Its caller may take a refusal to mean that the record of an earlier call has no end.
+      const { book } = this.#with;
+      if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, claim));
+      else refuse(stream, claim);
       return;
     }
     const older = this.#before(request);
-    const call = new ServedCall(stream, this.#with, older !== undefined);
+    const announced = () => this.#ending.add(call);
+    const call: ServedCall = new ServedCall(
+      stream,
+      { ...this.#with, announced },
+      older !== undefined,
+    );
     if (older) {
       this.#waiting.set(task, call);
       if (older.request.task === task) {
@@ -163,7 +193,10 @@ export class CallDesk {
 
   /** Tells all callers that the agent is gone, whether or not its handlers have ended. */
   refuseAll(): void {
-    for (const call of this.#calls()) call.refuse(GONE);
+    for (const call of this.#calls()) {
+      call.refuse(GONE);
+      if (!call.endsAgent) this.#with.book.ended(call.request.task, { is: "stopped" }, false);
+    }
   }
 
   /** Resolves when there are no more calls. */
@@ -203,14 +236,12 @@ export class CallDesk {
     const newest = waiting ?? running;
     if (fence < Math.max(this.#fences.highest(task), newest?.request.fence ?? 0)) return STALE;
     if (newest?.request.fence === fence) return busy("The agent serves this attempt already.");
-    if (this.free === 0 && !this.#before(request)) {
-      this.#with.refused();
-      return busy(`The agent serves ${this.#with.callsMax} calls, which is its limit.`);
-    }
-    if (idle && !this.room.idle) {
-      this.#with.refused();
-      return busy("The agent has no room for idle tasks.");
-    }
+    const full = `The agent serves ${this.#with.callsMax} calls, which is its limit.`;
+    const lack =
+      this.#whyShut ??
+      (this.free === 0 && !this.#before(request) ? full : undefined) ??
+      (idle && !this.room.idle ? "The agent has no room for idle tasks." : undefined);
+    if (lack) return this.#refused(request, lack);
     this.#fences.note(task, fence);
     this.#ended.remove(task);
     if (waiting) {
@@ -219,6 +250,12 @@ export class CallDesk {
       waiting.abort("superseded");
     }
     return undefined;
+  }
+
+  #refused(request: CallRequest, why: string): Refusal {
+    this.#with.line.refused(request);
+    this.#with.refused();
+    return busy(why);
   }
 
   /**
@@ -244,8 +281,7 @@ export class CallDesk {
     if (this.#waiting.get(task) === call) {
       this.#waiting.delete(task);
       if (outcome === "late") {
-        call.drop(busy("An earlier call has not ended at the agent."));
-        this.#with.refused();
+        call.drop(this.#refused(call.request, "An earlier call has not ended at the agent."));
       }
       // Only reports that the call was not started.
       else if (call.signal.aborted) await call.run(this.#methodOf(call));
@@ -255,14 +291,18 @@ export class CallDesk {
   }
 
   async #run(call: ServedCall): Promise<void> {
-    const { task } = call.request;
+    const { task, idle } = call.request;
+    const { book, restarts, idleRoom } = this.#with;
     this.#running.set(task, call);
-    const ended = call.request.idle ? this.#with.idleRoom.work.begin() : () => {};
-    if (this.#with.wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
-    const { restarts } = this.#with;
+    const ended = idle ? idleRoom.work.begin() : () => {};
+    const lack = await this.#whyNot(call);
     const before = restarts()?.resultOf(call.request);
-    await call.run(before ? () => before.result : this.#methodOf(call));
+    if (lack) call.drop(this.#refused(call.request, lack));
+    else await call.run(before ? () => before.result : this.#methodOf(call));
     ended();
+    if (call.outcome) book.ended(task, call.outcome, call.isSent);
+    if (call.outcome?.is === "stopped") this.#with.refused();
+    this.#ending.delete(call);
     // The task's next call may have taken over already.
     if (this.#running.get(task) === call) this.#running.delete(task);
     const { bytes } = call;
@@ -270,6 +310,21 @@ export class CallDesk {
       this.#ended.add(task, call, bytes);
     }
     this.#settle();
+  }
+
+  /** Why the method of a call that has a place must not begin. */
+  async #whyNot(call: ServedCall): Promise<string | undefined> {
+    const { line, book, wasAway } = this.#with;
+    if (!(await line.admits(call.request, () => this.free))) return "An earlier task waits.";
+    if (call.hasExpired) return "The task has expired.";
+    if (!call.isRecorded) {
+      if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
+      return undefined;
+    }
+    const isAccepted = !this.#whyShut && (await book.accept(call.request, this.incarnation));
+    if (!isAccepted) return this.#whyShut ?? "The store did not let the agent accept the call.";
+    await call.accept();
+    return undefined;
   }
 
   /** Assumes yes if the store does not answer in time. */

@@ -1,14 +1,9 @@
 import { firstFew } from "../../base/first-few.ts";
-import { within } from "../../base/within.ts";
-import { StoreUnavailableError } from "../../store/store-errors.ts";
-import type { AgentChoice } from "../../task/live-agents.ts";
-import type { AttemptFacts, TaskContext } from "../../task/task-kind.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
+import type { CallOptions } from "./agent-link.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { AgentMethodUnknownError, AgentProtocolError } from "./rpc-errors.ts";
-
-const LISTED_MS_MAX = 10_000;
 
 /**
  * Chooses the live agent to call; `undefined` if there is none. Of several, it is the one with the
@@ -18,26 +13,13 @@ const LISTED_MS_MAX = 10_000;
  * `end` when it is over.
  *
  * @throws AgentMethodUnknownError, AgentProtocolError when there are agents, but none that can.
- * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the agents cannot be listed.
- * @throws the reason of `context.signal` when that aborts before they are.
+ * @throws what {@link AgentDirectory.listed} throws.
  */
-export async function chooseAgent(
-  directory: AgentDirectory,
-  choice: AgentChoice,
-  method: string,
-  context: Pick<TaskContext<never>, "signal">,
-): Promise<KnownAgent | undefined> {
-  const { signal } = context;
-  const { clock } = directory.world;
-  const until = clock.monotonic() + LISTED_MS_MAX;
-  while (!directory.known) {
-    signal.throwIfAborted();
-    const ms = until - clock.monotonic();
-    if (ms <= 0) throw new StoreUnavailableError("The agents could not be listed in time.", "no");
-    await within(directory.changed, { ms, clock, signals: [signal] });
-  }
+export async function chooseAgent(options: CallOptions): Promise<KnownAgent | undefined> {
+  const { directory, choice, method, context } = options;
+  if (!directory.known) await directory.listed(context.signal);
   const open = directory.find(choice).filter((agent) => agent.open);
-  return open.length === 0 ? undefined : reserve(able(open, method), directory, isIdle(context));
+  return open.length === 0 ? undefined : reserve(able(open, method), directory, context.idle);
 }
 
 function able(agents: readonly KnownAgent[], method: string): readonly KnownAgent[] {
@@ -57,17 +39,12 @@ function able(agents: readonly KnownAgent[], method: string): readonly KnownAgen
   );
 }
 
-/** Whether the task should only run where there is nothing better to do. */
-export function isIdle(context: object): boolean {
-  return (context as Partial<AttemptFacts>).idle === true;
-}
-
 function reserve(
   agents: readonly KnownAgent[],
   { world }: AgentDirectory,
-  idle: boolean,
+  idle: boolean | undefined,
 ): KnownAgent {
-  const trusted = agents.filter((each) => each.trust === "trusted" && each.hasRoom(idle));
+  const trusted = agents.filter((each) => each.isReady(idle));
   const eligible = trusted.length > 0 ? trusted : agents;
   const least = Math.min(...eligible.map(({ calls }) => calls));
   const candidates = eligible.filter(({ calls }) => calls === least);

@@ -2,12 +2,15 @@ import { type ClientReadableStream, Metadata, type ServiceError, status } from "
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import type { TaskContext } from "../../task/task-kind.ts";
+import type { CallOptions, LinkEvents } from "./agent-link.ts";
 import { errorOf } from "./failure-message.ts";
 import { type CallEvent, decodeValue } from "./protocol.ts";
 import { AgentProtocolError } from "./rpc-errors.ts";
 
 /** An agent that was reached accepts or refuses a call immediately. */
 const ACCEPT_MS_MAX = 20_000;
+/** The same for a call that is recorded, which can be withdrawn safely. */
+const RECORDED_MS_MAX = 5_000;
 /** After the result only the end of the stream is left. */
 const END_MS_MAX = 5_000;
 
@@ -23,35 +26,32 @@ export class ClientCall {
   readonly #context: TaskContext<never>;
   readonly #ending = createDeferred<CallEnd>();
   readonly #clock: Clock;
-  readonly #onAccepted: () => void;
+  readonly #events: LinkEvents;
   readonly #cancelLate: CancelTimer;
   #settled = false;
   #closed = false;
-  #accepted = false;
+  #hasBegun = false;
   #waits = false;
   #endsAgent = false;
 
-  /** Calls `accepted` when the agent has accepted the call. */
   constructor(
     stream: ClientReadableStream<CallEvent>,
-    context: TaskContext<never>,
+    { context, isRecorded }: CallOptions,
     clock: Clock,
-    accepted: () => void,
+    events: LinkEvents,
   ) {
     this.#stream = stream;
     this.#context = context;
     this.#clock = clock;
-    this.#onAccepted = accepted;
+    this.#events = events;
     stream.on("data", (event: CallEvent) => this.#take(event));
     stream.on("status", () => {
       this.#closed = true;
     });
     stream.on("error", (error: ServiceError) => this.#end({ kind: "status", error }));
     stream.on("end", () => this.#lost("The stream ended without a result."));
-    this.#cancelLate = clock.after(ACCEPT_MS_MAX, () => {
-      this.#lost(`The call was not accepted within ${ACCEPT_MS_MAX} ms.`);
-      this.cancel();
-    });
+    const ms = isRecorded ? RECORDED_MS_MAX : ACCEPT_MS_MAX;
+    this.#cancelLate = clock.after(ms, () => this.break(`The call was not accepted in ${ms} ms.`));
   }
 
   /** Resolves when the call has ended; never rejects. */
@@ -59,9 +59,9 @@ export class ClientCall {
     return this.#ending.promise;
   }
 
-  /** Whether the agent has accepted the call. */
-  get accepted(): boolean {
-    return this.#accepted;
+  /** Whether the agent has said that the method runs, or has run. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
   }
 
   /** Whether the call waits there for the end of an older attempt, as far as is known. */
@@ -72,6 +72,12 @@ export class ClientCall {
   /** Whether the method has announced that it ends the agent. */
   get endsAgent(): boolean {
     return this.#endsAgent;
+  }
+
+  /** Ends the call as if its connection had broken. */
+  break(details: string): void {
+    this.#lost(details);
+    this.cancel();
   }
 
   /** Cancels the call; the agent notices. */
@@ -93,12 +99,14 @@ export class ClientCall {
 
   #take(event: CallEvent): void {
     this.#cancelLate();
-    if (!this.#accepted) this.#onAccepted();
-    this.#accepted = true;
+    if (this.#settled) return;
     if (event.event === "accepted") {
       this.#waits = event.accepted.waits === true;
       this.#endsAgent = event.accepted.endsAgent === true;
     } else if (event.event !== "failure") this.#waits = false;
+    if (!this.#hasBegun && !this.#waits) this.#events.begun();
+    this.#hasBegun ||= !this.#waits;
+    if (this.#endsAgent) this.#events.endsAgent();
     try {
       this.#tell(event);
     } catch (cause) {

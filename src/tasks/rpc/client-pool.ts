@@ -4,8 +4,6 @@ import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
 import { createGrpcClient, FILES_MS } from "./grpc-client.ts";
 
 const IDLE_MS = 30_000;
-/** By default, gRPC servers close a connection after several pings less than 5 min apart. */
-const PING_MS = 330_000;
 
 interface Pooled {
   readonly client: Client;
@@ -44,7 +42,7 @@ export class ClientPool {
       known?.material === material && known
         ? known
         : {
-            client: createGrpcClient(address, material, PING_MS),
+            client: createGrpcClient(address, material),
             material,
             users: 0,
             cancelIdle: () => {},

@@ -10,6 +10,8 @@ import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
 export const FILES_MS = 1_000;
 
 const CHANNEL_OPTIONS: ChannelOptions = {
+  // By default, servers close a connection that is pinged more often than every 5 minutes.
+  "grpc.keepalive_time_ms": 330_000,
   // Long, because a method that blocks its event loop answers no pings although it lives.
   "grpc.keepalive_timeout_ms": 20_000,
   "grpc.keepalive_permit_without_calls": 0,
@@ -24,22 +26,14 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   "grpc.enable_http_proxy": 0,
 };
 
-/**
- * A client that connects with its first call. While a call is under way it sends a ping every
- * `pingMs`, which detects half-open connections.
- */
-export function createGrpcClient(
-  address: string,
-  tls: TlsMaterial | undefined,
-  pingMs: number,
-): Client {
-  const options = { ...CHANNEL_OPTIONS, "grpc.keepalive_time_ms": pingMs };
-  if (tls === undefined) return new Client(address, credentials.createInsecure(), options);
+/** A client that connects with its first call. Its pings detect half-open connections. */
+export function createGrpcClient(address: string, tls: TlsMaterial | undefined): Client {
+  if (tls === undefined) return new Client(address, credentials.createInsecure(), CHANNEL_OPTIONS);
   const { ca = null, key = null, cert = null } = tls;
   const { name, verify } = tlsNameOf(address, tls.serverName);
   const override = name === undefined ? {} : { "grpc.ssl_target_name_override": name };
   const secure = credentials.createSsl(ca, key, cert, verify);
-  return new Client(address, secure, { ...options, ...override });
+  return new Client(address, secure, { ...CHANNEL_OPTIONS, ...override });
 }
 
 /** The text of a failed call, without what gRPC adds about name resolution. */
@@ -53,6 +47,19 @@ const TLS_REFUSED =
 /** Whether there was no connection because the two sides disagree on TLS. */
 export function isPermissionDenied(error: ServiceError): boolean {
   return error.code === status.UNAVAILABLE && TLS_REFUSED.test(errorTextOf(error));
+}
+
+/** The statuses that gRPC gives a broken connection, depending on how it broke. */
+const BROKEN: ReadonlySet<status> = new Set([
+  status.UNAVAILABLE,
+  status.CANCELLED,
+  status.INTERNAL,
+  status.UNKNOWN,
+]);
+
+/** Whether a call failed because its connection broke, or could not be made for now. */
+export function isBroken(error: ServiceError): boolean {
+  return BROKEN.has(error.code) && !isPermissionDenied(error);
 }
 
 /** The error for a call that did not reach `where`, or whose connection broke. */

@@ -1,9 +1,29 @@
+import { type ServiceError, status } from "@grpc/grpc-js";
 import { sharedAbort } from "../../base/shared-abort.ts";
 import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
-import type { Revision } from "../../store/store.ts";
+import { within } from "../../base/within.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import type { AgentRecord } from "../../task/live-agents.ts";
-import { AgentConnection } from "./agent-connection.ts";
-import { FILES_MS } from "./grpc-client.ts";
+import { noteUnreachable } from "../../task/nodes.ts";
+import { AgentConnection, type DialWorld } from "./agent-connection.ts";
+import { FILES_MS, unavailable } from "./grpc-client.ts";
+import { RpcUnavailableError } from "./rpc-errors.ts";
+
+/** How long an agent may take to answer. Long, because a method may block its event loop. */
+const PROBE_MS = 20_000;
+/** How long tasks wait in their slots for an agent's first answer, and for that of a suspect. */
+const UNTRIED_MS = 2_000;
+const SUSPECT_MS = 200;
+const REPORT_MS = 1_000;
+
+/** A question whether an agent is there. */
+export interface Probe {
+  readonly connection: AgentConnection;
+  /** When it was sent, by the monotonic clock. */
+  readonly at: number;
+  /** `undefined` if there was any answer. */
+  readonly failure: Promise<ServiceError | undefined>;
+}
 
 interface Connected {
   readonly connection: AgentConnection;
@@ -22,12 +42,15 @@ export class KnownAgent {
   /** Revision of the last write to its key; 0 while there is none. */
   revision: Revision;
   /**
-   * What calls have found out: `"suspect"` while its connection is broken for unknown reasons,
-   * `"lost"` once another life answered in its place, or it reported its own end.
+   * What calls have found out: `"suspect"` while it does not answer, `"lost"` once another life
+   * answered in its place, or it reported its own end.
    */
-  trust: "trusted" | "suspect" | "lost" = "trusted";
+  trust: "untried" | "trusted" | "suspect" | "lost" = "untried";
   /** Number of calls from here that have not ended; call `end` for each that was counted. */
   calls = 0;
+  readonly #world: DialWorld;
+  #probe: Probe | undefined;
+  #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
   #gone = sharedAbort();
   #replaced = false;
   #retired = false;
@@ -35,7 +58,8 @@ export class KnownAgent {
   /** Connections with certificates that were renewed since; their calls may continue. */
   #outdated: AgentConnection[] = [];
 
-  constructor(name: string, revision: Revision, record: AgentRecord) {
+  constructor(name: string, revision: Revision, record: AgentRecord, world: DialWorld) {
+    this.#world = world;
     this.name = name;
     this.revision = revision;
     this.record = record;
@@ -56,9 +80,67 @@ export class KnownAgent {
     return !this.gone.aborted && this.record.leaving !== true && this.trust !== "lost";
   }
 
-  /** Whether it accepts one more call, or one more idle call, as far as its key says. */
-  hasRoom(idle: boolean): boolean {
-    return this.record.free !== 0 && !(idle && this.record.room?.idle === false);
+  /** Whether it accepts one more call, or one more idle call, as far as is known. */
+  isReady(idle = false): boolean {
+    const { free, room } = this.record;
+    return this.open && this.trust !== "suspect" && free !== 0 && !(idle && room?.idle === false);
+  }
+
+  /**
+   * Resolves to why no call should be sent; `undefined` if the agent answers. Only a `patient`
+   * caller waits long for that, and not for a suspect.
+   */
+  async reach(
+    tls: TlsFiles | undefined,
+    signal: AbortSignal,
+    patient: boolean,
+  ): Promise<Error | undefined> {
+    if (this.trust === "trusted") return undefined;
+    const { clock } = this.#world;
+    const { at, failure } = this.probe(tls);
+    const waitMs = this.trust === "suspect" ? SUSPECT_MS : patient ? PROBE_MS : UNTRIED_MS;
+    const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
+    const answer = await within(
+      failure.then((error) => ({ error })),
+      bounds,
+    );
+    if (answer) return answer.error && unavailable(this.text, answer.error);
+    if (this.trust === "untried" && !signal.aborted) this.trust = "suspect";
+    return new RpcUnavailableError(`The ${this.text} does not answer.`);
+  }
+
+  /** Asks the agent whether it is there, unless that is under way. */
+  probe(tls: TlsFiles | undefined): Probe {
+    const connection = this.connection(tls);
+    if (this.#probe?.connection === connection) return this.#probe;
+    const { clock } = this.#world;
+    const asked = connection.health(clock, PROBE_MS).then(
+      () => undefined,
+      (error: ServiceError) => error,
+    );
+    const failure = asked.then((error) => {
+      const isSilent = error?.code === status.DEADLINE_EXCEEDED;
+      const failed = error && (isSilent || error.code === status.UNAVAILABLE) ? error : undefined;
+      if (this.#probe?.connection === connection) this.#probe = undefined;
+      if (this.trust !== "lost") this.trust = failed ? "suspect" : "trusted";
+      // The connection may have died without a sign, so the next call gets a new one.
+      if (isSilent && this.#connections.delete(tls)) this.#outdated.push(connection);
+      if (this.calls === 0) this.#closeOutdated();
+      return failed;
+    });
+    this.#probe = { connection, at: clock.monotonic(), failure };
+    return this.#probe;
+  }
+
+  /** Records that this worker cannot reach the agent, at most once a second. Never rejects. */
+  async reportUnreachable(store: Store, error: string): Promise<void> {
+    const { clock } = this.#world;
+    if (!this.#report || this.#report.at + REPORT_MS <= clock.monotonic()) {
+      const facts = { incarnation: this.record.incarnation, error, at: clock.now() };
+      const done = noteUnreachable(store, this.name, facts).catch(() => {});
+      this.#report = { at: clock.monotonic(), done };
+    }
+    await this.#report.done;
   }
 
   /** Its name in messages. */
@@ -72,7 +154,7 @@ export class KnownAgent {
     const known = this.#connections.get(tls);
     if (known?.material === material && known) return known.connection;
     if (known) this.#outdated.push(known.connection);
-    const connection = new AgentConnection(this.record.address, material);
+    const connection = new AgentConnection(this.record.address, material, this.#world.dial);
     this.#connections.set(tls, { connection, material });
     return connection;
   }

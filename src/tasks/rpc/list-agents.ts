@@ -4,7 +4,7 @@ import { requireKnownKeys } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
 import { Turnstile } from "../../base/turnstile.ts";
 import type { Store } from "../../store/store.ts";
-import { type AgentRecord, listAwayAgents, listLiveAgents } from "../../task/live-agents.ts";
+import { type AgentRecord, listLiveAgents } from "../../task/live-agents.ts";
 import { AgentConnection } from "./agent-connection.ts";
 
 const ASKED_AT_ONCE = 16;
@@ -63,19 +63,6 @@ export async function listAgents(
 /** All live agents of a store, sorted by name, without asking them. */
 export async function readAgents(store: Store): Promise<readonly AgentFacts[]> {
   return (await listLiveAgents(store)).map(({ name, record }) => factsOf(name, record));
-}
-
-/** An agent that was alive recently, but is not now. */
-export interface AwayAgent {
-  readonly name: string;
-  readonly host: string;
-  readonly since: Date;
-}
-
-/** The agents of a store that are away, for up to 30 days, as far as a Beat noticed. */
-export async function readAway(store: Store): Promise<readonly AwayAgent[]> {
-  const away = await listAwayAgents(store);
-  return away.map(({ name, record: { host, since } }) => ({ name, host, since: new Date(since) }));
 }
 
 async function runningAt(

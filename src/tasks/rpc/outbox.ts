@@ -69,13 +69,13 @@ export class Outbox {
   }
 
   /** Sends everything that is kept to a new caller, and from now on the rest. */
-  attach(stream: CallStream, how: AcceptedMessage): void {
+  attach(stream: CallStream, how: AcceptedMessage | undefined): void {
     this.#stream = stream;
     this.#progressWaits = this.#progress !== undefined;
     stream.on("drain", () => {
       if (stream === this.#stream) this.#flush();
     });
-    this.accept(how);
+    if (how) this.accept(how);
     this.#flush();
   }
 

@@ -21,7 +21,7 @@ import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
 import { type AgentRecord, agentIn, agentKey, encodeAgent } from "../../task/live-agents.ts";
-import { AgentConnection } from "./agent-connection.ts";
+import { AgentConnection, type Dial } from "./agent-connection.ts";
 import type { ResolvedAgentOptions } from "./agent-options.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
@@ -39,7 +39,7 @@ export interface AgentPresence {
    *
    * @throws what the store throws.
    */
-  say(changes: Pick<AgentRecord, "leaving" | "free" | "room">): Promise<void>;
+  say(changes: Pick<AgentRecord, "leaving" | "free" | "room" | "drained">): Promise<void>;
 }
 
 /** A new id for one life of an agent. */
@@ -49,19 +49,20 @@ export function newIncarnation(random: LoopWorld["random"]): string {
 
 /**
  * Registers an agent that can be called at `address`. `open` is called once nobody else has the
- * name and before anybody can find the agent: calls may arrive before the store's answer does.
+ * name and before anybody can find the agent, because calls may arrive before the store's answer
+ * does. It returns further members of the agent's record.
  *
  * @throws AgentNameTakenError (`AGENT_NAME_TAKEN`) when another live agent has the name.
  */
 export async function register(
   store: Store,
   options: ResolvedAgentOptions,
-  address: string,
-  incarnation: string,
-  open: (incarnation: string) => Promise<void>,
+  { address, incarnation, dial }: { address: string; incarnation: string; dial: Dial },
+  open: (incarnation: string) => Promise<Pick<AgentRecord, "free" | "records">>,
 ): Promise<AgentPresence> {
   const { clock, random, name, leaseTtlMs } = options;
   const key = agentKey(name);
+  await untilFree(store, { ...options, dial }, key, incarnation);
   let record: AgentRecord = {
     incarnation,
     address,
@@ -75,10 +76,8 @@ export async function register(
     startedAt: clock.now(),
     ttlMs: leaseTtlMs,
     ...(options.callerGraceMs > 0 ? { keeps: true } : undefined),
-    free: options.callsMax,
+    ...(await open(incarnation)),
   };
-  await untilFree(store, options, key, incarnation);
-  await open(incarnation);
   const session = await enter(store, { clock, random }, key, record);
   return {
     incarnation,
@@ -114,7 +113,7 @@ async function enter(
  */
 async function untilFree(
   store: Store,
-  { clock, tls }: ResolvedAgentOptions,
+  { clock, tls, dial }: ResolvedAgentOptions & { readonly dial: Dial },
   key: string,
   incarnation: string,
 ): Promise<void> {
@@ -126,7 +125,8 @@ async function untilFree(
     return;
   }
   if (other && !other.leaving) {
-    using connection = new AgentConnection(other.address, other.tls ? (tls?.() ?? {}) : undefined);
+    const material = other.tls ? (tls?.() ?? {}) : undefined;
+    using connection = new AgentConnection(other.address, material, dial);
     const health = await connection.health(clock).catch(() => undefined);
     if (health?.incarnation === other.incarnation) throw nameTaken(entry);
   }

@@ -28,6 +28,11 @@ export interface CallRequest {
   readonly outcomes?: number;
   readonly idle?: boolean;
   readonly preemptible?: boolean;
+  readonly worker?: string;
+  readonly revision?: number;
+  readonly order?: string;
+  readonly begun?: number;
+  readonly expiresAt?: number;
 }
 
 /** An error as it is transmitted. */

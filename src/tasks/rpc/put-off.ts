@@ -1,21 +1,20 @@
 /**
  * Postpones tasks that no agent can handle now. They go back without using up an attempt and wait
- * for a change of their agent's key, not for a time; so they occupy no places, however many they
- * are.
+ * for a change of their agent's key, not for a time; so they occupy no slots, however many they
+ * are. A task that no agent has accepted goes back as one that has never begun.
  *
  * Beat releases them when the key changes (`beat/callers.ts`). Nevertheless they are also checked
  * after some time: often if the leading Beat, or the agent, runs a version that does not support
  * this.
  */
 import type { EtaskError } from "../../base/errors.ts";
-import { within } from "../../base/within.ts";
+import { OutcomeUnknownError } from "../../task/failure.ts";
 import { type AgentChoice, beatKnowsCalls } from "../../task/live-agents.ts";
-import { type AttemptFacts, type Snooze, snooze, type TaskContext } from "../../task/task-kind.ts";
-import type { AgentDirectory } from "./agent-directory.ts";
-import { isIdle } from "./choose-agent.ts";
+import { type Snooze, snooze } from "../../task/task-kind.ts";
+import type { CallOptions } from "./agent-link.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { hasEnded } from "./restarts.ts";
-import { AgentBusyError, AgentGoneError } from "./rpc-errors.ts";
+import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 
 /** Interval if no Beat releases them. */
 const LOOK_SOON_MS = 5_000;
@@ -23,75 +22,89 @@ const LOOK_SOON_MS = 5_000;
 const LOOK_LATE_MS = 3_600_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
-/** An agent that refuses a call also updates its key, within this time. */
-const SAID_MS = 250;
 /** How long an agent that does not publish its room is left alone. */
 const BUSY_MS = 1_000;
 
-/** Which task waits for which agent. */
-export interface Waiting {
-  readonly directory: AgentDirectory;
-  readonly choice: AgentChoice;
-  readonly context: TaskContext<never>;
+const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
+
+/** An agent that was called, and the revision of its key before that. */
+export interface Called {
+  readonly agent: KnownAgent;
+  readonly seen: number;
 }
 
-type Named = Pick<KnownAgent, "name">;
+/** Postpones a task for which there is no live agent. */
+export async function untilPresent(call: CallOptions): Promise<Snooze> {
+  const { choice, ifAbsent, directory } = call;
+  if (await hasEnded(call)) return untilBack(call);
+  const text = `no live agent ${choiceText(choice)}`;
+  if (ifAbsent === "fail") throw new AgentAbsentError(`There is ${text}.`);
+  const seen = typeof choice === "string" ? (directory.get(choice)?.revision ?? 0) : 0;
+  return { ...(await inLine(call, text, { seen })), unbegun: true };
+}
+
+/** Postpones a task whose call was not accepted, or was stopped; throws every other error. */
+export async function putOff(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
+  const { context, directory, choice } = call;
+  const isRefused = error instanceof NotAccepted;
+  const cause = (isRefused ? error.cause : error) as EtaskError;
+  if (context.signal.aborted) throw cause;
+  const isBusy = cause?.code === "AGENT_BUSY";
+  if (!isBusy && !LOSSES.has(cause?.code)) throw cause;
+  if (!isBusy && !call.isRecorded && (await hasEnded(call))) return untilBack(call);
+  if (!isRefused && context.calls?.isAtMostOnce) {
+    throw new OutcomeUnknownError(context.id, `its call was cut off (${cause.message})`);
+  }
+  const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
+  if (!isRefused && !isBusy && !stopped) throw cause;
+  const isOther = (other: KnownAgent) => other !== called?.agent && other.isReady(context.idle);
+  const wait =
+    called && !directory.find(choice).some(isOther)
+      ? await untilReady(cause, call, called)
+      : snooze(0, "another agent");
+  return isRefused ? { ...wait, unbegun: true } : { ...wait, stopped };
+}
+
+async function untilReady(cause: EtaskError, call: CallOptions, called: Called): Promise<Snooze> {
+  const { agent, seen } = called;
+  if (cause.code === "AGENT_BUSY") {
+    const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${agent.name}`;
+    if (agent.record.free === undefined) return snooze(BUSY_MS, reason);
+    return inLine(call, reason, { seen });
+  }
+  if (cause.code !== "RPC_UNAVAILABLE") {
+    return inLine(call, `agent ${agent.name} to be back`, { seen }, RESTART_MS);
+  }
+  if (call.ifAbsent === "fail") throw cause;
+  await agent.reportUnreachable(call.context.store, cause.message);
+  return inLine(call, `agent ${agent.name} to be reachable`, { seen, unreachable: true });
+}
+
+/** Postpones a task that has ended an agent which records no calls, until that is back. */
+function untilBack(call: CallOptions): Promise<Snooze> {
+  const name = call.choice as string;
+  const seen = call.directory.get(name)?.revision ?? 0;
+  return inLine(call, `agent ${name} to be back`, { seen }, RESTART_MS);
+}
 
 /** Postpones a task until an agent that it may call has room, or for at most `mostMs`. */
-export async function untilCalled({
-  directory,
-  choice,
-  context,
-  reason,
+async function inLine(
+  { directory, choice, context }: CallOptions,
+  reason: string,
+  wait: { readonly seen: number; readonly unreachable?: true },
   mostMs = LOOK_LATE_MS,
-}: Waiting & { readonly reason: string; readonly mostMs?: number }): Promise<Snooze> {
-  const isNamed = typeof choice === "string";
-  const seen = isNamed ? (directory.get(choice)?.revision ?? 0) : 0;
+): Promise<Snooze> {
   const late = (await beatKnowsCalls(context.store)) ? mostMs : LOOK_SOON_MS;
   // An agent with these labels may have registered just now, and there is no key to guard against
   // that.
-  const { outcomes = 1 } = context as Partial<AttemptFacts>;
-  const soon = LOOK_SOON_MS * 2 ** Math.min(outcomes, 10);
+  const soon = LOOK_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
   const spread = 0.75 + 0.5 * directory.world.random.next();
-  const delayMs = Math.round(Math.min(late, isNamed ? late : soon) * spread);
-  return { ...snooze(delayMs, reason), calls: { choice, seen } };
+  const delayMs = Math.round(Math.min(late, typeof choice === "string" ? late : soon) * spread);
+  return { ...snooze(delayMs, reason), calls: { choice, ...wait } };
 }
 
-const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
-
-/** Postpones a task whose agent has no room or is stopping; throws every other error. */
-export async function putOff(
-  error: unknown,
-  waiting: Waiting & { readonly agent: KnownAgent },
-): Promise<Snooze> {
-  const { agent, directory, choice, context } = waiting;
-  if (context.signal.aborted) throw error;
-  const others = directory.find(choice).filter((other) => other !== agent && other.open);
-  if (error instanceof AgentBusyError) {
-    // An agent publishes its room only after it has refused somebody.
-    const idle = isIdle(context);
-    if (others.some((other) => other.hasRoom(idle))) return snooze(0, "another agent");
-    const reason = `${idle ? "room for idle work" : "room"} at agent ${agent.name}`;
-    if (agent.record.free === undefined) return snooze(BUSY_MS, reason);
-    const { clock } = directory.world;
-    const { revision } = agent;
-    if (agent.hasRoom(idle)) await within(directory.changed, { ms: SAID_MS, clock });
-    // It has room again already, or has not published yet that it has none.
-    if (agent.hasRoom(idle)) return snooze(agent.revision === revision ? SAID_MS : 0, reason);
-    return untilCalled({ ...waiting, reason });
-  }
-  const isLost = LOSSES.has((error as EtaskError).code);
-  const ended = isLost && typeof choice === "string" && (await hasEnded(context, choice));
-  const stopped = error instanceof AgentGoneError && error.stopped ? error : undefined;
-  if (!ended && !stopped) throw error;
-  const again = others.length > 0 ? snooze(0, "another agent") : await untilBack(waiting);
-  return ended ? again : { ...again, stopped };
-}
-
-/**
- * Postpones a task until its agent is back; with a limit if the task has ended the agent itself.
- */
-export function untilBack(waiting: Waiting & { readonly agent: Named }): Promise<Snooze> {
-  const reason = `agent ${waiting.agent.name} to be back`;
-  return untilCalled({ ...waiting, reason, mostMs: RESTART_MS });
+function choiceText(choice: AgentChoice): string {
+  if (typeof choice === "string") return `named ${choice}`;
+  const labels = Object.entries(choice.labels).map(([name, value]) => `${name}=${value}`);
+  return `with the labels ${labels.join(", ")}`.slice(0, 300);
 }

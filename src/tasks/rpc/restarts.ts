@@ -3,14 +3,14 @@
  *
  * After the end nobody is left to report the success of such a call. So the agent records in
  * advance that the call will have succeeded if the agent is back in time: `restart/{agent}/{task}`.
- * Its next life reads that, and answers the task's next call with it instead of calling the method
- * again. The worker checks the entry while the agent is absent, and fails the task when its time is
- * over.
+ * The worker checks the entry while the agent is absent, and fails the task when its time is over.
+ * If the call is recorded, the worker ends it when the next life registers. Otherwise that life
+ * answers the task's next call with the entry instead of calling the method again.
  *
  * An entry is removed when its task has ended: the agent checks all that it finds when it starts,
  * and then those that are left, because a task may end without calling it again.
  */
-import { type Clock, systemClock } from "../../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import { untilOver } from "../../base/within.ts";
 import type { Store } from "../../store/store.ts";
 import {
@@ -19,7 +19,7 @@ import {
   readRestart,
   restartWrite,
 } from "../../task/live-agents.ts";
-import type { AttemptFacts, TaskContext } from "../../task/task-kind.ts";
+import type { CallOptions } from "./agent-link.ts";
 import type { CallRequest } from "./protocol.ts";
 import { AgentNotBackError } from "./rpc-errors.ts";
 import { isTaskWanted } from "./task-wanted.ts";
@@ -93,18 +93,19 @@ export class Restarts {
 }
 
 /**
- * Whether a task has ended its agent and may still wait for its return.
+ * Whether a task has ended the agent that it names, and may still wait for its return. For calls
+ * that are not recorded.
  *
  * @throws AgentNotBackError (`AGENT_NOT_BACK`) when the time for it is over.
  */
-export async function hasEnded(context: TaskContext<never>, agent: string): Promise<boolean> {
-  const restart = await readRestart(context.store, agent, context.id);
-  const { edition } = context as Partial<AttemptFacts>;
-  if (!restart || restart.edition !== edition) return false;
-  if (systemClock.now() <= restart.by) return true;
+export async function hasEnded({ choice, context, directory }: CallOptions): Promise<boolean> {
+  if (typeof choice !== "string") return false;
+  const restart = await readRestart(context.store, choice, context.id);
+  if (!restart || restart.edition !== context.edition) return false;
+  if (directory.world.clock.now() <= restart.by) return true;
   const by = new Date(restart.by).toISOString();
   throw new AgentNotBackError(
-    `The task ended agent ${agent}, which should have been back by ${by}.`,
+    `The task ended agent ${choice}, which should have been back by ${by}.`,
   );
 }
 

@@ -49,9 +49,9 @@ export class RoomTeller {
     this.#wakeup.ring();
   }
 
-  /** The agent has a new key, which says that there is room for everything. */
-  renewed(): void {
-    this.#full = "";
+  /** The agent has a new key, which says that there is room for everything or for nothing. */
+  renewed(free = 1): void {
+    this.#full = free === 0 ? "all" : "";
     this.#isAwaited = true;
   }
 
@@ -68,7 +68,9 @@ export class RoomTeller {
         if (signal.aborted) return;
         const { free, callsMax } = agent.places;
         // Idle work can wait a little longer than urgent calls.
-        if (free > 0 && (free < callsMax / 2 || this.#full === "idle")) {
+        const isSlow = free < callsMax / 2 || this.#full === "idle";
+        // A call that was refused beside a free place would come back at once, and in vain.
+        if (free > 0 && (isSlow || (this.#mustSay && this.#full === ""))) {
           await untilOver({ ms: PAUSE_MS, clock: world.clock, signals: [signal] });
         }
         try {

@@ -126,3 +126,10 @@ const TEXTS: Readonly<Record<CallAbortReason, string>> = {
 export function abortReasonOf(text: string): CallAbortReason {
   return Object.hasOwn(TEXTS, text) ? (text as CallAbortReason) : "disconnected";
 }
+
+/** @internal The method of a call has not begun; `cause` says why. Never leaves the task. */
+export class NotAccepted extends Error {
+  constructor(cause: Error) {
+    super(cause.message, { cause });
+  }
+}

@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
 import type { AgentChoice } from "../../task/live-agents.ts";
-import { requireTaskName } from "../../task/names.ts";
+import { requireLabels, requireTaskName } from "../../task/names.ts";
 import {
   type BaseTask,
   defineTask,
@@ -11,17 +11,18 @@ import {
   isSnooze,
   parseWith,
   requireSchema,
+  snooze,
   TASK_OPTIONS,
   type TaskContext,
   type TaskDefinition,
 } from "../../task/task-kind.ts";
 import { AgentDirectory } from "./agent-directory.ts";
-import { requireLabels } from "./agent-options.ts";
+import type { CallOptions } from "./agent-link.ts";
 import { callAgent } from "./call-agent.ts";
 import { chooseAgent } from "./choose-agent.ts";
-import { putOff, untilBack, untilCalled } from "./put-off.ts";
-import { hasEnded } from "./restarts.ts";
-import { AgentAbsentError } from "./rpc-errors.ts";
+import { followRecorded, isRecordOf, recordOf } from "./follow-call.ts";
+import { encodeValue } from "./protocol.ts";
+import { putOff, untilPresent } from "./put-off.ts";
 
 /**
  * The TLS files of a task that calls agents: its own certificate and the trusted authorities. Paths
@@ -71,6 +72,9 @@ const OPTIONS = [
  * });
  * ```
  *
+ * The task begins when the agent accepts the call. From then on it keeps its permits and stays
+ * `running` until the method has ended, whatever happens to workers.
+ *
  * An attempt fails with `AGENT_GONE` as soon as the agent's lease is gone, with `AGENT_RESTARTED`
  * if it was restarted meanwhile, and with the agent's own error, including its name, code and
  * hints, if the method throws. A cancel or a time limit aborts the method's `call.signal`.
@@ -103,6 +107,7 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
   };
   // Producers see the input's type before validation, handlers the type after it.
   const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
+  Object.assign(call, { callsAgent: true });
   return output === undefined ? call : call.derive({ run: checkedBy(output, method) });
 }
 
@@ -123,7 +128,7 @@ function checkedBy<In, Out, Progress>(output: StandardSchemaV1<unknown, Out>, me
 }
 
 async function runAt<Input>(
-  { agent: given, method, ifAbsent, tls }: Route<Input>,
+  { agent: given, ...route }: Route<Input>,
   input: Input,
   context: TaskContext<never>,
 ): Promise<unknown> {
@@ -131,28 +136,33 @@ async function runAt<Input>(
   const directory = AgentDirectory.of(context.store);
   const done = directory.use();
   try {
-    const agent = await chooseAgent(directory, choice, method, context);
-    if (!agent) {
-      const ended = typeof choice === "string" && (await hasEnded(context, choice));
-      if (ended) return await untilBack({ directory, choice, context, agent: { name: choice } });
-      const text = `no live agent ${choiceText(choice)}`;
-      if (ifAbsent === "fail") throw new AgentAbsentError(`There is ${text}.`);
-      return await untilCalled({ directory, choice, context, reason: text });
-    }
-    const keep = typeof choice === "string";
-    const call = callAgent({ directory, agent, method, input, context, tls, keep });
-    return await call
-      .catch((error) => putOff(error, { directory, choice, context, agent }))
-      .finally(() => agent.end());
+    return await run({ ...route, directory, choice, input: encodeValue(input), context });
   } finally {
     done();
   }
 }
 
-function choiceText(choice: AgentChoice): string {
-  if (typeof choice === "string") return `named ${choice}`;
-  const labels = Object.entries(choice.labels).map(([name, value]) => `${name}=${value}`);
-  return `with the labels ${labels.join(", ")}`.slice(0, 300);
+async function run(options: CallOptions): Promise<unknown> {
+  const { choice, context, directory } = options;
+  const record = await recordOf(options);
+  if (record && isRecordOf(options, record)) {
+    const stopped = (error: unknown) => putOff(error, { ...options, isRecorded: true });
+    return followRecorded(options, record).catch(stopped);
+  }
+  // The Beat ends it.
+  const isLate =
+    (context.calls?.expiresAt ?? Number.POSITIVE_INFINITY) <= directory.world.clock.now();
+  if (isLate) return { ...snooze(0, "its expiry"), unbegun: true };
+  const agent = await chooseAgent(options);
+  if (!agent) return untilPresent(options);
+  const isRecorded = typeof choice === "string" && !!context.calls && !!agent.record.records;
+  const [call, called] = [
+    { ...options, isRecorded },
+    { agent, seen: agent.revision },
+  ];
+  return callAgent(call, agent, record?.revision ?? 0)
+    .catch((error) => putOff(error, call, called))
+    .finally(() => agent.end());
 }
 
 function requireRoute(agent: unknown): void {

@@ -8,11 +8,14 @@
  * says that the task is over; while the store does not answer, it continues.
  */
 import { createHash } from "node:crypto";
+import { nextTurn } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { requireKnownKeys } from "../../base/options.ts";
 import { outside } from "../../base/outside.ts";
 import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/payload.ts";
 import { untilOver } from "../../base/within.ts";
+import type { MethodEnd } from "../../task/acceptances.ts";
+import { FinalError, type TaskFailure } from "../../task/failure.ts";
 import { requireLogText } from "../../task/log.ts";
 import { clampPercent, detailOf } from "../../task/task-kind.ts";
 import { AgentEnd, type AgentEndWorld } from "./agent-end.ts";
@@ -21,7 +24,7 @@ import { failureMessage } from "./failure-message.ts";
 import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
 import { type CallRequest, decodeValue, encodeValue } from "./protocol.ts";
 import { busy, GONE, STALE } from "./refusals.ts";
-import { CallAbortedError, type CallAbortReason } from "./rpc-errors.ts";
+import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./rpc-errors.ts";
 
 /** How often the store is asked about the task of a call without a caller. */
 const LOOK_MS = 2_000;
@@ -36,7 +39,7 @@ export interface KeepOptions extends AgentEndWorld {
 
 /** A call that this agent has accepted. */
 export class ServedCall {
-  readonly #with: KeepOptions;
+  readonly #with: KeepOptions & { announced(): void };
   #request: CallRequest;
   /** Whether it waits for the end of an older call. */
   #waits: boolean;
@@ -48,11 +51,16 @@ export class ServedCall {
   #isOver = false;
   /** Set once the method has announced that it ends the agent. */
   #end: AgentEnd | undefined;
+  /** Its caller is told that it is accepted. That waits for its record, if it has one. */
+  #isAccepted: boolean;
+  /** How the method has ended; `undefined` if it has not, or ends the agent. */
+  outcome: MethodEnd | undefined;
 
-  constructor(stream: CallStream, options: KeepOptions, waits = false) {
+  constructor(stream: CallStream, options: KeepOptions & { announced(): void }, waits = false) {
     this.#with = options;
     this.#request = stream.request;
     this.#waits = waits;
+    this.#isAccepted = !this.isRecorded;
     this.#listen(stream);
   }
 
@@ -82,10 +90,33 @@ export class ServedCall {
     return this.#request.keep === true && this.#with.graceMs > 0;
   }
 
+  /** Whether its acceptance and its end are recorded in the store. */
+  get isRecorded(): boolean {
+    return Boolean(this.#request.worker);
+  }
+
+  /** Whether it is too late for its method to begin. */
+  get hasExpired(): boolean {
+    const { expiresAt } = this.#request;
+    return Boolean(expiresAt) && this.#with.clock.now() >= Number(expiresAt);
+  }
+
+  /** Whether the method has announced that it ends the agent. */
+  get endsAgent(): boolean {
+    return this.#end !== undefined;
+  }
+
+  /** Whether a caller was sent the end of the method. */
+  get isSent(): boolean {
+    return this.#outbox.sent;
+  }
+
   /** Whether this call, running or finished, does what another one asks for. */
   isFor(request: CallRequest): boolean {
     const { method, input, edition, outcomes, fence } = this.#request;
-    if (!this.isKept || request.keep !== true || this.signal.aborted) return false;
+    // The attempt of a recorded call follows it to its end, even if it was told to stop.
+    const isFollowed = this.isRecorded && !this.#isOver && outcomes === request.outcomes;
+    if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
     if (request.method !== method || request.edition !== edition) return false;
     if (!(this.#isOver ? digestOf(request.input) : request.input).equals(input)) return false;
     const { last, sent } = this.#outbox;
@@ -119,25 +150,51 @@ export class ServedCall {
     this.#over();
   }
 
+  /** Tells the caller that the call is recorded. Resolves when that has been sent. */
+  accept(): Promise<void> {
+    this.#waits = false;
+    this.#isAccepted = true;
+    this.#outbox.accept({});
+    // The method may block the event loop.
+    return nextTurn(this.#with.clock);
+  }
+
   /** Runs the handler and tells the caller its outcome. Never rejects. */
   async run(method: AgentMethod): Promise<void> {
     this.#waits = false;
     try {
       this.signal.throwIfAborted();
+      if (this.hasExpired) throw new FinalError("The task expired while its call was recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
       const result = payloadOf(returned, RESULT_RULES);
       await this.#end?.follow(result, this.signal);
-      if (this.#end) this.refuse(GONE);
-      else this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
+      if (this.#end) return this.refuse(GONE);
+      this.outcome = { is: "result", result };
+      this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
     } catch (error) {
-      if ((await this.#end?.isUnderWay(this.signal)) || this.#abortedHere()) this.refuse(GONE);
-      else if (this.#abortReason === "preempted")
-        this.refuse(busy("It has no room for idle tasks."));
-      else this.#outbox.end({ event: "failure", failure: failureMessage(error) });
+      if (await this.#end?.isUnderWay(this.signal)) this.refuse(GONE);
+      else this.#threw(error);
     } finally {
       this.#over();
     }
+  }
+
+  #threw(error: unknown): void {
+    const reason = this.signal.aborted
+      ? (this.signal.reason as CallAbortedError).reason
+      : undefined;
+    const stop =
+      reason && (STOPS[reason] ?? (this.isRecorded ? RECORDED_STOPS[reason] : undefined));
+    if (stop) {
+      this.outcome = { is: "stopped" };
+      this.refuse(stop);
+      return;
+    }
+    const isLeft = reason === "disconnected" && this.isRecorded;
+    const failure = failureMessage(isLeft ? withoutWorker(error) : error);
+    this.outcome = { is: "failure", failure: failure as TaskFailure };
+    this.#outbox.end({ event: "failure", failure });
   }
 
   #over(): void {
@@ -148,19 +205,11 @@ export class ServedCall {
     this.#done.resolve();
   }
 
-  /** Whether the handler had to stop because the agent itself ends. */
-  #abortedHere(): boolean {
-    return this.#abortReason === "stopping" || this.#abortReason === "agent-lease-lost";
-  }
-
-  get #abortReason(): CallAbortReason | undefined {
-    return this.signal.aborted ? (this.signal.reason as CallAbortedError).reason : undefined;
-  }
-
   #listen(stream: CallStream): void {
     // gRPC also emits this after a regular end, where it is harmless.
     stream.on("cancelled", () => this.#disconnected(stream));
-    this.#outbox.attach(stream, { waits: this.#waits, endsAgent: this.#end !== undefined });
+    const how = { waits: this.#waits, endsAgent: this.endsAgent };
+    this.#outbox.attach(stream, this.#isAccepted || this.#waits ? how : undefined);
     if (stream.cancelled) this.#disconnected(stream);
   }
 
@@ -168,7 +217,7 @@ export class ServedCall {
     if (!this.#outbox.detach(stream) || this.#isOver) return;
     if (this.isKept) this.#awaitCaller();
     else {
-      this.#outbox.close();
+      if (!this.isRecorded) this.#outbox.close();
       this.abort("disconnected");
     }
   }
@@ -194,6 +243,7 @@ export class ServedCall {
     return {
       task: this.request.task,
       method: this.request.method,
+      begun: this.request.begun || this.request.attempt,
       get attempt() {
         return call.request.attempt;
       },
@@ -215,12 +265,32 @@ export class ServedCall {
       endsAgent: async (options = {}) => {
         requireKnownKeys("call.endsAgent", options, ["within"]);
         const end = new AgentEnd(this.#with, this.request, options.within ?? "10m");
-        await end.promise();
+        await end.promise(this.signal);
         this.#end = end;
+        this.#with.announced();
         this.#outbox.accept({ endsAgent: true });
       },
     };
   }
+}
+
+/** The reasons to stop a method after which its task waits again, and what its caller is told. */
+const STOPS: Partial<Record<CallAbortReason, Refusal>> = {
+  stopping: GONE,
+  "agent-lease-lost": GONE,
+  preempted: busy("It has no room for idle tasks."),
+};
+
+/** The same for reasons that only the next attempt learns of, by the record. */
+const RECORDED_STOPS: Partial<Record<CallAbortReason, Refusal>> = {
+  shutdown: busy("It was stopped with its worker."),
+  "lease-lost": busy("It was stopped with its worker."),
+  superseded: STALE,
+};
+
+function withoutWorker(cause: unknown): Error {
+  const text = "The method was told to stop, because no worker had its call for callerGrace.";
+  return new RpcUnavailableError(text, { cause });
 }
 
 function digestOf(input: Buffer): Buffer {

@@ -7,8 +7,9 @@
  * SILENT_MS} once that is gone.
  */
 import type { ServiceError } from "@grpc/grpc-js";
+import type { TlsFiles } from "../../base/tls-files.ts";
 import { untilOver, within } from "../../base/within.ts";
-import type { AgentCallOptions } from "./call-agent.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
 import { errorTextOf } from "./grpc-client.ts";
 import type { KnownAgent } from "./known-agent.ts";
 
@@ -29,15 +30,15 @@ export type Whereabouts = "alive" | "restarted" | "gone" | "unknown";
  * answer.
  */
 export async function whereabouts(
-  options: Pick<AgentCallOptions, "agent" | "directory" | "context" | "tls">,
-  expected = false,
+  { directory, tls }: { readonly directory: AgentDirectory; readonly tls: TlsFiles | undefined },
+  agent: KnownAgent,
+  signal: AbortSignal,
+  expected: boolean,
 ): Promise<Whereabouts> {
-  const { agent, directory, context, tls } = options;
   const { clock } = directory.world;
-  const { signal } = context;
   const begunAt = clock.monotonic();
-  agent.trust = "suspect";
   while (!signal.aborted) {
+    if (agent.trust !== "lost") agent.trust = "suspect";
     if (agent.replaced) return "restarted";
     const asked = agent.connection(tls).health(clock, PROBE_MS);
     const health = await within(
@@ -54,7 +55,7 @@ export async function whereabouts(
     if (agent.gone.aborted) {
       const isRefused = health !== undefined && REFUSED.test(errorTextOf(health));
       if (isRefused || silentMs > SILENT_MS) {
-        const next = await nextLife(options);
+        const next = await nextLife(agent, directory);
         if (next !== agent) return next ? "restarted" : "gone";
       }
     } else if (silentMs > agent.record.ttlMs + EXPIRY_LATE_MS) return "unknown";
@@ -65,10 +66,10 @@ export async function whereabouts(
 
 const REFUSED = /ECONNREFUSED/;
 
-async function nextLife({
-  agent,
-  directory,
-}: Pick<AgentCallOptions, "agent" | "directory">): Promise<KnownAgent | undefined> {
+async function nextLife(
+  agent: KnownAgent,
+  directory: AgentDirectory,
+): Promise<KnownAgent | undefined> {
   const { clock } = directory.world;
   const until = clock.monotonic() + NEXT_LIFE_MS;
   for (;;) {

@@ -39,6 +39,8 @@ export interface InboxEvents {
   cancelWanted(id: string, wish: Wish): boolean;
   /** Whether the task runs here. */
   runs(id: string): boolean;
+  /** Called when the signals were listed: at first, and whenever the store's history was lost. */
+  listed(): void;
 }
 
 /** Receives the signals of one worker. */
@@ -66,6 +68,7 @@ export class Inbox {
     const sink = {
       reset: (entries: readonly Entry[]) => {
         this.#wishes.clear();
+        this.#events.listed();
         for (const entry of entries) this.#hear(entry, signal);
       },
       apply: ({ events }: WatchBatch) => {

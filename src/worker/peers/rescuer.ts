@@ -12,6 +12,7 @@
  */
 import type { LoopWorld } from "../../base/loop.ts";
 import { Wakeup } from "../../base/wakeup.ts";
+import type { Adopter } from "../../broker/moves/adopt.ts";
 import { rescueWorker, workersWithTraces } from "../../broker/moves/rescue-worker.ts";
 import type { Store } from "../../store/store.ts";
 import type { WorkerRecord } from "../../task/member-records.ts";
@@ -26,11 +27,13 @@ export class Rescuer {
   readonly #world: LoopWorld;
   readonly #self: string;
   readonly #roster: Roster;
+  readonly #adopter: Adopter;
   readonly #wakeup = new Wakeup();
   /** Vanished workers, when to rescue their tasks, and their last records if they were seen. */
   readonly #vanished = new Map<string, { readonly at: number; readonly known?: WorkerRecord }>();
 
-  constructor(store: Store, world: LoopWorld, self: string, roster: Roster) {
+  constructor(store: Store, world: LoopWorld, self: string, roster: Roster, adopter: Adopter) {
+    this.#adopter = adopter;
     this.#store = store;
     this.#world = world;
     this.#self = self;
@@ -59,7 +62,7 @@ export class Rescuer {
       for (const [worker, { at, known }] of this.#vanished) {
         if (at > now) continue;
         // Does nothing if the worker is alive and the roster cannot read its record, or not yet.
-        const who = { worker, by: this.#self, known };
+        const who = { worker, by: this.#self, known, adopter: this.#adopter };
         await rescueWorker(this.#store, this.#world, who, signal);
         this.#vanished.delete(worker);
       }

@@ -1,7 +1,8 @@
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { BatchMeeting, MayMeet } from "../../task/batch.ts";
-import type { AttemptFacts, TaskContext } from "../../task/context.ts";
+import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/context.ts";
+import { editionOf, outcomesOf } from "../../task/current.ts";
 import type { TaskHeaders } from "../../task/headers.ts";
 import type { AttemptCall } from "../../task/middleware.ts";
 import type { SpecRecord } from "../../task/records.ts";
@@ -80,12 +81,11 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get edition(): string {
-    return `${this.#run.spec?.createdAt}.${this.generation}`;
+    return editionOf(this.#run.spec, this.#run.attempt.state);
   }
 
   get outcomes(): number {
-    const { attempt, lost = 0, spent = 0, snoozed = 0 } = this.#run.attempt.state;
-    return attempt - lost - spent + snoozed;
+    return outcomesOf(this.#run.attempt.state);
   }
 
   get idle(): boolean {
@@ -96,8 +96,8 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     return isPreemptible(this.#run.attempt.ready);
   }
 
-  calledAt(agent: string): void {
-    this.#run.calledAt(agent);
+  get calls(): AgentCalls {
+    return this.#run.callsAgents();
   }
 
   get schedule(): string | undefined {

@@ -17,6 +17,7 @@ import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import type { Seat } from "../take/seat.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
+import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { Suspicion } from "./strays.ts";
 
@@ -76,17 +77,23 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
   ended: ((end: AttemptReport) => void) | undefined;
+  /** Set once it may have called an agent. */
+  agentCalls: AttemptCalls | undefined;
+  /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
+  hasBegun: boolean;
+  /** Its handler only waits until an agent is back. */
+  isAtRest = false;
+  /** Resolves when no write of the task's state is under way; see {@link marks}. */
+  marked: Promise<void> | undefined;
   readonly #with: AttemptRunWorld;
   readonly #events: AttemptRunEvents;
   readonly #abort = new AttemptAbort();
-  #agent: string | undefined;
   #output: HandlerOutput | undefined;
   #steps: AttemptSteps | undefined;
   /** Whether all steps that are tasks have ended; known after {@link close}. */
   stepsEnded = false;
   /** Whether the outcome stores steps that the next attempt must read. */
   #keeps = false;
-  #marking: Promise<void> | undefined;
   #closed = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
@@ -105,6 +112,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     this.specBytes = attempt.bytes;
     this.#with = world;
     this.#events = events;
+    this.hasBegun = Boolean(attempt.accepted?.length);
+    if (attempt.accepted) this.callsAgents();
   }
 
   /** Notes that the handler is about to be called. */
@@ -122,11 +131,26 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.#output;
   }
 
-  /** Notes which agent has the task. Readers see it if the call lasts, and in the outcome. */
-  calledAt(agent: string): void {
-    if (this.#closed) return;
-    this.#agent = agent;
-    this.output.progress.calledAt(agent);
+  /** Its calls of agents, from now on. */
+  callsAgents(): AttemptCalls {
+    this.agentCalls ??= new AttemptCalls(this, this.#with);
+    return this.agentCalls;
+  }
+
+  /** The definition counts, too: a task that was enqueued by its name lacks the option. */
+  get isAtMostOnce(): boolean {
+    return this.attempt.ready.atMostOnce === 1 || this.task?.atMostOnce === true;
+  }
+
+  /** Whether the task must not begin again. */
+  get isSpent(): boolean {
+    return this.hasBegun && this.isAtMostOnce;
+  }
+
+  /** Whether the handler must not be called. One that follows a call passes a cancel on to it. */
+  get isCalledOff(): boolean {
+    const { aborted, attempt } = this;
+    return aborted !== undefined && !(aborted === "cancelled" && attempt.accepted);
   }
 
   /** Reads what earlier attempts have recorded, before the handler is called. */
@@ -175,8 +199,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const marking = async () => {
       this.attempt = (await done) ?? this.attempt;
     };
-    this.#marking = marking().catch(() => {});
-    return this.#marking;
+    this.marked = marking().catch(() => {});
+    return this.marked;
   }
 
   /**
@@ -204,7 +228,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   async lostBy(attempt: Attempt): Promise<boolean> {
-    await this.#marking;
+    await this.marked;
     return this.attempt === attempt;
   }
 
@@ -215,8 +239,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   ending(): Attempt {
     const { attempt } = this;
     const output = this.#output?.facts;
-    if (!output && !this.#keeps && this.#agent === undefined) return attempt;
-    const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
+    const agent = this.agentCalls?.facts;
+    if (!output && !this.#keeps && !agent) return attempt;
     const steps = this.#keeps ? withSteps(attempt) : undefined;
     return { ...attempt, state: { ...attempt.state, ...output, ...agent, ...steps } };
   }
@@ -237,7 +261,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     if (workflow) this.#abandon(workflow);
     if (workflow?.loop.isWorking) this.abort("cancelled");
     const kept = await steps.close(outcome);
-    await this.#marking;
+    await this.marked;
     this.stepsEnded = steps.journal.areTasksOver;
     this.#keeps = kept.length > 0;
     const hasFailed = !["asleep", "released", "succeeded"].includes(outcome.kind);

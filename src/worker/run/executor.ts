@@ -16,13 +16,8 @@
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same.
  *
- * A handler that does not stop in time is a zombie, reported as `etask:task:zombie`. Its outcome is
- * recorded without it, and its late result is ignored. It leaves its slot to the next task, unless
- * there are as many zombies as slots already. If its task is given back because the worker stops,
- * it keeps its slot until it ends.
- *
- * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
- * its task is given back after that. It is a zombie only if it survives the kill.
+ * A handler that does not stop in time is a zombie (`zombies.ts`). A task that a node has is never
+ * given back: it stays running, and this worker or the next continues the attempt.
  *
  * If the process dies before the commit, the lease expires and a rescuer gives the task back. If it
  * dies after the commit, the outcome stands.
@@ -33,7 +28,6 @@ import { publish } from "../../base/events.ts";
 import { createIdSource, type IdSource } from "../../base/ids.ts";
 import { copyJson } from "../../base/json.ts";
 import { LinkedList } from "../../base/linked-list.ts";
-import { within } from "../../base/within.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -59,9 +53,10 @@ import { readOut } from "../steps/map/map-results.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/pause-limit.ts";
 import type { PermitView } from "../take/permit-view.ts";
-import type { Seat } from "../take/seat.ts";
+import { NO_SEAT, type Seat } from "../take/seat.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
+import { markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
 import { AttemptRun } from "./attempt-run.ts";
@@ -74,6 +69,7 @@ import { patienceOf, playsCanvas } from "./patience.ts";
 import { Suspicion } from "./strays.ts";
 import { stepOutcome, unfinished } from "./unfinished.ts";
 import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from "./verdict.ts";
+import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
 export interface ExecutorWorld
@@ -92,16 +88,13 @@ export interface ExecutorWorld
   wishOf(id: string): Wish | undefined;
 }
 
-/** Longest wait for the end of a killed handler. */
-const KILL_MS_MAX = 5_000;
-/** Time for an isolated handler to stop by itself when its worker stops. */
-const STOP_MS_MAX = 1_000;
-
 /** Runs the attempts of one worker. */
 export class Executor {
   /** The handlers that wait for steps. */
   readonly awake: AwakeHandlers;
   readonly leftBehind: LeftBehind;
+  /** It has left tasks running at nodes, for other workers to adopt. */
+  hasLeftTasks = false;
   readonly #with: ExecutorWorld;
   readonly #outcomes: OutcomeRecorder;
   readonly #running = new LinkedList<AttemptRun>();
@@ -109,6 +102,7 @@ export class Executor {
   #nextSequence: IdSource | undefined;
   /** Once set, no attempt starts any more. */
   #ended: AbortReason | undefined;
+  #isStopping = false;
 
   constructor(world: ExecutorWorld) {
     this.#with = world;
@@ -141,8 +135,7 @@ export class Executor {
       run.stopTimers();
       if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.leftBehind.note(attempt);
       if (run.handlerEnded) seat.leave();
-      else if (run.kill) this.#kill(run, seat);
-      else if (this.#becomesZombie(run)) seat.leave();
+      else outlive(run, seat, this.#with);
       await this.#record(run, outcome);
     } catch (error) {
       publish("etask:loop:failed", { loop: `task ${id}`, error });
@@ -170,9 +163,17 @@ export class Executor {
     }
   }
 
+  /** Called when the worker stops. Ends the attempts that only wait, for steps or for a reboot. */
+  stop(): void {
+    this.#isStopping = true;
+    this.awake.end();
+    for (const run of this.#running.items) if (run.isAtRest) run.abort("shutdown");
+  }
+
   /** Tells all handlers to stop, with this reason. From now on no attempt starts. */
   abortAll(reason: AbortReason): void {
     this.#ended ??= reason;
+    this.#isStopping = true;
     for (const run of this.#running.items) {
       run.abort(reason);
       // The worker's next life shares the slots, and has to tell why it lacks these.
@@ -203,7 +204,7 @@ export class Executor {
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
-      if (!decided) await this.#endIsolated(run);
+      if (!decided) await endIsolated(run, this.#with.world.clock);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
       return landed && !decided ? 1 : 0;
     });
@@ -245,14 +246,14 @@ export class Executor {
   #decide(run: AttemptRun): Outcome | Promise<Outcome> {
     const wish = this.#with.wishOf(run.attempt.id);
     // A request about an earlier attempt may still be remembered.
-    if (wish && wish.revision > run.attempt.fence) this.#cancel(run, wish.cancel);
+    if (wish && wish.revision >= run.attempt.fence) this.#cancel(run, wish.cancel);
     if (this.#ended) run.abort(this.#ended);
     const begin = this.#with.middleware.length === 0 ? this.#attempt : this.#surrounded;
     const together = async (batch: TaskBatch) => {
       if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
       return run.aborted ? unfinished(run, this.#with, run.signal.reason) : begin.call(this, run);
     };
-    if (!run.aborted) {
+    if (!run.isCalledOff) {
       const { batch } = run;
       const decide = () => (batch ? together(batch) : begin.call(this, run));
       const suspicion = new Suspicion(run.attempt, batch !== undefined);
@@ -301,10 +302,12 @@ export class Executor {
       const last = goesOn ? await resultOfLast(run, task, spec, this.#with) : undefined;
       if (goesOn && !last) await run.recall();
       // An abort that came while the spec was read must keep the handler from starting.
-      if (run.aborted) return unfinished(run, this.#with, run.signal.reason);
+      if (run.isCalledOff) return unfinished(run, this.#with, run.signal.reason);
       if (isOver(spec, world.clock)) return totalTimeoutVerdict(judged());
       if (startsLate(run.attempt, this.#with)) return { kind: "released" };
       if (last) return { kind: "succeeded", result: resultOf(spec.name, last.result, max) };
+      // A task that calls an agent begins there, unless its handler runs in a runner.
+      if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#with);
       if (!given) this.#armLimits(run);
       const context = given ?? new AttemptContext(run, spec, this.#with.store);
       let result = await (place
@@ -334,52 +337,18 @@ export class Executor {
     armLimits(run, world, record, () => judgedNow(run, this.#with));
   }
 
-  /** Kills a handler whose attempt is over; its slot is free when it has ended. */
-  #kill(run: AttemptRun, seat: Seat): void {
-    run.kill?.();
-    run.handlerDone.then(() => seat.leave());
-    this.#with.world.clock.after(KILL_MS_MAX, () => {
-      if (!run.handlerEnded && this.#becomesZombie(run)) seat.leave();
-    });
-  }
-
-  /** Gives an isolated handler a moment to stop, then kills it and waits a limited time. */
-  async #endIsolated(run: AttemptRun): Promise<void> {
-    const { clock } = this.#with.world;
-    if (run.kill) await within(run.handlerDone, { ms: STOP_MS_MAX, clock });
-    if (!run.kill) return;
-    run.kill();
-    await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
-  }
-
-  /** Reports a handler that outlives its attempt. Returns whether it leaves its slot. */
-  #becomesZombie(run: AttemptRun): boolean {
-    const { id, state, ready } = run.attempt;
-    run.handlerDone.then(() => this.#stale(run.attempt, "late result"));
-    // It still works for the rest of its batch.
-    if (run.batch && run.batch.size > 1) return true;
-    publish("etask:task:zombie", {
-      id,
-      name: ready.name,
-      attempt: state.attempt,
-      worker: this.#with.worker,
-      why: run.aborted ?? "timeout",
-      origin: run.task?.origin ?? "",
-    });
-    const leaves = this.#with.slots.admitZombie(run.handlerDone);
-    if (!leaves) run.seat?.hang();
-    return leaves;
-  }
-
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     run.recorded ??= this.#commit(run, outcome);
     return run.recorded;
   }
 
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
-    const landed = await this.#outcomes.record(run, outcome);
+    const landed = await this.#outcomes.record(run, outcome, this.#isStopping);
     if (!landed) this.#stale(run.attempt, "outcome");
-    return landed;
+    if (typeof landed === "boolean") return landed;
+    if (this.#isStopping) this.hasLeftTasks = true;
+    else void this.run(landed, NO_SEAT);
+    return true;
   }
 
   #stale({ id, state }: Attempt, what: string): void {

@@ -12,17 +12,19 @@ import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
 import {
   acknowledgeWrites,
   type Ended,
+  type EndingCommit,
   endAttempt,
   type FinishFacts,
   type Outcome,
 } from "../../broker/moves/finish.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { Parents } from "../../broker/moves/parents.ts";
-import { freePermits, permitsIn } from "../../broker/moves/permits.ts";
+import { freePermits, permitsIn, unstartedParts } from "../../broker/moves/permits.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Part, Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
-import type { LentPermit } from "../../task/attempt.ts";
+import type { Acceptance } from "../../task/acceptances.ts";
+import type { Attempt, LentPermit } from "../../task/attempt.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/enqueue-options.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keyspace.ts";
@@ -34,8 +36,11 @@ import type { Hands } from "../take/hands.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { PermitView } from "../take/permit-view.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
+import { onlyOnce } from "./at-most-once.ts";
+import { RecordChanged } from "./attempt-calls.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
+import { handOver } from "./hand-over.ts";
 import type { MinuteBook } from "./minute-book.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 import { StepsEnded } from "./steps-ended.ts";
@@ -73,19 +78,40 @@ export class OutcomeRecorder {
 
   /**
    * Records an outcome, or a failure if the store refuses the result. Returns whether the attempt
-   * still held its task.
+   * still held its task; or the attempt, if the task stays running because a node has it.
+   * `isEnding`: the worker is stopping.
    *
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
-  async record(run: AttemptRun, decided: Outcome): Promise<boolean> {
-    const { hands } = this.#with;
+  async record(run: AttemptRun, given: Outcome, isEnding: boolean): Promise<boolean | Attempt> {
     const endedAt = this.#with.world.clock.now();
     // The ready entry of a large task lacks its retention and unique key.
     if (!run.spec) await readSpec(run, this.#with).catch(() => {});
+    const stays = isEnding && given.kind === "released" && run.agentCalls?.isAtNode === true;
+    const decided = stays ? given : onlyOnce(run, asBegun(run, given));
     const closing = run.close(decided);
-    const facts = this.#facts(run, Array.isArray(closing) ? closing : await closing);
+    const writes = Array.isArray(closing) ? closing : await closing;
+    if (run.marked) await run.marked;
+    if (stays) return this.#handOver(run, writes, []);
+    try {
+      return await this.#end(run, decided, this.#facts(run, writes), endedAt);
+    } catch (error) {
+      if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
+      throw error;
+    }
+  }
+
+  async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
+    const attempt = await handOver(run, writes, this.#with);
+    if (attempt) run.ended?.({ outcome: "released" });
+    else this.#freeLater(run, permitsIn(run.attempt.state));
+    return attempt ? { ...attempt, accepted } : false;
+  }
+
+  async #end(run: AttemptRun, decided: Outcome, facts: FinishFacts, endedAt: number) {
+    const { hands } = this.#with;
     const attempt = run.ending();
-    const end = (as: Outcome) => endAttempt(this.#commit, attempt, as, facts);
+    const end = (as: Outcome) => endAttempt(this.#commitOf(run, as), attempt, as, facts);
     let outcome = decided;
     let ended: Awaited<ReturnType<typeof end>>;
     try {
@@ -101,9 +127,10 @@ export class OutcomeRecorder {
     if (ended?.parent) this.#heard(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     if (left.length > 0) this.#freeLater(run, left);
-    else this.#tidy(hands.ended(attempt.state.hand as number, ended !== undefined));
+    else this.#tidy(hands.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
     if (attempt.lent) this.#takeBack(run, attempt.lent);
     if (ended) this.#tidyAfter(run, ended, facts);
+    if (ended && outcome.kind === "snoozed" && outcome.unbegun) this.#tidy(unstartedParts(attempt));
     return ended !== undefined;
   }
 
@@ -134,6 +161,12 @@ export class OutcomeRecorder {
     publish("etask:task:finished", failure ? { ...told, failure } : told);
   }
 
+  #commitOf({ agentCalls }: AttemptRun, outcome: Outcome): EndingCommit {
+    if (!agentCalls) return this.#commit;
+    return (ending) =>
+      agentCalls.commit(outcome, ending.part, (part) => this.#commit({ ...ending, part }));
+  }
+
   readonly #commit = (ending: Ending) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
@@ -153,16 +186,18 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Frees permits that a handler still needs after its attempt, once it has ended. Until then its
-   * batch stays under `hand/`, so that a rescuer finds the permits if this worker dies.
+   * Frees permits that a handler or its method still needs after the attempt, once both have ended.
+   * Until then its batch stays under `hand/`, so that a rescuer finds them if this worker dies.
    */
-  async #freeLater({ attempt, handlerDone }: AttemptRun, left: readonly string[]): Promise<void> {
+  async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
+    const { attempt, handlerDone, agentCalls } = run;
     const { store, worker, hands, world, giveUp } = this.#with;
     const its = { id: attempt.id, worker, since: attempt.fence };
     await handlerDone;
     try {
+      await agentCalls?.over();
       await untilAnswered(() => freePermits(store, its, left), world, giveUp, mayPass);
-      this.#tidy(hands.ended(attempt.state.hand as number, false));
+      this.#tidy(hands.ended(attempt.state.hand as number, attempt.id, false));
     } catch {
       // A rescuer frees them when this worker is gone.
     }
@@ -182,7 +217,8 @@ export class OutcomeRecorder {
 
   #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
     const { spec, specBytes, wish, attempt } = run;
-    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length > 0;
+    const goesOn = !run.handlerEnded || run.agentCalls?.isOpen === true;
+    const leavesPermits = goesOn && permitsIn(attempt.state).length > 0;
     const hand = leavesPermits ? [] : this.#with.hands.ending(attempt.state.hand as number);
     return {
       at: this.#with.world.clock.now(),
@@ -203,6 +239,13 @@ export class OutcomeRecorder {
     if (task?.retention !== undefined) return resolveRetention(task.retention);
     return this.#with.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
+}
+
+/** A task has begun if any call of its attempt was accepted, although the last one was not. */
+function asBegun({ agentCalls }: AttemptRun, outcome: Outcome): Outcome {
+  if (outcome.kind !== "snoozed" || !agentCalls?.facts) return outcome;
+  const { unbegun: _lastCall, ...begun } = outcome;
+  return begun;
 }
 
 function mayPass(error: unknown): boolean {

@@ -80,6 +80,7 @@ export class ProgressReporter {
 
   /** Notes which agent has the task, for the next report or one after {@link CALL_MS}. */
   calledAt(agent: string): void {
+    if (this.#closed) return;
     this.#agent = agent;
     this.#cancelCall ??= this.#world.clock.after(CALL_MS, () => void this.#nameAgent());
   }

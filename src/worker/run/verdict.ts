@@ -33,6 +33,8 @@ export interface Judged {
   readonly task: RegisteredTask | undefined;
   readonly settings: QueueRecord;
   readonly now: number;
+  /** The task has `atMostOnce`, and this attempt has begun it. */
+  readonly isSpent?: boolean;
   /** A random number in [0, 1). */
   readonly chance: number;
   /** For a step that is a function: its number of failures, and its own retry policy, if any. */
@@ -41,13 +43,14 @@ export interface Judged {
 
 /** These facts about an attempt, as of now. */
 export function judgedNow(
-  { attempt, spec, task }: Pick<Judged, "attempt" | "spec" | "task">,
+  { attempt, spec, task, isSpent = false }: Pick<Judged, "attempt" | "spec" | "task" | "isSpent">,
   { world, settings }: { readonly world: LoopWorld; readonly settings: QueueSettingsView },
 ): Judged {
   return {
     attempt,
     spec,
     task,
+    isSpent,
     settings: settings.of(attempt.position.queue).record,
     now: world.clock.now(),
     chance: world.random.next(),
@@ -84,6 +87,7 @@ function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: bo
   const record = recordOf(judged, policy);
   try {
     if (isFinalFor(policy, record, thrown, error)) return failed(error, "no-retry");
+    if (judged.isSpent && !judged.step?.retry) return failed(error, timedOut ? "timeout" : "error");
     return again(judged, error, timedOut, (failures) =>
       pauseMs(policy, record, failures, thrown, judged),
     );
@@ -114,7 +118,7 @@ export function retryAtVerdict(judged: Judged, { when, reason }: RetryAt): Outco
 
 /** The outcome when a handler postponed its task: a failure if its time would run out meanwhile. */
 export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
-  const { delayMs, reason, calls, stopped } = given;
+  const { delayMs, reason, calls, stopped, unbegun } = given;
   if (stopped !== undefined && (judged.attempt.state.stopped ?? 0) >= STOPS_MAX) {
     return verdictOf(judged, stopped, false);
   }
@@ -125,6 +129,7 @@ export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
     ...(reason === undefined ? undefined : { waitsFor: reason }),
     ...(calls && { calls }),
     ...(stopped !== undefined && { stopped: true }),
+    ...(unbegun && { unbegun }),
   };
 }
 

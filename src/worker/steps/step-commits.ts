@@ -129,10 +129,10 @@ export class StepCommits {
       ...part.writes,
     ];
     const { applied, revision } = await send({ guards: part.guards, writes, witness });
+    if (moves) hands.taken(hand, applied ? [id] : []);
     if (!applied) return undefined;
     if (moves) {
-      hands.taken(hand, 1);
-      const rest = hands.ended(attempt.state.hand as number, false);
+      const rest = hands.ended(attempt.state.hand as number, id, false);
       if (rest.length > 0) store.commit(rest).catch(() => {});
     }
     return { ...attempt, state, heldAt: revision };

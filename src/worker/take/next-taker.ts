@@ -50,6 +50,7 @@ interface Take {
   readonly next: ReadyEntry;
   readonly end: EndWithNext;
   readonly taker: TakerFacts;
+  readonly hand: number;
 }
 
 /** Commits the parts that make tasks ready, and takes those tasks. */
@@ -101,9 +102,12 @@ export class NextTaker {
     const next = this.#nextAfter(part);
     if (!next) return undefined;
     const taker = this.#with.taker();
-    const end = endWithNext(part, next, taker, { hand: hands.begin(), at: world.clock.now() });
+    const hand = hands.begin();
+    const end = endWithNext(part, next, taker, { hand, at: world.clock.now() });
     // If many steps end in one join, there may be no room for a take.
-    return end.part.guards.length > PART_OPS_MAX ? undefined : { next, end, taker };
+    if (end.part.guards.length <= PART_OPS_MAX) return { next, end, taker, hand };
+    hands.taken(hand, []);
+    return undefined;
   }
 
   #nextAfter(part: Part): ReadyEntry | undefined {
@@ -130,33 +134,32 @@ export class NextTaker {
     begin: (attempt: Attempt) => void,
   ): Promise<PartResult> {
     const { slots } = this.#with;
-    const queues = [take.next.position.queue];
-    const answered = slots.occupy(queues);
+    const answered = slots.occupy([take.next.position.queue]);
     let result: PartResult;
     try {
       result = await commit(take.end.part);
     } catch (error) {
       answered();
       if (mayBeApplied(error)) this.#track(this.#findOut(take));
-      else slots.release(queues);
+      else this.#notTaken(take);
       throw error;
     }
     answered();
     if (result.resent) this.#track(this.#findOut(take));
     else if (result.applied) begin(take.end.attempt(result.revision) as Attempt);
-    else slots.release(queues);
+    else this.#notTaken(take);
     return result.applied ? result : commit(part);
   }
 
   /** Runs the task if any copy of the commit has taken it, and otherwise frees its slot. */
   async #findOut(take: Take): Promise<void> {
-    const { slots, hands, seating, isOpen } = this.#with;
+    const { hands, seating, isOpen } = this.#with;
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
-    if (!attempt) slots.release([take.next.position.queue]);
+    if (!attempt) this.#notTaken(take);
     else if (isOpen()) this.#begin(attempt);
     else {
-      hands.taken(attempt.state.hand as number, 1);
+      hands.taken(take.hand, [attempt.id]);
       seating.giveBack(attempt);
     }
   }
@@ -172,8 +175,13 @@ export class NextTaker {
 
   #begin(attempt: Attempt): void {
     const { hands, slots, seating } = this.#with;
-    hands.taken(attempt.state.hand as number, 1);
+    hands.taken(attempt.state.hand as number, [attempt.id]);
     slots.seat([attempt], seating);
+  }
+
+  #notTaken({ next, hand }: Take): void {
+    this.#with.hands.taken(hand, []);
+    this.#with.slots.release([next.position.queue]);
   }
 }
 

@@ -13,7 +13,7 @@ const limit: LimitRecord = { name: "api", kind: "starts", count: 1_000, perMs: 1
 
 test("permit view: a batch that began late gives the next one twice its time, not more", () => {
   const clock = createVirtualClock();
-  const view = new PermitView("w", openMemoryStore(), clock);
+  const view = new PermitView("w", openMemoryStore(), clock, () => false);
   const lead = () => (view.reserve([limit], entry)?.startBy ?? 0) - clock.now();
   const usual = lead();
   for (let task = 0; task < 60; task += 1) view.late(2 * usual);

@@ -45,13 +45,16 @@ export class PermitView {
   readonly #book: PermitBook;
   readonly #clock: Clock;
   readonly #lent: LentPermits;
+  readonly #callsAgent: (name: string) => boolean;
   readonly #listeners = new Set<RoomListener>();
   /** The revisions up to which limits and permits are in the view. */
   #limitsSeen: Revision | undefined;
   #permitsSeen: Revision | undefined;
   #leadMs = LEAD_MS_MIN;
 
-  constructor(worker: string, store: Store, clock: Clock) {
+  /** `callsAgent` says whether tasks of a name are run by agents. */
+  constructor(worker: string, store: Store, clock: Clock, callsAgent: (name: string) => boolean) {
+    this.#callsAgent = callsAgent;
     this.#book = new PermitBook(hash(worker));
     this.#clock = clock;
     this.#lent = new LentPermits(store, clock, (limit) => this.#book.isCrowded(limit));
@@ -160,9 +163,12 @@ export class PermitView {
     return this.#book.reserve(limits, this.#clock.now(), this.#leadMs, this.#lenderTo(entry));
   }
 
-  /** An idle task that would give a permit back needs its own, so that all workers see it. */
+  /**
+   * An idle task that would give a permit back needs its own, so that all workers see it. So does a
+   * task that may go on at a node after this worker has ended.
+   */
   #lenderTo(entry: ReadyEntry): LentPermits | undefined {
-    return givesBack(entry) ? undefined : this.#lent;
+    return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
   }
 
   /** Releases reserved permits that no task got. */

@@ -72,3 +72,11 @@ export function ownSeat(slots: SeatSlots, queue: string, left: () => void): Seat
     },
   };
 }
+
+/** For a handler that needs no slot, because it only follows a call at a node. */
+export const NO_SEAT: Seat = {
+  leave: () => {},
+  lend: () => {},
+  regain: async () => true,
+  hang: () => {},
+};

@@ -302,7 +302,10 @@ export class Taker {
     const unsure = new Set(held.map(({ entry }) => entry));
     const sure = entries.filter((entry) => !unsure.has(entry));
     this.#notePermits(sure, attempts, heldBack);
-    const rest = hands.taken(batch, attempts.length + held.length);
+    const rest = hands.taken(
+      batch,
+      [...attempts, ...held.map(({ entry }) => entry.record)].map(idOf),
+    );
     if (rest.length > 0) store.commit(rest).catch(() => {});
     this.#putBack(
       picked,
@@ -319,8 +322,8 @@ export class Taker {
       this.#with.endedTrees.refused(waiting);
       this.#notePermits([...unsure], late.attempts, waiting);
       // Without a session nothing was found out, so the rescuer needs the entry under `hand/`.
-      for (let left = late.isGone ? 0 : held.length - late.attempts.length; left > 0; left -= 1) {
-        const last = hands.ended(batch, false);
+      for (const { record } of late.isGone ? [] : unsure) {
+        const last = isTaken(record.id) ? [] : hands.ended(batch, record.id, false);
         if (last.length > 0) store.commit(last).catch(() => {});
       }
       this.#putBack(picked, waiting);

@@ -20,7 +20,8 @@ import type { StepsHost, StepsWorld } from "../engine/host.ts";
 /**
  * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
  */
-export function parentRecord({ attempt, spec: { parent } }: StepsHost): ParentRecord {
+export function parentRecord({ attempt, spec }: StepsHost): ParentRecord {
+  const { parent, atMostOnce = parent?.atMostOnce } = spec;
   const { id, state } = attempt;
   const { generation = 1 } = state;
   const own = (state.kept ?? []).map((key) => [key, id]);
@@ -29,6 +30,7 @@ export function parentRecord({ attempt, spec: { parent } }: StepsHost): ParentRe
     id,
     generation,
     ...(parent && { root: parent.root ?? parent.id }),
+    ...(atMostOnce && { atMostOnce }),
     ...(Object.keys(held).length > 0 && { held }),
   };
 }

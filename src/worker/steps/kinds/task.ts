@@ -266,6 +266,8 @@ export class TaskWork implements StepWork {
     const { spec } = encodeSpec(childRequest(this.#request, this.#id, {}), times);
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
+    // The worker that ends the step before may be too old to store it in its form.
+    if (spec.atMostOnce) return false;
     const { kind: _kind, of: _of, ...asked } = this.step.facts;
     const running = steps.filter(({ step }) => step.state.is === "open");
     const next = { after: steps.map((step) => step.#id), asked, ...joined, spec };

@@ -79,6 +79,26 @@ export const agentDescriptor: object = {
                     "preemptible": {
                       "type": "bool",
                       "id": 13
+                    },
+                    "worker": {
+                      "type": "string",
+                      "id": 14
+                    },
+                    "revision": {
+                      "type": "uint64",
+                      "id": 15
+                    },
+                    "order": {
+                      "type": "string",
+                      "id": 16
+                    },
+                    "begun": {
+                      "type": "uint32",
+                      "id": 17
+                    },
+                    "expiresAt": {
+                      "type": "uint64",
+                      "id": 18
                     }
                   }
                 },

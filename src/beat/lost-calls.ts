@@ -1,0 +1,96 @@
+/**
+ * Takes care of the calls (`task/acceptances.ts`) that no worker follows.
+ *
+ * Such a call is lost when another life of its agent has registered, when none has for
+ * {@link ABSENT_MS}, or when a reboot is late. That frees its permits, and lets a rescuer put its
+ * task back. Once the task has ended, its record is deleted; a result moves to the task first.
+ *
+ * Each write is guarded by what was read, so any number of these loops is harmless.
+ */
+import { inLanes } from "../base/lanes.ts";
+import { pause } from "../base/loop.ts";
+import { del, keyUnchanged, type Part } from "../store/part.ts";
+import type { Store } from "../store/store.ts";
+import {
+  type Acceptance,
+  acceptanceAsRead,
+  judgeCall,
+  listAcceptances,
+} from "../task/acceptances.ts";
+import { acceptanceKey } from "../task/call-keys.ts";
+import { taskAsRead } from "../task/change.ts";
+import { editionOf } from "../task/current.ts";
+import { taskKey, workerKey } from "../task/keyspace.ts";
+import { listLiveAgents } from "../task/live-agents.ts";
+import { progressWrite } from "../task/progress.ts";
+import { isFinal } from "../task/state.ts";
+import { readRecords, type StoredTask } from "../task/task-reader.ts";
+import type { Household } from "./leadership.ts";
+
+/** Interval of the checks while there are records, and while there are none. */
+const LOOK_MS = 2_000;
+const QUIET_MS = 10_000;
+/** How long an agent without a key may be cut off, as in `tasks/rpc/whereabouts.ts`. */
+const ABSENT_MS = 20_000;
+/** How long the record of a lost call waits for a late result. */
+const LATE_MS = 86_400_000;
+
+/** Checks until `signal` aborts; throws what the store throws. */
+export async function runLostCalls(beat: Household, signal: AbortSignal): Promise<void> {
+  const { store, clock } = beat;
+  /** Since when each life has had no key, by the monotonic clock. */
+  let absent = new Map<string, number>();
+  for (let ms = QUIET_MS; !signal.aborted; ) {
+    await pause(beat, ms, signal);
+    const all = signal.aborted ? [] : await listAcceptances(store);
+    ms = all.length > 0 ? LOOK_MS : QUIET_MS;
+    const agents = all.length > 0 ? await listLiveAgents(store) : [];
+    const lives = new Map(agents.map(({ name, record }) => [name, record.incarnation]));
+    const now = clock.monotonic();
+    const gone = all.filter(({ agent, record }) => lives.get(agent) !== record.incarnation);
+    absent = new Map(
+      gone.map(({ record: { incarnation } }) => [incarnation, absent.get(incarnation) ?? now]),
+    );
+    await inLanes(all, async (call) => {
+      const { end, incarnation, at } = call.record;
+      const since = absent.get(incarnation);
+      const isReplaced = since !== undefined && lives.has(call.agent);
+      const mayReturn = !isReplaced && clock.now() < at + LATE_MS;
+      if (!end && since !== undefined) await judge(beat, call, now - since >= ABSENT_MS);
+      else if (end && !(end.is === "lost" && mayReturn)) await tidy(store, call, clock.now());
+    });
+  }
+}
+
+async function judge(
+  { store, clock }: Household,
+  call: Acceptance,
+  isGone: boolean,
+): Promise<void> {
+  const { state } = await readRecords(store, call.id);
+  // Its worker can ask the agent, and knows better.
+  if (state?.state === "running" && (await store.get(workerKey(state.worker as string)))) return;
+  await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
+}
+
+async function tidy(store: Store, call: Acceptance, now: number): Promise<void> {
+  const read = await readRecords(store, call.id);
+  const { task, state } = read;
+  const isIts = task && state && editionOf(task.spec, state) === call.record.edition;
+  if (isIts && !isFinal(state.state)) return;
+  const late = isIts ? lateResult(task, call, now) : undefined;
+  const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
+  const writes = [del(acceptanceKey(call.agent, call.id)), ...(late?.writes ?? [])];
+  await store.commit([{ guards, writes }]);
+}
+
+/** Keeps a result beside the task's progress, which every version removes with the task. */
+function lateResult(task: StoredTask, { agent, record }: Acceptance, at: number): Part | undefined {
+  if (record.end?.is !== "result" || task.state?.state === "succeeded") return undefined;
+  const { id, state, progressRevision } = task;
+  const { progress = { percent: 0, silent: 1, attempt: state?.attempt ?? 0, at } as const } = task;
+  return {
+    guards: [keyUnchanged(taskKey(id, "progress"), progressRevision)],
+    writes: [progressWrite(id, { ...progress, late: { agent, result: record.end.result } })],
+  };
+}

@@ -1,0 +1,94 @@
+/**
+ * Moves a running task to another worker while a node has it (`task/acceptances.ts`). The attempt
+ * continues with a new fence and keeps its permits; the task never waits in between.
+ */
+import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
+import type { Revision } from "../../store/store.ts";
+import { type Acceptance, decides, isUnderWay } from "../../task/acceptances.ts";
+import type { Attempt } from "../../task/attempt.ts";
+import { stateAsRead } from "../../task/change.ts";
+import { editionOf, outcomesOf } from "../../task/current.ts";
+import { formOf } from "../../task/form.ts";
+import { handKey, signalKey, taskKey } from "../../task/keyspace.ts";
+import { positionOf } from "../../task/position.ts";
+import { countsOf, encodeRecord, type StateRecord } from "../../task/records.ts";
+import type { StoredTask } from "../../task/task-reader.ts";
+import { encodeState } from "./move-writes.ts";
+import { permitsIn } from "./permits.ts";
+
+/**
+ * Most workers that may vanish with a task whose method has ended. Then the rest of its handler may
+ * be why, and it is rescued like other tasks (`suspects.ts`).
+ */
+const ADOPTIONS_MAX = 3;
+
+/** A running task without a worker, and the calls that its attempt has made. */
+export interface AtNode {
+  readonly task: StoredTask;
+  readonly state: StateRecord;
+  readonly accepted: readonly Acceptance[];
+}
+
+/** A worker that takes such tasks over. */
+export interface Adopter {
+  /** Whether it runs tasks like this one. */
+  serves(task: AtNode): boolean;
+  /** Resolves to false if the task has changed. */
+  adopt(task: AtNode): Promise<boolean>;
+}
+
+/** The task with its calls if a node has it, or has its result; otherwise `undefined`. */
+export function atNode(
+  task: StoredTask,
+  state: StateRecord,
+  all: readonly Acceptance[],
+): AtNode | undefined {
+  const attempt = { edition: editionOf(task.spec, state), outcomes: outcomesOf(state) };
+  const accepted = all.filter(
+    ({ id, record }) => id === task.id && record.end?.is !== "lost" && decides(record, attempt),
+  );
+  const isSuspect = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
+  // With `began`, it has also begun something of which there is no record.
+  return accepted.length === 0 || isSuspect || state.began ? undefined : { task, state, accepted };
+}
+
+/** The worker that adopts a task. */
+export interface AdoptFacts {
+  readonly worker: string;
+  readonly alive: Guard;
+  /** The number of its next batch. */
+  readonly hand: number;
+  readonly at: number;
+}
+
+/** The part that adopts a task, and the attempt if that is applied at a revision. */
+export function adoption(
+  { task, state: before, accepted }: AtNode,
+  { worker, alive, hand, at }: AdoptFacts,
+): { readonly part: Part; attempt(fence: Revision): Attempt } {
+  const { id, spec, cancel } = task;
+  const adopted = accepted.some(isUnderWay) ? undefined : { adopted: (before.adopted ?? 0) + 1 };
+  const agent = accepted[0] && { agent: accepted[0].agent };
+  // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
+  const state: StateRecord = { ...before, worker, hand, at, logged: 1, ...agent, ...adopted };
+  const position = positionOf(spec, state);
+  const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
+  const taken = formOf(spec, state).encode({ queues: { [position.queue]: [id] } });
+  const told = cancel && [
+    put(cancelKey, encodeRecord(cancel)),
+    put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
+  ];
+  const part: Part = {
+    guards: [alive, stateAsRead(task), cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey)],
+    writes: [
+      put(stateKey, encodeState(spec, state)),
+      put(handKey(worker, hand), taken),
+      ...permitsIn(state).map((key) => put(key, encodeRecord({ id, worker }))),
+      ...(told ?? []),
+    ],
+    witness: stateKey,
+  };
+  const ready = { ...spec, ...countsOf(state), spec };
+  const bytes = encodeRecord(spec).byteLength;
+  return { part, attempt: (fence) => ({ id, fence, state, ready, position, bytes, accepted }) };
+}

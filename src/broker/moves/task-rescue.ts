@@ -1,0 +1,142 @@
+/** Decides and commits what happens to running tasks that their worker does not run any more. */
+import { publish } from "../../base/events.ts";
+import { inLanes } from "../../base/lanes.ts";
+import type { LoopWorld } from "../../base/loop.ts";
+import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
+import type { Guard, Part } from "../../store/part.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import type { Acceptance } from "../../task/acceptances.ts";
+import { DEFAULT_RETENTION } from "../../task/enqueue-options.ts";
+import { taskKey } from "../../task/keyspace.ts";
+import { positionOf } from "../../task/position.ts";
+import type { RetentionRecord, StateRecord } from "../../task/records.ts";
+import { remembersSince } from "../../task/step-record.ts";
+import { readRecords, type StoredTask } from "../../task/task-reader.ts";
+import { readRetention } from "../queues/queue-settings.ts";
+import { type Adopter, type AtNode, atNode } from "./adopt.ts";
+import { readParent } from "./parent-news.ts";
+import { orphanPart, rescuePart } from "./rescue.ts";
+import { isSuspect, type Remains } from "./suspects.ts";
+
+const PARTS_AT_ONCE = 40;
+const TRIES_MAX = 5;
+
+/** What is known of the worker whose tasks are rescued. */
+export interface TaskRescueFacts {
+  readonly worker: string;
+  /** If set, only the tasks of this batch are rescued. */
+  readonly batch?: number;
+  /** The rescuer. */
+  readonly by: string;
+  readonly adopter?: Adopter;
+  /** Reads older than this prove nothing. */
+  readonly since: Revision;
+  /** Guards each part. */
+  readonly from: Guard;
+  readonly remains: Remains;
+  /** The calls that agents had accepted at `since`. */
+  readonly accepted: readonly Acceptance[];
+}
+
+/** A task that is put back or ended. */
+interface Returned {
+  readonly id: string;
+  readonly part: Part;
+  readonly state: "pending" | "failed" | "cancelled";
+}
+
+/** What is to happen to one task. */
+export type Rescue = Returned | { readonly id: string; readonly atNode: AtNode };
+
+/** The rescue of one worker's tasks. */
+export class TaskRescue {
+  /** The tasks that nodes have, and that this rescuer cannot adopt. They stay as they are. */
+  readonly left: Set<string> = new Set();
+  readonly #store: Store;
+  readonly #world: LoopWorld;
+  readonly #facts: TaskRescueFacts;
+
+  constructor(store: Store, world: LoopWorld, facts: TaskRescueFacts) {
+    this.#store = store;
+    this.#world = world;
+    this.#facts = facts;
+  }
+
+  /** Decides about each task that still runs under the worker, in the order of `ids`. */
+  async judge(ids: readonly string[]): Promise<Rescue[]> {
+    const rescues = await inLanes(ids, (id) => this.#judge(id));
+    return rescues.filter((rescue) => rescue !== undefined);
+  }
+
+  /** Commits the decisions, and decides again where a task has changed. False if any kept changing. */
+  async perform(rescues: readonly Rescue[]): Promise<boolean> {
+    let left = rescues;
+    for (let tries = 0; left.length > 0 && tries < TRIES_MAX; tries += 1) {
+      const held = left.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
+      const refused = (await inLanes(held, (each) => this.#adopt(each))).flat();
+      const returned = left.filter((each) => "part" in each);
+      for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
+        refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));
+      }
+      left = await this.judge(refused);
+    }
+    return left.length === 0;
+  }
+
+  async #judge(id: string): Promise<Rescue | undefined> {
+    const store = this.#store;
+    const { worker, batch, by, since, from, remains, accepted } = this.#facts;
+    const { task, state, stateRevision: modRevision, readRevision } = await readRecords(store, id);
+    requireSince(since, readRevision);
+    if (state?.state !== "running" || state.worker !== worker) return undefined;
+    if (batch !== undefined && state.hand !== batch) return undefined;
+    const at = this.#world.clock.now();
+    const facts = { at, by, from, failedMs: DEFAULT_RETENTION.failedMs, remains };
+    const entry = { key: taskKey(id, "state"), modRevision };
+    // A task with an unreadable spec may still have a state.
+    if (!task) return { id, part: orphanPart(entry, id, state, facts), state: "failed" };
+    const held = atNode(task, state, accepted);
+    if (held) return { id, atNode: held };
+    facts.failedMs = (await retentionOf(store, task)).failedMs;
+    const parent = await readParent(store, task.spec);
+    // The state was last written when the attempt took the task or recorded its first step, so steps
+    // recorded since then are this attempt's.
+    const gotOn = hasCounted(state) && (await remembersSince(store, id, modRevision, since));
+    return { id, ...rescuePart(entry, state, task, { ...facts, parent, gotOn }) };
+  }
+
+  /** Returns the id if the task has changed. */
+  async #adopt(held: AtNode): Promise<string[]> {
+    const { adopter } = this.#facts;
+    if (adopter?.serves(held)) return (await adopter.adopt(held)) ? [] : [held.task.id];
+    this.left.add(held.task.id);
+    return [];
+  }
+
+  /** Returns the ids of refused tasks, which have changed or were rescued by another worker. */
+  async #commit(rescues: readonly Returned[]): Promise<string[]> {
+    const { worker: from, by } = this.#facts;
+    const parts = rescues.map(({ part }) => part);
+    const { outcomes, error } = await commitBulk(this.#store, parts);
+    if (error !== undefined) throw error;
+    return rescues.flatMap(({ id, state }, index) => {
+      if (!isApplied(outcomes[index])) return [id];
+      publish("etask:task:rescued", { id, from, by, state });
+      return [];
+    });
+  }
+}
+
+/** Whether the steps of the lost attempt matter: only for a workflow that was lost before. */
+function hasCounted({ steps, lost = 0 }: StateRecord): boolean {
+  return steps === 1 && lost > 0;
+}
+
+/** Reads the queue's settings only for tasks that may end now, which are few. */
+async function retentionOf(store: Store, task: StoredTask): Promise<RetentionRecord> {
+  const { spec, state, cancel } = task;
+  const goesOn = !cancel && !state?.began && !isSuspect(state ?? {});
+  if (goesOn) return DEFAULT_RETENTION;
+  return readRetention(store, spec, positionOf(spec, state).queue);
+}

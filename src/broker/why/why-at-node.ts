@@ -1,0 +1,53 @@
+import type { Clock } from "../../base/clock.ts";
+import { ageText } from "../../base/duration.ts";
+import type { Store } from "../../store/store.ts";
+import { type Acceptance, listAcceptances } from "../../task/acceptances.ts";
+import { agentKey } from "../../task/keyspace.ts";
+import { agentIn, readRestart } from "../../task/live-agents.ts";
+import type { StoredTask } from "../../task/task-reader.ts";
+import type { TaskView } from "../../task/view.ts";
+import { because, type WhyReason } from "./reason.ts";
+
+/**
+ * What a node does with a task: it runs the method, reboots, or has stored the end. Also for a task
+ * that has ended before its method did.
+ */
+export async function whyAtNode(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+  seen: TaskView,
+): Promise<readonly WhyReason[]> {
+  const named = task.state?.agent ?? task.progress?.agent;
+  const isRunning = task.state?.state === "running";
+  if (named === undefined && !isRunning) return [];
+  const all = await listAcceptances(store, named === undefined ? {} : { agent: named });
+  const call = all.find(({ id, record }) => id === task.id && record.end?.is !== "lost");
+  // The name of the agent is hidden from readers who may not see the task's input.
+  const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;
+  if (call && (isRunning || !call.record.end)) {
+    const permits = !isRunning && task.spec.limits ? "; the task keeps its permits meanwhile" : "";
+    return [because("at-node", `${await textOf(store, clock, call, name)}${permits}`, REMEDY)];
+  }
+  if (seen.lateResult) {
+    const text = `Its method returned at ${name} after the task had ended`;
+    return [because("late-result", text, `etask tasks get ${task.id}`)];
+  }
+  const entry = isRunning && named !== undefined ? await store.get(agentKey(named)) : undefined;
+  if (!entry || agentIn(entry)?.records) return [];
+  const text = `It is at ${name}, which does not record its calls: a deploy frees its permits`;
+  return [because("at-node", text, REMEDY)];
+}
+
+const REMEDY = "etask agents list";
+
+async function textOf(store: Store, clock: Clock, call: Acceptance, name: string): Promise<string> {
+  const { agent, id, record } = call;
+  if (record.end) return `Its method has ended at ${name}, and a worker has yet to record that`;
+  const restart = await readRestart(store, agent, id);
+  if (restart?.edition !== record.edition) {
+    return `Its method has been running at ${name} for ${ageText(clock.now() - record.at)}`;
+  }
+  const left = ageText(Math.max(0, restart.by - clock.now()));
+  return `Its method has ended ${name}, which must be back within ${left}`;
+}

@@ -1,0 +1,37 @@
+import { counted } from "../base/counted.ts";
+import { firstFew } from "../base/first-few.ts";
+import type { NodeView } from "../index.ts";
+import { error, type Finding, ok, warning } from "./finding.ts";
+
+/** Reports nodes that get no calls, or do not record them. Nothing if there are no nodes. */
+export function nodeFindings(nodes: readonly NodeView[]): Finding[] {
+  if (nodes.length === 0) return [];
+  const namesOf = (fits: (node: NodeView) => unknown) =>
+    firstFew(
+      nodes.filter(fits).map(({ name }) => name),
+      5,
+    );
+  const cut = nodes.find(({ unreachable }) => unreachable);
+  const live = nodes.filter(({ state }) => state !== "off");
+  const findings: Finding[] = [];
+  if (cut) {
+    const names = namesOf(({ unreachable }) => unreachable);
+    const text = `registered, but unreachable for workers: ${names} (${cut.unreachable})`;
+    findings.push(error("agents", text, "Check the agent's advertise option and the firewall."));
+  }
+  if (nodes.some(({ drain }) => drain)) {
+    const text = `drained, so their tasks wait: ${namesOf(({ drain }) => drain)}`;
+    findings.push(warning("agents", text, "When the work there is done: etask agents resume NAME"));
+  }
+  if (live.some(({ recordsCalls }) => !recordsCalls)) {
+    const names = namesOf(({ state, recordsCalls }) => state !== "off" && !recordsCalls);
+    const advice =
+      "Upgrade them, and give their etcd role the keys that the guide on agents lists.";
+    findings.push(warning("agents", `these do not record their calls: ${names}`, advice));
+  }
+  const off =
+    live.length === nodes.length ? "" : `; off: ${namesOf(({ state }) => state === "off")}`;
+  return findings.length > 0
+    ? findings
+    : [ok("agents", `${counted(live.length, "live agent")}${off}`)];
+}

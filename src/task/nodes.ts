@@ -1,0 +1,62 @@
+/** The records about nodes that agents and workers write and read; the keys are in `node-keys.ts`. */
+import { hostname } from "node:os";
+import { isEtaskError } from "../base/errors.ts";
+import { follow } from "../coordination/follower.ts";
+import { del, keyAbsent, put } from "../store/part.ts";
+import { keyRange } from "../store/range.ts";
+import type { Entry, Store, WatchBatch } from "../store/store.ts";
+import { acceptanceKey } from "./call-keys.ts";
+import { taskKey, workerKey } from "./keyspace.ts";
+import type { NodeRecord, UnreachableRecord } from "./member-records.ts";
+import { drainKey, nodeKey, unreachableKey } from "./node-keys.ts";
+import { encodeRecord } from "./records.ts";
+
+/** No id or name begins with this. */
+const NOBODY = "~";
+
+/**
+ * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
+ * it returns false if the agent's role does not allow it to record calls.
+ */
+export async function enrolNode(store: Store, name: string, record: NodeRecord): Promise<boolean> {
+  const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
+  const writes = [put(nodeKey(name), encodeRecord(record)), del(acceptanceKey(name, NOBODY))];
+  try {
+    await store.commit([{ guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] }]);
+    return true;
+  } catch (error) {
+    if (isEtaskError(error) && error.code === "STORE_DENIED") return false;
+    throw error;
+  }
+}
+
+/** Whether a node is drained. */
+export async function isDrained(store: Store, name: string): Promise<boolean> {
+  return (await store.get(drainKey(name))) !== undefined;
+}
+
+/** Calls `tell` with whether a node is drained, now and at each change, until `signal` aborts. */
+export function followDrain(
+  store: Store,
+  name: string,
+  tell: (isDrained: boolean) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const sink = {
+    reset: (entries: readonly Entry[]) => tell(entries.length > 0),
+    apply: ({ events }: WatchBatch) => {
+      for (const { type } of events) tell(type === "put");
+    },
+  };
+  return follow(store, keyRange(drainKey(name)), sink, signal);
+}
+
+/** Records that this worker cannot reach an agent. The Beat deletes that unless it is repeated. */
+export async function noteUnreachable(
+  store: Store,
+  name: string,
+  facts: Omit<UnreachableRecord, "from">,
+): Promise<void> {
+  const record = encodeRecord({ ...facts, from: hostname() });
+  await store.commit([{ guards: [], writes: [put(unreachableKey(name), record)] }]);
+}

@@ -1,0 +1,242 @@
+/**
+ * One stream of a call to an agent, from its request to its end.
+ *
+ * As long as the connection holds, the stream reports the end. If it breaks, the cause may be the
+ * agent, its process or the network. If the agent's key goes, its lease has expired because the
+ * agent died or could not reach the store. In both cases the agent is asked for its state until
+ * that is clear (`whereabouts.ts`). Results that it has already sent get {@link SETTLE_MS} to
+ * arrive: an agent that stops sends its results and then removes its key, by different ways.
+ *
+ * If the attempt must stop because of a cancel or a time limit, the agent is told, and the end of
+ * its handler is awaited like that of any handler; after {@link OBEY_MS} the call is abandoned. If
+ * only the worker has to stop, the call is left to the next one, provided that the agent keeps it.
+ */
+import { type ServiceError, status } from "@grpc/grpc-js";
+import type { CancelTimer } from "../../base/clock.ts";
+import type { TlsFiles } from "../../base/tls-files.ts";
+import { within } from "../../base/within.ts";
+import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
+import type { AgentChoice } from "../../task/live-agents.ts";
+import type { AttemptFacts, TaskContext } from "../../task/task-kind.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
+import { type CallEnd, ClientCall } from "./client-call.ts";
+import { errorTextOf, isBroken, unavailable } from "./grpc-client.ts";
+import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
+import type { KnownAgent } from "./known-agent.ts";
+import { type CallRequest, CODE_TRAILER, PROTOCOL } from "./protocol.ts";
+import {
+  AgentBusyError,
+  AgentGoneError,
+  AgentMethodUnknownError,
+  AgentProtocolError,
+  AgentRestartedError,
+} from "./rpc-errors.ts";
+import { type Whereabouts, whereabouts } from "./whereabouts.ts";
+
+const SETTLE_MS = 500;
+const OBEY_MS = 60_000;
+/** How often an agent without a key is asked for its state. */
+const ASK_MS = 1_000;
+/** How often an agent is asked during a call, to find a connection that has died silently. */
+const QUIET_MS = 10_000;
+
+/** A call that a task wants to make. */
+export interface CallOptions {
+  readonly directory: AgentDirectory;
+  readonly choice: AgentChoice;
+  readonly method: string;
+  readonly input: Buffer;
+  /** Isolated handlers and those of `runHandler` lack the facts. */
+  readonly context: TaskContext<never> & Partial<AttemptFacts>;
+  readonly tls: TlsFiles | undefined;
+  readonly ifAbsent: "wait" | "fail";
+  /** The agent records the call; see `task/acceptances.ts`. */
+  readonly isRecorded?: boolean;
+}
+
+/** How a stream has ended. */
+export type LinkEnd = { readonly hasBegun: boolean; readonly endsAgent: boolean } & (
+  | Exclude<CallEnd, { kind: "status" }>
+  /** The agent has ended it with a code, or with a status that no other connection would change. */
+  | { readonly kind: "refused"; readonly error: Error }
+  /** Its connection broke, or this side gave it up. `found`: the agent has no key, and is gone. */
+  | { readonly kind: "broken"; readonly error: Error; readonly found?: Whereabouts }
+);
+
+/** What happens during a call. */
+export interface LinkEvents {
+  /** The method has begun, or had before. */
+  begun(): void;
+  /** The method has announced that it ends the agent. */
+  endsAgent(): void;
+}
+
+/** Sends a call, and follows its stream to the end. Never rejects. */
+export async function link(
+  options: CallOptions,
+  agent: KnownAgent,
+  events: LinkEvents,
+): Promise<LinkEnd> {
+  const { directory, context, tls } = options;
+  const stream = agent.connection(tls).call(requestOf(options, agent));
+  const call = new ClientCall(stream, options, directory.world.clock, {
+    ...events,
+    begun: () => {
+      events.begun();
+      stopping.tell();
+    },
+  });
+  const stopping = cancelWhenAborted(call, options, agent);
+  try {
+    const end = await endOf(call, options, agent);
+    const facts = { hasBegun: call.hasBegun, endsAgent: call.endsAgent };
+    if (call.waits && context.signal.aborted) {
+      const text = `This call waited for the end of an earlier one at ${agent.text}.`;
+      return { ...facts, kind: "refused", error: new AgentBusyError(text) };
+    }
+    if (typeof end === "string") {
+      return { ...facts, kind: "broken", error: lossOf(agent, end), found: end };
+    }
+    return { ...facts, ...(end.kind === "status" ? endOfStatus(agent, end.error) : end) };
+  } finally {
+    stopping.end();
+    call.close();
+  }
+}
+
+function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
+  const { method, input, context, choice, isRecorded } = options;
+  const { edition, outcomes, idle, preemptible, calls } = context;
+  const isNamed = typeof choice === "string";
+  return {
+    protocol: PROTOCOL,
+    incarnation: agent.record.incarnation,
+    task: context.id,
+    attempt: context.attempt,
+    fence: context.fence,
+    method,
+    input,
+    headers: context.headers,
+    begun: (calls?.begun ?? 0) + 1,
+    expiresAt: calls?.expiresAt ?? 0,
+    ...(isNamed && calls && { keep: true, edition, outcomes, order: calls.order }),
+    ...(isRecorded && calls && { worker: calls.worker, revision: calls.revision }),
+    ...(idle === true && { idle, preemptible: preemptible === true }),
+  } as CallRequest;
+}
+
+/** The end of a call, or the state of an agent that has no key and is not alive either. */
+async function endOf(
+  call: ClientCall,
+  options: CallOptions,
+  agent: KnownAgent,
+): Promise<CallEnd | Whereabouts> {
+  const { clock } = options.directory.world;
+  for (;;) {
+    const isListed = !agent.gone.aborted;
+    const bounds = isListed ? { ms: QUIET_MS, signals: [agent.gone] } : { ms: SETTLE_MS };
+    const ending = await within(call.ending, { ...bounds, clock });
+    if (ending) return ending;
+    if (isListed) {
+      // Pings would do, but gRPC servers refuse frequent ones by default.
+      const asks = agent.record.keeps && !agent.gone.aborted;
+      if (asks)
+        void agent.probe(options.tls).failure.then((error) => error && call.break(error.details));
+      continue;
+    }
+    const found = await whereabouts(options, agent, options.context.signal, call.endsAgent);
+    if (found !== "alive") return found;
+    // It is alive without a key, and may register again at any moment.
+    await within(call.ending, { ms: ASK_MS, clock });
+  }
+}
+
+/** Whether only the worker has to stop, so that the next one may take over the call. */
+export function isLeftToNext({ aborted, reason }: AbortSignal): boolean {
+  return aborted && ["shutdown", "lease-lost"].includes(reasonOf(reason));
+}
+
+function reasonOf(reason: unknown): string {
+  return reason instanceof AttemptAbortedError ? reason.reason : "cancelled";
+}
+
+/** Tells the agent when the attempt must stop, and by `tell` if it had to before the call. */
+function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownAgent) {
+  const { directory, context, tls, choice } = options;
+  const { clock } = directory.world;
+  const { signal } = context;
+  const wasAborted = signal.aborted;
+  let cancelTimer: CancelTimer = () => {};
+  const giveUpAfter = (ms: number) => {
+    cancelTimer();
+    cancelTimer = clock.after(ms, () => call.cancel());
+  };
+  const onAbort = async () => {
+    const isKept = typeof choice === "string" && agent.record.keeps;
+    if (isKept && isLeftToNext(signal)) return call.cancel();
+    giveUpAfter(OBEY_MS);
+    const request = { task: context.id, fence: context.fence, reason: reasonOf(signal.reason) };
+    const answer = agent.connection(tls).cancel(request, clock);
+    const { found } = await answer.catch(() => ({ found: false }));
+    // The call may have ended, with the result still on its way.
+    if (!found) giveUpAfter(SETTLE_MS);
+  };
+  signal.addEventListener("abort", onAbort, { once: true });
+  return {
+    tell: () => void (wasAborted && onAbort()),
+    end: () => {
+      signal.removeEventListener("abort", onAbort);
+      cancelTimer();
+    },
+  };
+}
+
+/** Problems between worker and agent are not the task's fault. */
+const ALWAYS_AGAIN: GrpcVerdicts = {
+  INVALID_ARGUMENT: "retry",
+  PERMISSION_DENIED: "retry",
+  UNAUTHENTICATED: "retry",
+};
+
+function endOfStatus(agent: KnownAgent, error: ServiceError) {
+  const said = saidBy(agent, error);
+  // Its key may remain for a while, but no other call needs to find out again.
+  if (said instanceof AgentGoneError || said instanceof AgentRestartedError) agent.trust = "lost";
+  if (!said && isBroken(error)) {
+    return { kind: "broken", error: unavailable(agent.text, error) } as const;
+  }
+  return { kind: "refused", error: said ?? statusError(agent.text, error, ALWAYS_AGAIN) } as const;
+}
+
+/** The error that the agent itself expressed by its status. */
+function saidBy(agent: KnownAgent, error: ServiceError): Error | undefined {
+  const [code] = error.metadata?.get(CODE_TRAILER) ?? [];
+  const text = `The ${agent.text} refuses the call: ${errorTextOf(error)}`;
+  switch (code) {
+    case "AGENT_GONE":
+      return new AgentGoneError(text, true);
+    case "AGENT_RESTARTED":
+      return new AgentRestartedError(text);
+    case "AGENT_BUSY":
+      return new AgentBusyError(text);
+    case "AGENT_METHOD_UNKNOWN":
+      return new AgentMethodUnknownError(text);
+    case "AGENT_PROTOCOL":
+      return new AgentProtocolError(text);
+    case "ATTEMPT_STALE":
+      return new AttemptStaleError(text);
+    default:
+      if (error.code !== status.UNIMPLEMENTED) return undefined;
+      return new AgentProtocolError(
+        `Whatever answers at the address of ${agent.text} is not an etask agent.`,
+      );
+  }
+}
+
+/** The error for an agent that was found to be gone or restarted during a call. */
+export function lossOf({ text }: Pick<KnownAgent, "text">, found: Whereabouts): Error {
+  if (found === "restarted") {
+    return new AgentRestartedError(`The ${text} was restarted during the call.`);
+  }
+  return new AgentGoneError(`The ${text} is gone: its lease has expired.`);
+}

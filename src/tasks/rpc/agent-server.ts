@@ -1,0 +1,76 @@
+/** The gRPC server of an agent. */
+import {
+  Server,
+  type ServerUnaryCall,
+  type ServiceDefinition,
+  type sendUnaryData,
+} from "@grpc/grpc-js";
+import { addressText } from "../../base/address-text.ts";
+import { createDeferred } from "../../base/deferred.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { within } from "../../base/within.ts";
+import { agentCredentials } from "./agent-certificates.ts";
+import type { ResolvedAgentOptions } from "./agent-options.ts";
+import type { CallStream } from "./outbox.ts";
+import {
+  AGENT_SERVICE,
+  type CancelRequest,
+  type HealthResponse,
+  MESSAGE_BYTES_MAX,
+} from "./protocol.ts";
+
+const CLOSE_MS = 1_000;
+
+/** What answers the calls of `agent.proto`. */
+export interface AgentHandlers {
+  call(stream: CallStream): void;
+  cancel(request: CancelRequest): { readonly found: boolean };
+  health(): HealthResponse;
+}
+
+/** A server that listens. */
+export interface AgentServer {
+  /** The address for callers. */
+  readonly address: string;
+  close(): Promise<void>;
+}
+
+/** Starts to listen. The simulation has its own network. */
+export type Listen = (
+  handlers: AgentHandlers,
+  options: ResolvedAgentOptions,
+  stop: AbortSignal,
+) => Promise<AgentServer>;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an address that cannot be listened on. */
+export const listenByGrpc: Listen = async (handlers, options, stop) => {
+  const { clock, advertise } = options;
+  const credentials = agentCredentials(options.tls, clock, stop);
+  const server = new Server({
+    "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
+    // Detects a worker that disappeared without closing its connection.
+    "grpc.keepalive_time_ms": 10_000,
+    "grpc.keepalive_timeout_ms": 20_000,
+  });
+  server.addService(AGENT_SERVICE as unknown as ServiceDefinition, {
+    Call: handlers.call,
+    Cancel: ({ request }: ServerUnaryCall<CancelRequest, object>, answer: sendUnaryData<object>) =>
+      answer(null, handlers.cancel(request)),
+    Health: (_call: unknown, answer: sendUnaryData<object>) => answer(null, handlers.health()),
+  });
+  const bound = createDeferred<number>();
+  const at = addressText(options.listen);
+  server.bindAsync(at, credentials, (error, port) => {
+    if (error === null) return bound.resolve(port);
+    const text = `address must be one to listen on; ${at} is not: ${error.message}`;
+    bound.reject(new InvalidOptionsError(text, { cause: error }));
+  });
+  const port = await bound.promise;
+  return {
+    address: addressText({ host: advertise.host, port: advertise.port ?? port }),
+    close: async () => {
+      await within(new Promise((closed) => server.tryShutdown(closed)), { ms: CLOSE_MS, clock });
+      server.forceShutdown();
+    },
+  };
+};

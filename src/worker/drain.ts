@@ -1,0 +1,61 @@
+/**
+ * Ends the running tasks of a worker that stops: records in the store that it is stopping, waits
+ * for them up to `drainMs`, then tells the rest to stop and gives them back. If the process dies
+ * first, a rescuer gives them back, and the record says not to blame them.
+ */
+import type { LoopWorld } from "../base/loop.ts";
+import { Wakeup } from "../base/wakeup.ts";
+import { stoppingPart } from "../broker/moves/rescue.ts";
+import type { Session } from "../coordination/session.ts";
+import { del } from "../store/part.ts";
+import type { Store } from "../store/store.ts";
+import { stoppingKey } from "../task/stopping-key.ts";
+import type { Executor } from "./run/executor.ts";
+import type { ResolvedWorkerOptions } from "./worker-options.ts";
+
+const DRAIN_CHECK_MS = 20;
+
+interface DrainWorld {
+  readonly store: Store;
+  readonly world: LoopWorld;
+  readonly options: Pick<ResolvedWorkerOptions, "drainMs" | "leaseTtlMs">;
+  readonly worker: string;
+  readonly session: Session;
+  /** Aborted when outcomes need no more retries. */
+  readonly giveUp: AbortController;
+}
+
+/** Returns the number of tasks that were given back. */
+export async function drainWorker(executor: Executor, world: DrainWorld): Promise<number> {
+  const { store, worker, session, giveUp } = world;
+  executor.stop();
+  if (executor.running === 0) return 0;
+  // Not awaited: if the write fails, the tasks are judged like those of any lost worker.
+  store.commit([stoppingPart(worker, session.alive())]).catch(() => {});
+  const released = await endRunning(executor, world);
+  // If the store was away or nodes have them, tasks remain, and their rescuer needs the record.
+  const done = { guards: [], writes: [del(stoppingKey(worker))] };
+  if (!giveUp.signal.aborted && !executor.hasLeftTasks) await store.commit([done]).catch(() => {});
+  return released;
+}
+
+async function endRunning(
+  executor: Executor,
+  { world, options, session, giveUp }: DrainWorld,
+): Promise<number> {
+  const until = world.clock.monotonic() + options.drainMs;
+  const ended = new Wakeup();
+  const ring = () => world.clock.nextTurn(() => ended.ring());
+  while (executor.running > 0 && world.clock.monotonic() < until && !session.lost.aborted) {
+    const [run] = executor.attempts;
+    (run?.recorded ?? run?.handlerDone)?.then(ring, ring);
+    await ended.waitFor(DRAIN_CHECK_MS, world.clock, session.lost);
+  }
+  if (executor.running === 0) return 0;
+  // If the store stays away, the end of the lease gives the tasks back.
+  const cancel = world.clock.after(options.leaseTtlMs, () => giveUp.abort());
+  executor.abortAll("shutdown");
+  const released = await executor.releaseAll();
+  cancel();
+  return released;
+}

@@ -1,0 +1,100 @@
+/**
+ * Takes care of running tasks that no handler attends to.
+ *
+ * A task that a node has is adopted when its worker is gone: at once, and without a slot. And after
+ * the store was restored from a backup, it may list tasks under this worker that have long ended
+ * here. These are adopted or put back like those of a lost worker, but without blame.
+ */
+import type { LoopWorld } from "../../base/loop.ts";
+import { Wakeup } from "../../base/wakeup.ts";
+import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
+import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
+import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
+import { listAll } from "../../coordination/follower.ts";
+import type { Session } from "../../coordination/session.ts";
+import type { Store } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempt.ts";
+import { batchOfHandKey, handRange } from "../../task/keyspace.ts";
+import { positionOf } from "../../task/position.ts";
+import type { Hands } from "../take/hands.ts";
+
+const AUDIT_MS = 15_000;
+
+/** Dependencies of {@link Unattended}. */
+export interface UnattendedWorld {
+  readonly store: Store;
+  readonly world: LoopWorld;
+  readonly worker: string;
+  readonly session: Session;
+  readonly hands: Hands;
+  /** Whether this worker runs tasks of a name from a queue, and is not stopping. */
+  serves(name: string, queue: string): boolean;
+  /** Runs an adopted attempt. */
+  run(attempt: Attempt): void;
+}
+
+/** Finds and adopts running tasks for one worker. */
+export class Unattended implements Adopter {
+  readonly #with: UnattendedWorld;
+  readonly #wakeup = new Wakeup();
+  readonly #adoptions = new Set<Promise<boolean>>();
+
+  constructor(world: UnattendedWorld) {
+    this.#with = world;
+  }
+
+  serves({ task: { spec }, state }: AtNode): boolean {
+    return this.#with.serves(spec.name, positionOf(spec, state).queue);
+  }
+
+  adopt(found: AtNode): Promise<boolean> {
+    const adopting = this.#adopt(found);
+    this.#adoptions.add(adopting);
+    return adopting.finally(() => this.#adoptions.delete(adopting));
+  }
+
+  /** Resolves when no adoption is under way. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#adoptions);
+  }
+
+  /** Audits now, because the history of the store was lost. */
+  ring(): void {
+    this.#wakeup.ring();
+  }
+
+  /** Audits the worker's own entries until `signal` aborts; throws what the store throws. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { world, hands } = this.#with;
+    while (!signal.aborted) {
+      if (hands.hasTaken) await this.#audit();
+      await this.#wakeup.waitFor(AUDIT_MS, world.clock, signal);
+    }
+  }
+
+  async #audit(): Promise<void> {
+    const { store, world, worker, hands } = this.#with;
+    const { entries, revision } = await listAll(store, handRange(worker));
+    for (const { key, ids } of readHands(entries)) {
+      const batch = batchOfHandKey(key);
+      if (batch === undefined) continue;
+      const strays = ids.filter((id) => !hands.attends(batch, id));
+      if (strays.length === 0) continue;
+      const own = { worker, batch, since: revision, adopter: this };
+      const rest = (await rescueOwn(store, world, own, strays)) ? hands.leftOver(batch) : [];
+      if (rest.length > 0) await store.commit(rest);
+    }
+  }
+
+  async #adopt(found: AtNode): Promise<boolean> {
+    const { store, world, worker, session, hands, run } = this.#with;
+    if (!this.serves(found)) return false;
+    const hand = hands.begin();
+    const by = { worker, alive: session.alive(), hand, at: world.clock.now() };
+    const { part, attempt } = adoption(found, by);
+    const [result] = await commitUntilKnown(store, [part], world, session.lost);
+    hands.taken(hand, result?.applied ? [found.task.id] : []);
+    if (result?.applied) run(attempt(result.revision));
+    return result?.applied === true;
+  }
+}

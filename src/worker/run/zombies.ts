@@ -1,0 +1,61 @@
+/**
+ * Handlers that do not stop in time, reported as `etask:task:zombie`.
+ *
+ * The outcome is recorded without such a handler, and its late result is ignored. It leaves its slot
+ * to the next task, unless there are as many zombies as slots already. If its task is given back
+ * because the worker stops, it keeps its slot until it ends.
+ *
+ * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
+ * its task is given back after that. It is a zombie only if it survives the kill.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { publish } from "../../base/events.ts";
+import type { LoopWorld } from "../../base/loop.ts";
+import { within } from "../../base/within.ts";
+import type { Seat } from "../take/seat.ts";
+import type { Slots } from "../take/slots.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+
+/** Longest wait for the end of a killed handler. */
+const KILL_MS_MAX = 5_000;
+/** Time for an isolated handler to stop by itself when its worker stops. */
+const STOP_MS_MAX = 1_000;
+
+interface ZombieWorld {
+  readonly worker: string;
+  readonly world: LoopWorld;
+  readonly slots: Pick<Slots, "admitZombie">;
+}
+
+/** Deals with a handler that still runs although its attempt is over. */
+export function outlive(run: AttemptRun, seat: Seat, world: ZombieWorld): void {
+  if (!run.kill) {
+    becomeZombie(run, seat, world);
+    return;
+  }
+  run.kill();
+  run.handlerDone.then(() => seat.leave());
+  world.world.clock.after(KILL_MS_MAX, () => {
+    if (!run.handlerEnded) becomeZombie(run, seat, world);
+  });
+}
+
+/** Gives an isolated handler a moment to stop, then kills it and waits a limited time. */
+export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> {
+  if (run.kill) await within(run.handlerDone, { ms: STOP_MS_MAX, clock });
+  if (!run.kill) return;
+  run.kill();
+  await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
+}
+
+function becomeZombie(run: AttemptRun, seat: Seat, { worker, slots }: ZombieWorld): void {
+  const { id, state, ready } = run.attempt;
+  const about = { id, attempt: state.attempt, worker };
+  run.handlerDone.then(() => publish("etask:task:stale", { ...about, what: "late result" }));
+  // It still works for the rest of its batch.
+  const isShared = run.batch && run.batch.size > 1;
+  const [why, origin] = [run.aborted ?? "timeout", run.task?.origin ?? ""];
+  if (!isShared) publish("etask:task:zombie", { ...about, name: ready.name, why, origin });
+  if (isShared || slots.admitZombie(run.handlerDone)) seat.leave();
+  else seat.hang();
+}

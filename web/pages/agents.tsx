@@ -1,0 +1,61 @@
+import type { WorkerList } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
+import { Table } from "../parts/basics.tsx";
+import { Ago } from "../parts/time.tsx";
+import { may } from "../state.ts";
+
+type Node = NonNullable<WorkerList["nodes"]>[number];
+
+/** All nodes, with their agents if these are there. */
+export function Agents({ nodes, agents }: Required<Pick<WorkerList, "nodes" | "agents">>) {
+  const live = new Map(agents.map((agent) => [agent.name, agent]));
+  const head = ["Agent", "State", "Address", "Methods", "Labels", "Started"];
+  return (
+    <>
+      <h2>Agents</h2>
+      <Table label="Agents" head={may("pause") ? [...head, "Actions"] : head}>
+        {nodes.map((node) => {
+          const agent = live.get(node.name);
+          const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
+          return (
+            <tr key={node.name}>
+              <th scope="row">{node.name}</th>
+              <td title={node.unreachable ?? node.drain?.reason}>
+                {node.state === "off" && node.drain ? "off, drained" : node.state}
+              </td>
+              <td>{agent?.address}</td>
+              <td class="cut">{agent?.methods.join(", ")}</td>
+              <td class="cut">{labels.join(", ")}</td>
+              <td>{agent && <Ago at={agent.startedAt} />}</td>
+              {may("pause") && <td>{node.recordsCalls && <DrainButtons of={node} />}</td>}
+            </tr>
+          );
+        })}
+      </Table>
+    </>
+  );
+}
+
+/** Side by side, so that somebody else's drain does not turn a click into a resume. */
+function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
+  return (
+    <>
+      <button
+        type="button"
+        aria-label={`Drain ${agent}`}
+        disabled={Boolean(drain)}
+        onClick={() => act({ action: "drainAgent", agent }, "gets no new calls")}
+      >
+        Drain
+      </button>
+      <button
+        type="button"
+        aria-label={`Resume ${agent}`}
+        disabled={!drain}
+        onClick={() => act({ action: "resumeAgent", agent }, "gets calls again")}
+      >
+        Resume
+      </button>
+    </>
+  );
+}
