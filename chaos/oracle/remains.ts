@@ -22,6 +22,7 @@ const HELD = [
   "unique/",
   "permit/",
   "call/",
+  "expected/",
   "restart/",
   "unreachable/",
 ];

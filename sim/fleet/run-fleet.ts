@@ -1,6 +1,6 @@
 /**
  * Runs a fleet: workers and agents with faults of every kind, then a time without faults in which
- * every task must end. Every fourth seed has no faults and one worker, and checks the order of calls.
+ * every task must end. Every fourth seed has no faults, and checks the order of calls.
  */
 import { isEtaskError } from "../../src/base/errors.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -49,7 +49,7 @@ const ACCIDENTS = [
 ] as const;
 const RARE_ACCIDENTS = ["outage", "end a lease", "compact"] as const;
 /** Nothing under these prefixes is needed when all tasks have ended. */
-const PASSING = ["accepted/", "permit/", "call/", "restart/", "unreachable/"];
+const PASSING = ["accepted/", "permit/", "call/", "expected/", "restart/", "unreachable/"];
 
 /** Runs the fleet of a seed and returns its report. */
 export async function runFleet(seed: number): Promise<Omit<Report, "plan">> {
@@ -103,7 +103,7 @@ class Fleet {
       leaseTtl: "3s",
       idle: false,
     } as const;
-    const names = this.#isCalm ? ["w1"] : ["w1", "w2", "w3"].slice(0, 1 + this.#chance.below(3));
+    const names = ["w1", "w2", "w3"].slice(0, 1 + this.#chance.below(3));
     const workers = names.map((name) => actor(name, { kind: "worker", options, beat: true }));
     const callsMax = () => (this.#isCalm ? 1 : this.#chance.pick([1, 2, 1_000]));
     this.#nodes = ["n1", "n2", "n3"].map((name) => new SimNode(world, name, callsMax()));

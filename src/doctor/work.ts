@@ -116,6 +116,6 @@ export async function checkRunning(
   const count = `${all ? "" : "at least "}${counted(left.length, "task")}`;
   const message = `${count} left behind by workers that are gone: ${firstFew(left, 3)}`;
   return workers.some(({ concurrency }) => concurrency > 0)
-    ? [warning("running", message, "A live worker puts them back within seconds.")]
-    : [error("running", message, "Start a worker: it puts them back.")];
+    ? [warning("running", message, "A live worker takes them over within seconds.")]
+    : [error("running", message, "Start a worker: it takes them over.")];
 }

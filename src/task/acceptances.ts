@@ -15,10 +15,24 @@ import type { LoopWorld } from "../base/loop.ts";
 import { commitUntilKnown } from "../coordination/commit-until-known.ts";
 import { listAll } from "../coordination/follower.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
-import { type Guard, keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyPresent,
+  keyUnchanged,
+  type Part,
+  put,
+} from "../store/part.ts";
 import { getSince, requireSince } from "../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store } from "../store/store.ts";
-import { acceptanceKey, acceptancesRange, parseAcceptanceKey, restartKey } from "./call-keys.ts";
+import {
+  acceptanceKey,
+  acceptancesRange,
+  expectedKey,
+  parseAcceptanceKey,
+  restartKey,
+} from "./call-keys.ts";
 import { decodeAcceptance, decodeAgent, decodeRestart } from "./decode-members.ts";
 import { agentKey, taskKey, workerKey } from "./keyspace.ts";
 import type { AcceptanceRecord, CallLoss, MethodEnd } from "./member-records.ts";
@@ -41,6 +55,8 @@ export interface Offerer {
   readonly worker: string;
   /** The revision of the task's state. */
   readonly revision: Revision;
+  /** The task's place in the line of the agent. */
+  readonly order: string;
 }
 
 /** Tells the calls of one task apart. */
@@ -122,7 +138,11 @@ export async function acceptCall(
   ];
   for (let seen = 0; ; ) {
     const guards = [...wanted, keyUnchanged(key, seen)];
-    const part = { guards, writes: [put(key, encodeRecord(record))], otherwise: [key] };
+    const writes = [
+      put(key, encodeRecord(record)),
+      del(expectedKey({ callee: agent, order: offerer.order, id })),
+    ];
+    const part = { guards, writes, otherwise: [key] };
     const [result] = await commitUntilKnown(store, [{ ...part, witness: key }], world, giveUp);
     const { applied, revision, reads } = result as PartResult;
     if (applied) return { agent, id, record, revision };

@@ -37,6 +37,16 @@ export function callRange(callee: string, idle: boolean): KeyRange {
   return { start, end: idle ? end : `${start}x` };
 }
 
+/** `expected/{agent}/{order}/{id}`: a task that is on its way to the agent, which has not accepted it. */
+export function expectedKey({ callee, order, id }: WaitingCall): string {
+  return `expected/${callee}/${order}/${id}`;
+}
+
+/** The tasks that are on their way to an agent, in their order. */
+export function expectedRange(agent: string): KeyRange {
+  return prefixRange(`expected/${agent}/`);
+}
+
 /** All tasks that wait for an agent by its labels. */
 export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`call/${LABELS_MARK}`);
 
@@ -71,7 +81,7 @@ export function parseAcceptanceKey(key: string): { agent: string; id: string } |
   return match ? { agent: match[1] as string, id: match[2] as string } : undefined;
 }
 
-/** The parts of a call key; `undefined` for other keys. */
+/** The parts of a key under `call/` or `expected/`; `undefined` for other keys. */
 export function parseCallKey(key: string): WaitingCall | undefined {
   const [, callee, order = "", id = ""] = CALL_KEY.exec(key) ?? [];
   return callee === undefined ? undefined : { callee, order, id };
@@ -85,4 +95,4 @@ export interface WaitingCall {
   readonly id: string;
 }
 
-const CALL_KEY = /^call\/([^/]+)\/(x?\d[0-9A-Z]{26})\/(.+)$/;
+const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})\/(.+)$/;

@@ -9,7 +9,7 @@ import { withChanges } from "./variant.ts";
 
 /** The members of a task that a request needs. */
 export type RequestedTask = TaskOptions &
-  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope">;
+  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf">;
 
 /**
  * Creates the request for one call. Without a schema this is synchronous, so that the broker gets
@@ -35,7 +35,9 @@ export function requestOf(
     const own = resolveLimits(name, task.limit, delay.limit, checked);
     const limits = withOnceMore(name, scoped, own);
     const settings = limits ? { ...options.settings, limits } : options.settings;
-    return { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const request = { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const agent = task.agentOf?.(checked as never);
+    return agent === undefined ? request : { ...request, agent };
   };
   if (!task.input) return requested(given, given);
   const what = `input${at} of ${name}`;

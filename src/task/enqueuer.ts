@@ -15,6 +15,8 @@ export interface EnqueueRequest {
   readonly schedule?: { readonly name: string; readonly tick: number };
   /** The task of which it is a step. */
   readonly parent?: ParentRecord;
+  /** The agent that it will call. */
+  readonly agent?: string;
   /** Its handler runs for each member of its input. */
   readonly chunk?: true;
 }

@@ -3,9 +3,9 @@
  *
  * | state | entries |
  * |---|---|
- * | pending | `ready/`, so that a worker finds it |
+ * | pending | `ready/`, so that a worker finds it; `expected/` if its agent is known |
  * | scheduled | `due/`, so that the promoter finds it; `call/` when it waits for an agent |
- * | running | a `permit/` for each of its limits that needs one; `hand/` names its worker |
+ * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
  * | succeeded, cancelled, expired | `expire/`, so that the sweeper finds it |
  * | failed | `expire/` and `failed/`, its dead letter |
  *
@@ -15,7 +15,7 @@
  * entries and state together. Throttle and debounce keys do not follow from the state, and
  * `deadline/` only says when to check a task, so neither is here.
  */
-import { callKey } from "./call-keys.ts";
+import { callKey, callOrder, expectedKey } from "./call-keys.ts";
 import { claimKey } from "./claim-keys.ts";
 import { briefFailure, type TaskFailure } from "./failure.ts";
 import { type Form, formOf } from "./form.ts";
@@ -73,10 +73,11 @@ export function entriesOf(
   const form = formOf(task, state, ended);
   switch (state.state) {
     case "running":
-      return entries;
+      return [...entries, ...expectedEntry(task, state)];
     case "pending": {
       const key = waitingKey(task, state);
-      return [...entries, { key, value: () => readyValue(task, state, form) }];
+      const ready = { key, value: () => readyValue(task, state, form) };
+      return [...entries, ready, ...expectedEntry(task, state)];
     }
     case "scheduled": {
       const value = () => dueValue(task, positionOf(task, state).priority, form);
@@ -96,6 +97,17 @@ function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
   if (unique === undefined) return [];
   const key = claimKey("unique", name, unique);
   return [{ key, stays: true, value: () => encodeRecord({ id }) }];
+}
+
+/** The entry by which an agent keeps the place of a task that is ready, or was just taken. */
+export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
+  if (task.agent === undefined) return [];
+  const key = expectedKey({
+    callee: task.agent,
+    order: callOrder(positionOf(task, state)),
+    id: task.id,
+  });
+  return [{ key, stays: true, value: () => new Uint8Array() }];
 }
 
 function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {

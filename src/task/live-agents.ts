@@ -9,6 +9,8 @@ import { del, put, type Write } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import {
   callRange,
+  expectedKey,
+  expectedRange,
   LABEL_CALLS_RANGE,
   parseCallKey,
   restartKey,
@@ -77,6 +79,22 @@ export function followAgents(
 export async function readLine(store: Store, agent: string, limit: number): Promise<WaitingCall[]> {
   const { entries } = await store.range(callRange(agent, true), { limit });
   return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+}
+
+/** The first tasks that are on their way to an agent, in their order. */
+export async function readExpected(
+  store: Store,
+  agent: string,
+  limit: number,
+): Promise<WaitingCall[]> {
+  const { entries } = await store.range(expectedRange(agent), { limit });
+  return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+}
+
+/** Deletes the entries of at most 32 such tasks. They only lose their place. */
+export async function forgetExpected(store: Store, calls: readonly WaitingCall[]): Promise<void> {
+  if (calls.length > 0)
+    await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);
 }
 
 /** Which kind of task waits for an agent, given the order of the first one that names it. */

@@ -5,7 +5,7 @@ import { follow } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
-import { acceptanceKey } from "./call-keys.ts";
+import { acceptanceKey, expectedKey } from "./call-keys.ts";
 import { taskKey, workerKey } from "./keyspace.ts";
 import type { NodeRecord, UnreachableRecord } from "./member-records.ts";
 import { drainKey, nodeKey, unreachableKey } from "./node-keys.ts";
@@ -20,7 +20,11 @@ const NOBODY = "~";
  */
 export async function enrolNode(store: Store, name: string, record: NodeRecord): Promise<boolean> {
   const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
-  const writes = [put(nodeKey(name), encodeRecord(record)), del(acceptanceKey(name, NOBODY))];
+  const writes = [
+    put(nodeKey(name), encodeRecord(record)),
+    del(acceptanceKey(name, NOBODY)),
+    del(expectedKey({ callee: name, order: "", id: NOBODY })),
+  ];
   try {
     await store.commit([{ guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] }]);
     return true;

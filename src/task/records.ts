@@ -103,6 +103,8 @@ export const SPEC = {
   debounce: "debounce?",
   /** The task that it is a step of. */
   parent: "parent?",
+  /** The agent that it will call, if its producer knew that. Only for its place in the order. */
+  agent: "taskName?",
 } as const;
 
 /**
@@ -354,7 +356,7 @@ export interface Joined {
 /** The members of a task that its index entries need besides its state. */
 export interface BriefTask
   extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
-    Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce"> {}
+    Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}
 
 /** `meta` */
 export interface MetaRecord {

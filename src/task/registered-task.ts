@@ -14,6 +14,8 @@ export interface RegisteredTask extends TaskOptions {
   readonly batch?: BatchLimits;
   /** Set by `rpcTask`: the task begins when an agent accepts its call, and may outlive a worker. */
   readonly callsAgent?: true;
+  /** The name of the agent that an input goes to, if that can be told here. Never throws. */
+  readonly agentOf?: (input: never) => string | undefined;
   run(input: never, context: TaskContext<never>): unknown;
   /** See `BaseTask.mapError`. */
   mapError?(error: unknown, context: TaskContext<never>): unknown;

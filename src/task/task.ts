@@ -73,6 +73,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly batch?: BatchLimits;
   /** @internal */
   readonly callsAgent?: true;
+  /** @internal */
+  readonly agentOf?: (input: never) => string | undefined;
   /** The stack trace of its definition, to find a handler that does not stop when it must. */
   readonly origin: string = new Error("Defined").stack ?? "";
 
@@ -284,6 +286,7 @@ class DerivedTask extends BaseTask {
     noteDerived(this, base, extension);
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
+    if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
       if (value !== undefined) Object.assign(this, { [option]: value });

@@ -2,7 +2,6 @@ import { expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { redactionFor } from "../../src/dashboard/redaction.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
-import { readAway } from "../../src/tasks/rpc/list-agents.ts";
 import { openFleet } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;
@@ -47,7 +46,10 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   await (await format.delay({ node: "node-7" })).result(WAIT);
   const leftAt = Date.now();
   await agent.stop();
-  await vi.waitUntil(async () => (await readAway(fleet.store)).length === 1);
+  await vi.waitUntil(
+    async () =>
+      (await fleet.app.agents.nodes()).items.filter(({ state }) => state === "off").length === 1,
+  );
   const handle = await format.delay({ node: "node-7" });
   for await (const { waitsFor } of handle.watch()) if (waitsFor !== undefined) break;
   const { reasons } = await fleet.app.tasks.why(handle.id);
@@ -57,7 +59,10 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   expect(Math.abs(Date.parse(since) - leftAt)).toBeLessThan(5_000);
   await fleet.agent({ name: "node-7", methods: { format: () => "done" } });
   await handle.result(WAIT);
-  await vi.waitUntil(async () => (await readAway(fleet.store)).length === 0);
+  await vi.waitUntil(
+    async () =>
+      (await fleet.app.agents.nodes()).items.filter(({ state }) => state === "off").length === 0,
+  );
 });
 
 test("whereabouts: a task that waits for an agent that is full says so", async () => {

@@ -11,7 +11,7 @@ import {
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { decodeSpec } from "../../task/decode.ts";
 import { type EnqueueRequest, IdTakenError } from "../../task/enqueuer.ts";
-import { firstEntry } from "../../task/index-entries.ts";
+import { expectedEntry, firstEntry } from "../../task/index-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keyspace.ts";
 import type { SpecRecord } from "../../task/records.ts";
 import { readOr } from "../../task/task-reader.ts";
@@ -45,14 +45,19 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
   const key = taskKey(spec.id, "spec");
   const entry = firstEntry(spec, encoded);
   const claim = claimAddition(spec, claimSeen);
+  const writes = [
+    put(key, encoded),
+    put(entry.key, entry.value()),
+    ...deadlineWrites(spec),
+    ...claim.writes,
+  ];
+  if (spec.agent !== undefined && spec.dueAt === undefined) {
+    for (const expected of expectedEntry(spec, undefined))
+      writes.push(put(expected.key, expected.value()));
+  }
   return {
     guards: [keyAbsent(key), keyAbsent(ADMISSION_KEY), ...claim.guards],
-    writes: [
-      put(key, encoded),
-      put(entry.key, entry.value()),
-      ...deadlineWrites(spec),
-      ...claim.writes,
-    ],
+    writes,
     otherwise: [key, ...claim.otherwise],
     witness: key,
   };

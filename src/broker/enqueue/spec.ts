@@ -115,6 +115,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
     ...(claim && claimMembers(claim, facts.createdAt)),
     ...(request.parent && { parent: request.parent }),
     ...(request.chunk && { chunk: true }),
+    ...(request.agent !== undefined && { agent: request.agent }),
   };
   return { spec, bytes: formOf(spec).encode(spec), debounce: debounceOf(request) };
 }

@@ -109,8 +109,9 @@ export function editedSpec(spec: SpecRecord, { input }: Edit): SpecRecord {
 }
 
 /** The spec with another input, its members in their usual order. */
-export function specWith({ input: _before, ...spec }: SpecRecord, input: unknown): SpecRecord {
-  const { id, name, queue, priority, ...rest } = spec;
+export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
+  // Another input may need another agent.
+  const { id, name, queue, priority, input: _before, agent: _unknown, ...rest } = spec;
   return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
 

@@ -16,7 +16,7 @@ import { uniqueDeletes } from "../../task/claim.ts";
 import { hasFamily } from "../../task/current.ts";
 import { decodeCancel } from "../../task/decode.ts";
 import type { TaskFailure } from "../../task/failure.ts";
-import { expireRecord } from "../../task/index-entries.ts";
+import { expectedEntry, expireRecord } from "../../task/index-entries.ts";
 import { expireKey, signalKey, taskKey } from "../../task/keyspace.ts";
 import type { AgentWait } from "../../task/outcome.ts";
 import {
@@ -258,6 +258,8 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   // A task that needed several attempts may be retried by hand, which must delete its entry.
   const shares = earlier === 0 && keepMs > 0;
   if (!shares) writes.push(expiryWrite(expiry));
+  if (task.agent !== undefined)
+    writes.push(...expectedEntry(task, state).map(({ key }) => del(key)));
   if (acknowledge) writes.push(...acknowledgeWrites(id, state.worker));
   writes.push(...also);
   const part: Part = {

@@ -25,6 +25,7 @@ import { currentRevision } from "../../task/current-revision.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { decodeDue, decodeReady } from "../../task/decode.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { expectedEntry } from "../../task/index-entries.ts";
 import { dueRange, dueTime, taskKey } from "../../task/keyspace.ts";
 import { positionOf } from "../../task/position.ts";
 import { readyRange } from "../../task/ready-keys.ts";
@@ -158,10 +159,11 @@ async function removeFresh(store: Store, waiting: readonly WaitingTask[]): Promi
  * task deletes or rewrites that.
  */
 function removeFreshPart({ key, modRevision }: Entry, spec: SpecRecord): Part {
-  const deadlines = deadlineWrites(spec).map((write) => del(write.key));
+  const others = [...deadlineWrites(spec), ...expectedEntry(spec, undefined)];
+  const deletes = others.map((entry) => del(entry.key));
   return {
     guards: [keyUnchanged(key, modRevision)],
-    writes: [del(key), del(taskKey(spec.id, "spec")), ...uniqueDeletes(spec), ...deadlines],
+    writes: [del(key), del(taskKey(spec.id, "spec")), ...uniqueDeletes(spec), ...deletes],
   };
 }
 

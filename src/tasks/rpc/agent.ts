@@ -207,6 +207,7 @@ export class Agent implements AsyncDisposable {
   async #open(incarnation: string): Promise<void> {
     const [store, desk, { name, labels, clock }] = [this.#store, this.#desk, this.#options];
     this.#records = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
+    this.#line.expects = this.#records;
     if (desk.open) return;
     desk.isDrained = this.#records && (await isDrained(store, name));
     this.#restarts = await Restarts.read(store, name);
@@ -236,7 +237,8 @@ export class Agent implements AsyncDisposable {
       } finally {
         for (const each of forget) each();
       }
-      if (this.#records && !stop.aborted) await this.#book.audit(desk.incarnation);
+      if (!this.#records || stop.aborted) continue;
+      await Promise.all([this.#book.audit(desk.incarnation), this.#line.tidy()]);
     }
   }
 

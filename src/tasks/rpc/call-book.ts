@@ -45,7 +45,7 @@ export class CallBook {
   async accept(request: CallRequest, incarnation: string): Promise<boolean> {
     const { store, agent, clock, giveUp } = this.#with;
     const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
-    const { worker = "", revision = 0 } = request;
+    const { worker = "", revision = 0, order = "" } = request;
     const [call, address] = [callDigest(method, input), this.#with.address()];
     const accepted = await this.#write(id, async () => {
       const known = this.#open.get(id);
@@ -60,7 +60,7 @@ export class CallBook {
         begun,
         at: clock.now(),
       };
-      const offerer = { worker, revision };
+      const offerer = { worker, revision, order };
       const found = await acceptCall(store, this.#with, { agent, id, record }, offerer, giveUp);
       if (found) this.#open.set(id, found);
       return found;

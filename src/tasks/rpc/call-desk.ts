@@ -112,6 +112,11 @@ export class CallDesk {
     return this.#ending.size > 0 ? "The agent has announced its end." : undefined;
   }
 
+  /** Whether a call of the task has a place. */
+  has(task: string): boolean {
+    return this.#running.has(task);
+  }
+
   /** Most concurrent calls. */
   get callsMax(): number {
     return this.#with.callsMax;
@@ -315,7 +320,7 @@ export class CallDesk {
   /** Why the method of a call that has a place must not begin. */
   async #whyNot(call: ServedCall): Promise<string | undefined> {
     const { line, book, wasAway } = this.#with;
-    if (!(await line.admits(call.request, () => this.free))) return "An earlier task waits.";
+    if (!(await line.admits(call.request, this))) return "An earlier task waits.";
     if (call.hasExpired) return "The task has expired.";
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");

@@ -1,29 +1,47 @@
 /**
- * Gives an agent's free places to its tasks in the order of their line (`call/`).
+ * Gives an agent's last free places to its tasks by priority and age.
  *
- * A task is out of that line from the moment the Beat releases it until its call arrives, and from
- * its refusal until its worker has put it back. So the agent remembers the tasks that it has seen
- * there or refused, and keeps their places for {@link KEPT_MS}. That bounds how long a task that
- * is cancelled meanwhile, or waits for a limit or a worker, holds up the others.
+ * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
+ * those that wait in the agent's line (`call/`), and those that are on their way (`expected/`). A
+ * task whose producer did not know its agent is in neither while it is taken or given back, so the
+ * agent also remembers those that it has refused or seen in the line.
+ *
+ * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
+ * worker, or is cancelled meanwhile, holds up the others.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Store } from "../../store/store.ts";
-import { readLine } from "../../task/live-agents.ts";
+import { forgetExpected, readExpected, readLine } from "../../task/live-agents.ts";
 import type { CallRequest } from "./protocol.ts";
+import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
 /** Most tasks whose places are kept. With more free places, all of these can start anyway. */
 const HEAD = 32;
-/** How long the line is assumed to stay empty while no call is refused. */
-const EMPTY_MS = 1_000;
+
+/** The time of an expected task counts from when it first holds up another one. */
+const NOT_YET = Number.POSITIVE_INFINITY;
+
+/** Tasks by id, with their order and until when their place is kept. */
+type Kept = Map<string, { readonly order: string; readonly until: number }>;
+
+/** The places of an agent. */
+export interface LinePlaces {
+  /** Not counting that of the call which is to begin. */
+  readonly free: number;
+  /** Whether a task has one already. */
+  has(task: string): boolean;
+}
 
 /** The first tasks that wait for one agent. */
 export class CallLine {
+  /** Whether the agent's role in the store lets it use `expected/`. */
+  expects = false;
   readonly #store: Store;
   readonly #agent: string;
   readonly #clock: Clock;
-  readonly #waiting = new Map<string, { readonly order: string; readonly until: number }>();
-  #readAt = Number.NEGATIVE_INFINITY;
+  readonly #waiting: Kept = new Map();
+  #expected: Kept = new Map();
 
   constructor(store: Store, agent: string, clock: Clock) {
     this.#store = store;
@@ -34,7 +52,6 @@ export class CallLine {
   /** Reads the head of the line. Returns the order of its first task. */
   async read(): Promise<string | undefined> {
     const head = await readLine(this.#store, this.#agent, HEAD);
-    this.#readAt = this.#clock.monotonic();
     for (const { id, order } of head) this.#keep(id, order);
     return head[0]?.order;
   }
@@ -44,28 +61,53 @@ export class CallLine {
     if (order) this.#keep(task, order);
   }
 
-  /** Whether a call may begin, if that leaves `free` places. If so, its task leaves the line. */
-  async admits({ task, order }: CallRequest, free: () => number): Promise<boolean> {
-    if (order && free() < HEAD) {
-      const isKnown = this.#waiting.size === 0 && this.#clock.monotonic() < this.#readAt + EMPTY_MS;
-      if (!isKnown) await this.read().catch(() => {});
-      const before = this.#current().filter(([id, other]) => id !== task && other.order < order);
-      if (before.length > free()) return false;
+  /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
+  async admits({ task, order }: CallRequest, places: LinePlaces): Promise<boolean> {
+    if (order && places.free < HEAD) {
+      await Promise.all([this.read(), this.#readExpected()]).catch(() => {});
+      const now = this.#clock.monotonic();
+      const before = [...this.#waiting, ...this.#expected].filter(
+        ([id, other]) => other.order < order && other.until > now && !places.has(id),
+      );
+      if (new Map(before).size > places.free) {
+        for (const [id, { order }] of before) {
+          if (this.#expected.get(id)?.until === NOT_YET)
+            this.#expected.set(id, { order, until: now + KEPT_MS });
+        }
+        return false;
+      }
     }
     this.#waiting.delete(task);
     return true;
   }
 
-  #keep(task: string, order: string): void {
-    this.#waiting.set(task, { order, until: this.#clock.monotonic() + KEPT_MS });
-    if (this.#waiting.size < 2 * HEAD) return;
-    const sorted = this.#current().sort(([, one], [, other]) => (one.order < other.order ? -1 : 1));
-    for (const [id] of sorted.slice(HEAD)) this.#waiting.delete(id);
+  /** Deletes the entries that workers of older versions have left of tasks that have ended. */
+  async tidy(): Promise<void> {
+    const head = await readExpected(this.#store, this.#agent, HEAD);
+    const wanted = await Promise.all(head.map(({ id }) => isTaskWanted(this.#store, id)));
+    await forgetExpected(
+      this.#store,
+      head.filter((_, index) => !wanted[index]),
+    );
   }
 
-  #current() {
+  /** Reads the first tasks that are on their way, and deletes the entries of those that are late. */
+  async #readExpected(): Promise<void> {
+    const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
+    const [known, now] = [this.#expected, this.#clock.monotonic()];
+    const untilOf = (id: string) => known.get(id)?.until ?? NOT_YET;
+    this.#expected = new Map(head.map(({ id, order }) => [id, { order, until: untilOf(id) }]));
+    const late = head.filter(({ id }) => untilOf(id) <= now);
+    await forgetExpected(this.#store, late);
+  }
+
+  #keep(task: string, order: string): void {
     const now = this.#clock.monotonic();
-    for (const [id, { until }] of this.#waiting) if (until <= now) this.#waiting.delete(id);
-    return [...this.#waiting];
+    this.#waiting.set(task, { order, until: now + KEPT_MS });
+    if (this.#waiting.size < 2 * HEAD) return;
+    const current = [...this.#waiting].filter(([, { until }]) => until > now);
+    current.sort(([, one], [, other]) => (one.order < other.order ? -1 : 1));
+    this.#waiting.clear();
+    for (const [id, kept] of current.slice(0, HEAD)) this.#waiting.set(id, kept);
   }
 }

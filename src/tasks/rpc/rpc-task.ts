@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
 import type { AgentChoice } from "../../task/live-agents.ts";
-import { requireLabels, requireTaskName } from "../../task/names.ts";
+import { isTaskName, requireLabels, requireTaskName } from "../../task/names.ts";
 import {
   type BaseTask,
   defineTask,
@@ -39,7 +39,7 @@ export interface RpcTaskOptions<In, Parsed, Out, Progress>
   readonly output?: StandardSchemaV1<unknown, Out>;
   /**
    * The name of the agent, or labels that it must have; or a function that computes this from the
-   * input.
+   * input. The producer calls it, too, so that the agent can keep its tasks in order.
    */
   readonly agent: AgentChoice | ((input: Parsed) => AgentChoice);
   /** The agent's method, which gets the task's input. */
@@ -107,7 +107,7 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
   };
   // Producers see the input's type before validation, handlers the type after it.
   const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
-  Object.assign(call, { callsAgent: true });
+  Object.assign(call, { callsAgent: true, agentOf: (value: Parsed) => nameOf(agent, value) });
   return output === undefined ? call : call.derive({ run: checkedBy(output, method) });
 }
 
@@ -163,6 +163,16 @@ async function run(options: CallOptions): Promise<unknown> {
   return callAgent(call, agent, record?.revision ?? 0)
     .catch((error) => putOff(error, call, called))
     .finally(() => agent.end());
+}
+
+/** The agent's name as far as a producer can tell it. The worker decides, and reports errors. */
+function nameOf<Input>(agent: Route<Input>["agent"], input: Input): string | undefined {
+  try {
+    const choice = typeof agent === "function" ? agent(input) : agent;
+    return isTaskName(choice) ? choice : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function requireRoute(agent: unknown): void {

@@ -52,7 +52,12 @@ export function childDraft(
         "chunk out.",
     );
   }
-  const none = { input: undefined, wrap: undefined, ...(follows && { limit: undefined }) };
+  const none = {
+    input: undefined,
+    wrap: undefined,
+    agentOf: undefined,
+    ...(follows && { limit: undefined }),
+  };
   const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
   const urgent = task.priority === undefined && { priority };
   const own = withMembers(task, { ...unclaimed, ...none, ...urgent });
