@@ -38,10 +38,11 @@ export class Agents {
   }
 
   /**
-   * Lets a node finish its calls and gives it no new ones until {@link resume}, also after a reboot.
-   * Its tasks wait. Returns false if it was drained already.
+   * Lets a node finish its calls and gives it no new ones until {@link resume}, also after a
+   * reboot. Its tasks wait. Returns false if it was drained already.
    *
-   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or an agent that is too old.
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or an agent that is too
+   *   old.
    * @throws WaitTimeoutError (`WAIT_TIMEOUT`) if it still has calls after `wait`.
    */
   drain(name: string, options?: DrainNodeOptions): Promise<boolean> {

@@ -36,6 +36,7 @@ const agent = await serveAgent({
   store: process.env.ETASK_STORE ?? DEFAULT_STORE,
   name,
   address,
+  labels: { cluster: process.env.CLUSTER ?? "cluster-1" },
   callsMax: 1, // one call at a time
   // The example's nodes share one machine, which may be busy with other work.
   idle: { cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelay: "1m" },

@@ -3,11 +3,13 @@
  * its API and two workers, each in its own process.
  *
  * Disks are formatted while workers are deployed, a node is off, one loses power and one is
- * rebooted. The run prints and checks each event. Exit codes: 0 success, 1 a check failed.
+ * rebooted; then all are, two at a time. The run prints and checks each event. Exit codes: 0
+ * success, 1 a check failed.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { type App, createApp, type TaskHandle, type TaskView } from "etask";
 import { ClusterNode, Program } from "./processes.ts";
@@ -127,6 +129,23 @@ async function scrub(stage: Stage): Promise<void> {
   report.check("and ran later", (await scrub.state()).attempt === 1);
 }
 
+/** All nodes are rebooted and checked, two at a time; one of them is off at first. */
+async function rollOut({ app, cluster, report, nodes }: Stage): Promise<void> {
+  await nodes[0].off("SIGTERM");
+  const before = nodes.map((node) => node.count("reboots"));
+  const reboots = () => nodes.map((node, at) => node.count("reboots") - (before[at] ?? 0)).join();
+  const { items } = await app.agents.nodes({ labels: { cluster } });
+  const until = new Date(Date.now() + 3_600_000).toISOString();
+  const input = { nodes: items.map(({ name }) => name), until };
+  const { id } = await app.enqueue("cluster.rollout", input, { idPrefix: `${cluster}/` });
+  const last = `${id}/node.renew.00002`;
+  while ((await app.tasks.get(last))?.state !== "succeeded") await sleep(100);
+  report.check("a rollout went past node-1, which is off", reboots() === "0,1,1");
+  await nodes[0].on();
+  await app.handle(id).result(WAIT);
+  report.check("and ended when each node was rebooted once", reboots() === "1,1,1");
+}
+
 /** The nightly checks. */
 async function checkDisks({ app, cluster, report }: Stage): Promise<void> {
   const night = await app.schedules.trigger(`${cluster}-nightly`);
@@ -160,6 +179,7 @@ async function play(stage: Stage): Promise<void> {
   await Promise.all([reboot(stage), upgrade(stage), scrub(stage)]);
   await Promise.all([checkDisks(stage), sendMessages(stage)]);
   await look(stage);
+  await rollOut(stage);
 }
 
 async function run(store: string, report: Report): Promise<void> {

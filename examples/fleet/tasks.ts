@@ -53,13 +53,35 @@ export const upgradeNode = rpcTask({
   priority: 8,
 });
 
-/** Reboots a node, once. */
+/** Reboots a node, once, and at most two nodes at a time. */
 export const rebootNode = rpcTask({
   name: "node.reboot",
   input: node,
   agent: byNode,
   method: "node.reboot",
   priority: 9,
+  atMostOnce: true,
+  limit: { running: 2 },
+});
+
+/** Reboots a node unless the maintenance window has closed, and checks its health. */
+export const renewNode = defineTask({
+  name: "node.renew",
+  input: node.extend({ until: z.string() }),
+  run: async ({ node, until }, ctx) => {
+    await ctx.run(rebootNode, { node }, { expiresAt: until });
+    await ctx.run(checkDisk, { node, device: "sda" });
+  },
+});
+
+/** Renews two nodes at a time, and stops at the first failure. */
+export const rollout = defineTask({
+  name: "cluster.rollout",
+  input: z.object({ nodes: z.array(z.string()), until: z.string() }),
+  run: async ({ nodes, until }, ctx) => {
+    const inputs = nodes.map((node) => ({ node, until }));
+    await ctx.map(renewNode, inputs, { open: 2, failures: "stop" });
+  },
 });
 
 /** Sends a message. */
@@ -92,5 +114,5 @@ export const nightly = defineSchedule({
 
 export const tasks = [
   ...[formatDisk, scrubDisk, checkDisk, upgradeNode, rebootNode],
-  ...[sendMessage, checkDisks],
+  ...[renewNode, rollout, sendMessage, checkDisks],
 ];

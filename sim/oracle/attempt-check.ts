@@ -13,7 +13,8 @@ import { isFinal } from "../../src/task/state.ts";
 import type { Origin } from "../world/handlers.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
-import { type HistoryCheck, isNoted, type TaskStep } from "./history-check.ts";
+import type { HistoryCheck } from "./history-check.ts";
+import { isNoted, type TaskStep } from "./task-step.ts";
 
 /** The attempt that holds a task. */
 interface Holder {

@@ -1,7 +1,7 @@
 import type { WatchBatch } from "../../src/store/store.ts";
 import { stoppingKey } from "../../src/task/stopping-key.ts";
 import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./history-check.ts";
+import type { TaskStep } from "./task-step.ts";
 
 /** Losses after which a task fails: if it was its worker's only task, and if it was not. */
 const LOST_ALONE = 3;

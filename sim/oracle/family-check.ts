@@ -9,7 +9,8 @@ import { decodeSpec } from "../../src/task/decode.ts";
 import { parseTaskKey } from "../../src/task/keyspace.ts";
 import { isFinal } from "../../src/task/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
-import { type HistoryCheck, isNoted, type TaskStep } from "./history-check.ts";
+import type { HistoryCheck } from "./history-check.ts";
+import { isNoted, type TaskStep } from "./task-step.ts";
 
 /**
  * How long a step may continue after its task has ended, without faults: the grace period of a

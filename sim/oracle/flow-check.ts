@@ -13,7 +13,8 @@ import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/step-r
 import type { Row } from "../world/flows.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
-import { type HistoryCheck, isNoted, type TaskStep } from "./history-check.ts";
+import type { HistoryCheck } from "./history-check.ts";
+import { isNoted, type TaskStep } from "./task-step.ts";
 
 /** Checks how tasks with steps proceed. */
 export class FlowCheck {

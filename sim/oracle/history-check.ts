@@ -24,41 +24,10 @@ import {
 } from "../../src/task/keyspace.ts";
 import type { WorkerRecord } from "../../src/task/member-records.ts";
 import { decodeQueue } from "../../src/task/queue-record.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records.ts";
+import type { StateRecord } from "../../src/task/records.ts";
 import { isFinal, mayFollow } from "../../src/task/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
-
-/** One task as of a revision. */
-export interface TaskNow {
-  spec: SpecRecord | undefined;
-  state: StateRecord | undefined;
-  stateRevision: Revision;
-  /** Its keys under each index. */
-  readonly ready: Map<string, { readonly revision: number; readonly attempt: number | undefined }>;
-  readonly due: Set<string>;
-  readonly calls: Set<string>;
-  readonly expire: Set<string>;
-  readonly failed: Set<string>;
-  /**
-   * Shared expire entries that list it, with their revisions. They may still do so after a change.
-   */
-  readonly listed: Map<string, Revision>;
-}
-
-/** The change of one task's state at one revision. */
-export interface TaskStep {
-  readonly revision: Revision;
-  readonly id: string;
-  readonly before: StateRecord | undefined;
-  /** The revision of `before`; 0 if there was none. */
-  readonly beforeRevision: Revision;
-  /** `undefined`: the record was deleted. */
-  readonly next: StateRecord | undefined;
-  /** An agent has accepted a call of the task. */
-  readonly isAtNode?: boolean;
-  /** The task after the revision; without `spec` if it was removed. */
-  readonly task: TaskNow;
-}
+import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";
 
 /**
  * Replays a storage's history revision by revision and reports violations of a task's life cycle:
@@ -370,17 +339,6 @@ export class HistoryCheck {
   #find(invariant: Invariant, revision: Revision, subject: string, what: string): void {
     this.findings.push({ invariant, revision, subject, what });
   }
-}
-
-/**
- * Whether a running attempt has only recorded that its task has steps, has begun, or is left at a
- * node.
- */
-export function isNoted({ before, next, isAtNode }: TaskStep): boolean {
-  if (before?.state !== "running" || next?.state !== "running") return false;
-  if (next.takenAt !== before.takenAt || next.worker !== before.worker) return false;
-  if (next.steps === 1 && before.steps !== 1) return true;
-  return next.hand === before.hand && (next.began !== before.began || isAtNode === true);
 }
 
 /** Attempts that do not count for the retry policy. */

@@ -14,8 +14,9 @@ import { isFinal } from "../../src/task/state.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
-import { type HistoryCheck, isNoted, type TaskStep } from "./history-check.ts";
+import type { HistoryCheck } from "./history-check.ts";
 import { LimitNumbers } from "./limit-numbers.ts";
+import { isNoted, type TaskStep } from "./task-step.ts";
 
 /** The time of an event, and how far clocks have been apart until then. */
 export interface LimitMoment {

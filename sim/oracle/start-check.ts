@@ -13,7 +13,8 @@ import { decodeQueue, type QueueRecord } from "../../src/task/queue-record.ts";
 import type { SpecRecord } from "../../src/task/records.ts";
 import { isFinal } from "../../src/task/state.ts";
 import type { Finding } from "./finding.ts";
-import { type HistoryCheck, isNoted, type TaskNow, type TaskStep } from "./history-check.ts";
+import type { HistoryCheck } from "./history-check.ts";
+import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";
 
 const START_MS = 2_000;
 /** What others prefer, and leave, a worker finds by its second look; it looks every 2 s or less. */

@@ -6,7 +6,7 @@ import { parseTaskKey } from "../../src/task/keyspace.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./history-check.ts";
+import type { TaskStep } from "./task-step.ts";
 
 /** Only for rounding to whole milliseconds. */
 const ROUNDING_MS = 1;

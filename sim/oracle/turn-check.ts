@@ -5,8 +5,8 @@ import { handKey } from "../../src/task/keyspace.ts";
 import { poolOf } from "../../src/task/limit-keys.ts";
 import { readyLevel, readyOrder } from "../../src/task/ready-keys.ts";
 import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./history-check.ts";
 import { LimitNumbers } from "./limit-numbers.ts";
+import type { TaskStep } from "./task-step.ts";
 
 /** Time within which a worker has heard of a task, and its earlier takes have landed. */
 const KNOWN_MS = 2_500;

@@ -2,7 +2,7 @@ import type { Revision, WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keyspace.ts";
 import type { Ledger, Sighting } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./history-check.ts";
+import type { TaskStep } from "./task-step.ts";
 
 /**
  * Checks that watches see every change of a state in order and once, and that waits resolve to a

@@ -30,8 +30,8 @@ const LOOK_MS = 100;
 const WAIT_MS_MAX = 30 * 86_400_000;
 
 /**
- * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`: its
- * agent is registered, but a worker cannot reach it. `off`: it has no live agent.
+ * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`:
+ * its agent is registered, but a worker cannot reach it. `off`: it has no live agent.
  */
 export type NodeState = "open" | "draining" | "drained" | "leaving" | "unreachable" | "off";
 
@@ -125,7 +125,9 @@ async function recordsIn<T>(store: Store, range: KeyRange, decode: (bytes: Uint8
   );
 }
 
-/** Lets a node finish its calls and gives it no new ones. Returns false if it was drained already. */
+/**
+ * Lets a node finish its calls and gives it no new ones. Returns false if it was drained already.
+ */
 export async function drainNode(
   store: Store,
   clock: Clock,

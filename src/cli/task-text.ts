@@ -108,7 +108,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
     progress: progress && `${progress.percent}%`,
     detail: jsonText(progress?.detail),
     result: jsonText(task.result),
-    "late result": task.lateResult && (jsonText(task.lateResult.result) ?? "returned"),
+    late: task.lateResult && `its method returned ${jsonText(task.lateResult.result) ?? "nothing"}`,
     worker: task.worker,
     agent: task.agent,
     generation: task.generation === 1 ? undefined : String(task.generation),

@@ -2,11 +2,11 @@
  * Compatibility levels: which features a version of etask must know to handle a task.
  *
  * Older versions of etask may use the same store. They would run a task without its steps, end it
- * without telling its parent, sweep it too early, exceed its limits, or begin it twice. So a task with features
- * that they do not know is stored where they do not look: in shards of its own, under an id with a
- * mark, in records of a version that they do not read. After its end, all versions can read its
- * state, so that they see the end if they wait for it. All other tasks are written as they always
- * were.
+ * without telling its parent, sweep it too early, exceed its limits, or begin it twice. So a task
+ * with features that they do not know is stored where they do not look: in shards of its own, under
+ * an id with a mark, in records of a version that they do not read. After its end, all versions can
+ * read its state, so that they see the end if they wait for it. All other tasks are written as they
+ * always were.
  *
  * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`, and from
  * `may-touch.ts` which process may handle which task.

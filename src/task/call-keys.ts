@@ -37,7 +37,10 @@ export function callRange(callee: string, idle: boolean): KeyRange {
   return { start, end: idle ? end : `${start}x` };
 }
 
-/** `expected/{agent}/{order}/{id}`: a task that is on its way to the agent, which has not accepted it. */
+/**
+ * `expected/{agent}/{order}/{id}`: a task that is on its way to the agent, which has not accepted
+ * it.
+ */
 export function expectedKey({ callee, order, id }: WaitingCall): string {
   return `expected/${callee}/${order}/${id}`;
 }

@@ -19,8 +19,9 @@ export type CallStatus =
   /** It was sent; `seen` is the revision of the record before, or 0. */
   | { readonly is: "offered"; readonly seen: Revision }
   /**
-   * `open`: the method may be running. `stored`: the record has its end. `returned`: the handler has
-   * its result or failure. `stopped`: it was cut off, and may begin again. `lost`: its agent is gone.
+   * `open`: the method may be running. `stored`: the record has its end. `returned`: the handler
+   * has its result or failure. `stopped`: it was cut off, and may begin again. `lost`: its agent is
+   * gone.
    */
   | { readonly is: "open" | "stored" | "returned" | "stopped" | "lost" };
 
@@ -35,8 +36,8 @@ export interface AgentCalls {
   readonly begun: number;
   /** How often no agent has accepted it. */
   readonly refused: number;
-  /** The task has `atMostOnce`. */
-  readonly isAtMostOnce: boolean;
+  /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
+  requireRepeatable(why: string): void;
   /** The time by which the task must begin, if it has one and has not begun. */
   readonly expiresAt: number | undefined;
   /** Whether an agent may have a record of the task. */

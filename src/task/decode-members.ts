@@ -8,11 +8,11 @@ import {
   type AwayRecord,
   DRAIN,
   type DrainRecord,
+  KNOWN_NODE,
   type LeaderRecord,
   LOST,
   type LostRecord,
   type MemberKinds,
-  NODE,
   type NodeRecord,
   OBSTACLE,
   RESTART,
@@ -57,7 +57,7 @@ export const decodeRestart: Decoder<RestartRecord> = decoder(COMMON, RESTART);
 export const decodeAcceptance: Decoder<AcceptanceRecord> = decoder(GUARDS, ACCEPTANCE);
 
 /** Reads what is known of a node. */
-export const decodeNode: Decoder<NodeRecord> = decoder(COMMON, NODE);
+export const decodeNode: Decoder<NodeRecord> = decoder(COMMON, KNOWN_NODE);
 
 /** Reads why a node is drained. */
 export const decodeDrain: Decoder<DrainRecord> = decoder(COMMON, DRAIN);

@@ -80,9 +80,9 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly preempt?: boolean;
   /**
-   * Once the task has begun, only a manual retry starts it again. Where another attempt would follow
-   * a lost worker, a stop or a preemption, it fails with `OUTCOME_UNKNOWN`; `retry` applies only to
-   * attempts that fail before it has begun. Default false.
+   * Once the task has begun, only a manual retry starts it again. Where another attempt would
+   * follow a lost worker, a stop or a preemption, it fails with `OUTCOME_UNKNOWN`; `retry` applies
+   * only to attempts that fail before it has begun. Default false.
    */
   readonly atMostOnce?: boolean;
   /**
@@ -224,7 +224,7 @@ export const OPTION_TABLE = {
     flag: { name: "--retention <duration>", help: "how long it is kept after its end" },
   },
   expiresIn: {
-    for: ["definition", "delay", "schedule"],
+    for: ["definition", "delay", "schedule", "step"],
     flag: { name: "--expires-in <duration>", help: "expires if not started within this time" },
   },
   unique: {
@@ -242,7 +242,7 @@ export const OPTION_TABLE = {
   id: { for: ["delay"] },
   in: { for: ["delay"] },
   at: { for: ["delay"] },
-  expiresAt: { for: ["delay"] },
+  expiresAt: { for: ["delay", "step"] },
 } as const;
 
 type Table = typeof OPTION_TABLE;

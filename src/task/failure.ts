@@ -271,16 +271,22 @@ export class FinalError extends EtaskError implements FailureHints {
   readonly final = true;
 }
 
+/** A task, with the workflows of which it is a step. */
+export interface TaskInTree {
+  readonly id: string;
+  readonly parent?: { readonly id: string; readonly root?: string };
+}
+
 /** A task with `atMostOnce` was cut off after it had begun, so a person has to decide. */
 export class OutcomeUnknownError extends EtaskError implements FailureHints {
   readonly code = "OUTCOME_UNKNOWN";
   readonly final = true;
 
-  /** `why` completes "The task had begun when …". */
-  constructor(id: string, why: string) {
+  /** `why` completes "The task had begun when …". A step is retried with its workflow. */
+  constructor({ id, parent }: TaskInTree, why: string) {
     super(
       `The task had begun when ${why}, so its outcome is unknown. It has atMostOnce: check what it ` +
-        `has done, and to run it again: etask tasks retry ${id}`,
+        `has done, and to run it again: etask tasks retry ${parent?.root ?? parent?.id ?? id}`,
     );
   }
 }

@@ -140,7 +140,7 @@ export const AWAY = {
 export interface AwayRecord extends RecordOf<typeof AWAY> {}
 
 /** The members of {@link NodeRecord}. */
-export const NODE = {
+export const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
   /** When its agent last registered. */
@@ -148,7 +148,7 @@ export const NODE = {
 } as const;
 
 /** `node/{name}` */
-export interface NodeRecord extends RecordOf<typeof NODE> {}
+export interface NodeRecord extends RecordOf<typeof KNOWN_NODE> {}
 
 /** The members of {@link DrainRecord}. */
 export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;

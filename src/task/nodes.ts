@@ -1,4 +1,6 @@
-/** The records about nodes that agents and workers write and read; the keys are in `node-keys.ts`. */
+/**
+ * The records about nodes that agents and workers write and read; the keys are in `node-keys.ts`.
+ */
 import { hostname } from "node:os";
 import { isEtaskError } from "../base/errors.ts";
 import { follow } from "../coordination/follower.ts";

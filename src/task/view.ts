@@ -163,7 +163,8 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     schedule: spec.schedule && { name: spec.schedule.name, tick: new Date(spec.schedule.tick) },
     ...claimViews(spec),
     createdAt: new Date(spec.createdAt),
-    startedAt: dateOf(current.takenAt),
+    // A task that no agent has accepted was taken, but has not begun.
+    startedAt: current.refused && current.attempt === 0 ? undefined : dateOf(current.takenAt),
     finishedAt: isFinal(current.state) ? dateOf(current.at) : undefined,
     // While a task sleeps between steps, its record's `dueAt` is only when the Beat checks on it.
     dueAt: dateOf(current.asleep ? current.asleep.until : current.dueAt),

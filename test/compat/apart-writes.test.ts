@@ -38,7 +38,7 @@ function formOf(key: string, value: Uint8Array): string | undefined {
   return task && `${kind}/${mark}${step ? "step" : task}${part} ${version}`;
 }
 
-const TASK = /(\+?)(plain|flow|order)[^/#]*(\/leaf)?[^#]*(#(?:spec|state))?/;
+const TASK = /([+,]?)(plain|flow|order|once)[^/#]*(\/leaf)?[^#]*(#(?:spec|state))?/;
 
 /**
  * Older processes may share the store, and go on with what stands where it did. Whoever adds what
@@ -89,6 +89,7 @@ test("compat: tasks with steps and limits stand where older processes do not loo
         await order.delay(undefined, { id: "order.1", expiresIn: "1h" }),
         await order.delay(undefined, { id: "order.2", in: "5s", totalTimeout: "1h" }),
         await leaf.delay("plain", { id: "plain" }),
+        await leaf.delay("once", { id: "once", in: "5s", atMostOnce: true }),
       ],
     ] as const;
     await app.schedules.upsert("order", { task: order, every: "1h" });

@@ -27,6 +27,7 @@ const EVERY_ACTION: readonly Act[] = [
   ...(["pause", "resume", "purge"] as const).map((action) => ({ action, queue: "default" })),
   { action: "configure", queue: "default", settings: { concurrency: 1 } },
   { action: "setLimit", limit: "bank", number: { running: 2 } },
+  ...(["drainAgent", "resumeAgent"] as const).map((action) => ({ action, agent: "node-1" })),
   ...(["pauseLimit", "resumeLimit"] as const).map((action) => ({ action, limit: "bank" })),
   ...(["trigger", "pauseSchedule", "resumeSchedule", "removeSchedule"] as const).map((action) => ({
     action,

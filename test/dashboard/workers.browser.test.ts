@@ -7,6 +7,7 @@ import { put } from "../../src/store/part.ts";
 import { encodeRecord } from "../../src/task/records.ts";
 import { minuteStatKey } from "../../src/task/stat-keys.ts";
 import { Statistics } from "../../src/task/statistics.ts";
+import { serveAgent } from "../../src/tasks/rpc/index.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -27,6 +28,20 @@ describe("workers", () => {
     browser = await startBrowser();
   });
   afterAll(() => browser.close());
+
+  test("a node is drained and resumed", async () => {
+    await using served = await serveDashboard([]);
+    const { store } = served.app;
+    await using _agent = await serveAgent({ store, name: "node-1", methods: { check: () => 1 } });
+    await using watched = await openPage(browser, `${served.url}#/workers`);
+    const { page } = watched;
+    await page.getByRole("button", { name: "Drain node-1" }).click();
+    await page.getByRole("row", { name: /node-1 drained/ }).waitFor();
+    await page.evaluate(axe.source);
+    expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+    await page.getByRole("button", { name: "Resume node-1" }).click();
+    await page.getByRole("row", { name: /node-1 open/ }).waitFor();
+  });
 
   test("the slow one stands out, and a lost one leaves its name and its tasks", async () => {
     const { task, calls } = defineHeldTask<number>("resize");

@@ -30,10 +30,10 @@ export async function expectDemo(demo: Program): Promise<void> {
 export async function expectFleet(run: Program): Promise<void> {
   expect(await run.ended, run.text).toBe(0);
   expect(run.lines.at(-1)).toMatch(/all checks passed$/);
-  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(13);
+  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(15);
   const count = (text: string) => run.lines.filter((line) => line.endsWith(text)).length;
   const begun = ["node-1", "node-2", "node-3"].map((node) => count(`${node} starts to format sda`));
   expect(begun, run.text).toEqual([1, 2, 1]);
-  expect([count("node-2 reboots"), count("node-1 upgrades to 1.1")], run.text).toEqual([1, 1]);
+  expect([count("node-2 reboots"), count("node-1 upgrades to 1.1")], run.text).toEqual([2, 1]);
   expect(run.text).toContain("500 messages are sent");
 }

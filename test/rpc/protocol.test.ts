@@ -34,6 +34,11 @@ test("protocol: a call is on the wire what agent.proto says", () => {
     outcomes: 3,
     idle: true,
     preemptible: true,
+    worker: "4f5c0d2be1a87c36",
+    revision: 41,
+    order: "401MAFSBB0AA79FVNG73VD5PVCT",
+    begun: 2,
+    expiresAt: 1_800_000_000_000,
   };
   const bytes = AGENT_SERVICE.Call.requestSerialize(request);
   expect(reread("CallRequest", bytes)).toEqual({ ...request, input: "e30=" });

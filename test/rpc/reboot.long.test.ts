@@ -27,8 +27,10 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using agent = await AgentChild.start(bundle.url, "node-1");
     const handle = await reboot.delay({ how });
     await agent.ended();
-    for await (const { waitsFor } of handle.watch()) if (waitsFor !== undefined) break;
-    expect(await handle.state()).toMatchObject({ waitsFor: "agent node-1 to be back", attempt: 0 });
+    const { reasons } = await bundle.app.tasks.why(handle.id);
+    const atNode = reasons.find(({ code }) => code === "at-node");
+    expect(atNode?.text).toContain("which must be back within");
+    expect(await handle.state()).toMatchObject({ state: "running", attempt: 1 });
     await using again = await AgentChild.start(bundle.url, "node-1");
     expect(await handle.result(WAIT)).toBe(result);
     expect(again.events.filter(({ event }) => event === "called")).toEqual([]);

@@ -42,7 +42,7 @@ test.each(stores)(
     const results = await Promise.all(handles.map((handle) => handle.result(WAIT)));
     expect(results).toEqual(handles.map((_each, n) => n));
     const [first] = handles;
-    expect(await first?.state()).toMatchObject({ attempt: 1, snoozed: 1 });
+    expect(await first?.state()).toMatchObject({ attempt: 1, snoozed: 0 });
     expect(await callsIn(fleet.store)).toBe(0);
   },
 );

@@ -4,7 +4,7 @@ import { createWriteStream, existsSync, readdirSync, readFileSync } from "node:f
 import { mkdtemp, rm } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { type EtcdPrograms, findEtcd, freePort } from "../../scripts/etcd.mjs";
@@ -63,6 +63,8 @@ export interface EtcdServer extends AsyncDisposable {
    * when one is named.
    */
   restart(line?: EtcdLine): Promise<void>;
+  /** Starts it again with the data of a snapshot; `flags` are those of `etcdutl`. */
+  restore(snapshot: string, ...flags: string[]): Promise<void>;
   /** Leaves its cluster through another member, and loses its data. */
   leave(other: EtcdServer): Promise<void>;
   /** Comes back as a new and empty member, after it has left. */
@@ -314,6 +316,16 @@ class ServerProcess implements EtcdServer {
   async restart(line?: EtcdLine): Promise<void> {
     if (line !== undefined) this.#programs = await findEtcd(line);
     await this.kill();
+    await this.start();
+  }
+
+  async restore(snapshot: string, ...flags: string[]): Promise<void> {
+    await this.kill();
+    await rm(this.dataDir, { recursive: true, force: true });
+    const ofMember = /^--(name|data-dir|initial-cluster|initial-advertise-peer-urls)=/;
+    const member = this.#flags().filter((flag) => ofMember.test(flag));
+    const etcdutl = join(dirname(this.#programs.etcdctl), "etcdutl");
+    await run(etcdutl, ["snapshot", "restore", snapshot, ...member, ...flags]);
     await this.start();
   }
 

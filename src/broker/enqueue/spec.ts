@@ -88,7 +88,7 @@ export function withHeaders(request: EnqueueRequest, added: TaskHeaders): Enqueu
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when {@link encodeSpec} would reject the times.
  */
 export function requireTimes(request: EnqueueRequest, createdAt: number): void {
-  timesOf(timedOptions(request), createdAt);
+  timesOf(request, createdAt);
 }
 
 /**
@@ -99,7 +99,7 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
  */
 export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSpec {
   const { name, input, options, claim } = request;
-  const { dueAt, expiresAt, deadlineAt } = timesOf(timedOptions(request), facts.createdAt);
+  const { dueAt, expiresAt, deadlineAt } = timesOf(request, facts.createdAt);
   const spec: SpecRecord = {
     id: idOf(request, facts.sequence),
     name,
@@ -169,7 +169,8 @@ interface Times {
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it would be due in more than 10 years, or
  *   expire before it may start.
  */
-function timesOf(options: ResolvedDelayOptions, now: number): Times {
+function timesOf(request: EnqueueRequest, now: number): Times {
+  const options = timedOptions(request);
   const at = options.at ?? (options.delayMs === undefined ? undefined : now + options.delayMs);
   if (at !== undefined && at > now + TEN_YEARS_MS) {
     throw new InvalidOptionsError(
@@ -182,7 +183,8 @@ function timesOf(options: ResolvedDelayOptions, now: number): Times {
   const { totalMs } = options.settings;
   const expiresAt =
     options.expiresAt ?? (expiresInMs === undefined ? undefined : now + expiresInMs);
-  if (expiresAt !== undefined && expiresAt <= readyAt) {
+  // A workflow cannot know when it will get to a step, so a late step just expires.
+  if (expiresAt !== undefined && expiresAt <= readyAt && !request.parent) {
     throw new InvalidOptionsError(
       `The task would expire at ${new Date(expiresAt).toISOString()}, before it may start at ` +
         `${new Date(readyAt).toISOString()}; give a later expiry. ` +

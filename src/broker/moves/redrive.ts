@@ -41,6 +41,8 @@ export interface RedriveFacts {
   readonly clock: Clock;
   /** A fresh ULID: its place in the queue. */
   readonly sequence: string;
+  /** For a step: the expiry that its workflow gives it now. */
+  readonly expiresAt?: number | undefined;
 }
 
 /**
@@ -56,7 +58,7 @@ export async function redrivePart(
   store: Store,
   task: StoredTask,
   edit: Edit,
-  { clock, sequence }: RedriveFacts,
+  { clock, sequence, expiresAt }: RedriveFacts,
   parent?: ParentRecord,
 ): Promise<Part> {
   if (task.spec.parent && !parent) throw new TaskHasParentError(task.spec.id, task.spec.parent.id);
@@ -77,7 +79,7 @@ export async function redrivePart(
   const removing = removingKey(id);
   const kept = ended.steps === 1 ? [anew ? keyPresent(removing) : keyAbsent(removing)] : [];
   if (ended.steps === 1 && !anew && (await store.get(removing))) throw new TaskNotFoundError(id);
-  const spec = parent ? { ...next, parent } : next;
+  const spec = parent ? { ...next, parent, ...(expiresAt && { expiresAt }) } : next;
   const place = { ...positionOf(task.spec, ended), ...movedTo(edit), sequence };
   const state = waitingState(
     { ...nextCounts(ended, anew), state: "pending", at, ...place },

@@ -9,7 +9,12 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { failureOf, OutcomeUnknownError, type TaskFailure } from "../../task/failure.ts";
+import {
+  failureOf,
+  OutcomeUnknownError,
+  type TaskFailure,
+  type TaskInTree,
+} from "../../task/failure.ts";
 import { taskKey, workerKey } from "../../task/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/names.ts";
 import { positionOf } from "../../task/position.ts";
@@ -93,7 +98,7 @@ export function rescuePart(
   }
   if (guilty || state.began) {
     const error = state.began
-      ? outcomeUnknown(spec.id, `its worker ${from} was lost`)
+      ? outcomeUnknown(spec, `its worker ${from} was lost`)
       : workerLost([...losses.map(({ worker }) => worker), from], lost);
     const failing: StateRecord = { ...next, error, reason: "worker-lost" };
     const final = finalState(failing, "failed", facts.at, facts.failedMs);
@@ -121,8 +126,8 @@ function countedLosses(
 }
 
 /** The failure of a task with `atMostOnce` that was cut off; see {@link OutcomeUnknownError}. */
-export function outcomeUnknown(id: string, why: string): TaskFailure {
-  const { stack: _ours, ...failure } = failureOf(new OutcomeUnknownError(id, why));
+export function outcomeUnknown(task: TaskInTree, why: string): TaskFailure {
+  const { stack: _ours, ...failure } = failureOf(new OutcomeUnknownError(task, why));
   return failure;
 }
 

@@ -69,7 +69,9 @@ export class TaskRescue {
     return rescues.filter((rescue) => rescue !== undefined);
   }
 
-  /** Commits the decisions, and decides again where a task has changed. False if any kept changing. */
+  /**
+   * Commits the decisions, and decides again where a task has changed. False if any kept changing.
+   */
   async perform(rescues: readonly Rescue[]): Promise<boolean> {
     let left = rescues;
     for (let tries = 0; left.length > 0 && tries < TRIES_MAX; tries += 1) {
@@ -100,8 +102,8 @@ export class TaskRescue {
     if (held) return { id, atNode: held };
     facts.failedMs = (await retentionOf(store, task)).failedMs;
     const parent = await readParent(store, task.spec);
-    // The state was last written when the attempt took the task or recorded its first step, so steps
-    // recorded since then are this attempt's.
+    // The state was last written when the attempt took the task or recorded its first step, so
+    // steps recorded since then are this attempt's.
     const gotOn = hasCounted(state) && (await remembersSince(store, id, modRevision, since));
     return { id, ...rescuePart(entry, state, task, { ...facts, parent, gotOn }) };
   }

@@ -20,7 +20,7 @@ import type { AgentChoice } from "../../task/live-agents.ts";
 import type { AttemptFacts, TaskContext } from "../../task/task-kind.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import { type CallEnd, ClientCall } from "./client-call.ts";
-import { errorTextOf, isBroken, unavailable } from "./grpc-client.ts";
+import { errorTextOf, isConnectionLost, unavailable } from "./grpc-client.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { type CallRequest, CODE_TRAILER, PROTOCOL } from "./protocol.ts";
@@ -202,7 +202,7 @@ function endOfStatus(agent: KnownAgent, error: ServiceError) {
   const said = saidBy(agent, error);
   // Its key may remain for a while, but no other call needs to find out again.
   if (said instanceof AgentGoneError || said instanceof AgentRestartedError) agent.trust = "lost";
-  if (!said && isBroken(error)) {
+  if (!said && isConnectionLost(error)) {
     return { kind: "broken", error: unavailable(agent.text, error) } as const;
   }
   return { kind: "refused", error: said ?? statusError(agent.text, error, ALWAYS_AGAIN) } as const;

@@ -51,7 +51,8 @@ export interface AgentCall {
    * From then on the agent accepts no other call. While the store is away, this waits for it.
    *
    * @throws InvalidOptionsError for another time, and for tasks that choose their agent by labels.
-   * @throws the store's error if the call must stop first, or for good: then the method must not go on.
+   * @throws the store's error if the call must stop first, or for good: then the method must not go
+   *   on.
    */
   endsAgent(options?: { readonly within?: Duration }): Promise<void>;
 }

@@ -9,7 +9,8 @@
  *
  * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
  * the rest is told to stop, and abandoned after {@link OBEY_MS}; the results that no worker has
- * confirmed are stored; the presence is removed; the server closes. If the process dies at any step, its lease expires.
+ * confirmed are stored; the presence is removed; the server closes. If the process dies at any
+ * step, its lease expires.
  */
 import { hostname } from "node:os";
 import { aborted, onAbort } from "../../base/aborted.ts";

@@ -41,7 +41,9 @@ export class CallBook {
     this.#with = world;
   }
 
-  /** Records that a call is accepted, unless that is recorded for its attempt. False if it is not. */
+  /**
+   * Records that a call is accepted, unless that is recorded for its attempt. False if it is not.
+   */
   async accept(request: CallRequest, incarnation: string): Promise<boolean> {
     const { store, agent, clock, giveUp } = this.#with;
     const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
@@ -94,7 +96,9 @@ export class CallBook {
     await Promise.all(writes.map((each) => each?.done));
   }
 
-  /** Ends the records of this life for calls that it does not have: a restore has brought them back. */
+  /**
+   * Ends the records of this life for calls that it does not have: a restore has brought them back.
+   */
   async audit(incarnation: string): Promise<void> {
     const { store, agent, giveUp } = this.#with;
     for (const found of await listAcceptances(store, { agent })) {

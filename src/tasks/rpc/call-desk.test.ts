@@ -76,6 +76,7 @@ function createDesk(more?: Partial<CallDeskOptions>) {
 test("desk: a handler that ignores its signal keeps its task, and the newer attempt is refused", async () => {
   const { clock, desk, ends, admit } = createDesk();
   const older = admit(1);
+  await clock.settle();
   const newer = admit(2);
   await clock.settle();
   expect([older, newer]).toEqual([["accepted", "ATTEMPT_STALE"], ["accepted"]]);
@@ -98,6 +99,7 @@ test("desk: it is idle when no call runs or waits", async () => {
   let idle = false;
   await desk.idle();
   admit(1);
+  await clock.settle();
   admit(2);
   desk.idle().then(() => {
     idle = true;
@@ -113,6 +115,7 @@ test("desk: it is idle when no call runs or waits", async () => {
 test("desk: when closed, it refuses new calls and lets running ones continue", async () => {
   const { clock, desk, ends, admit } = createDesk();
   const call = admit(1);
+  await clock.settle();
   desk.open = false;
   expect(admit(2)).toEqual(["AGENT_GONE"]);
   ends[0]?.();
@@ -129,6 +132,7 @@ test("desk: a handler that throws because it was told to stop reports that the a
   const desk = deskOf(x, clock);
   const { stream, told } = createStream(1);
   desk.admit(stream);
+  await clock.settle();
   desk.abortAll("stopping");
   await desk.idle();
   expect(told).toEqual(["accepted", "AGENT_GONE"]);

@@ -158,10 +158,7 @@ export class CallDesk {
     }
     const claim = this.open ? this.#claim(request) : GONE;
     if (claim) {
-      // Its caller may take a refusal to mean that the record of an earlier call has no end.
-      const { book } = this.#with;
-      if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, claim));
-      else refuse(stream, claim);
+      this.#refuseWhenStored(stream, claim);
       return;
     }
     const older = this.#before(request);
@@ -255,6 +252,13 @@ export class CallDesk {
       waiting.abort("superseded");
     }
     return undefined;
+  }
+
+  /** The caller may take a refusal to mean that the record of an earlier call has no end. */
+  #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
+    const [{ book }, { task }] = [this.#with, stream.request];
+    if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal));
+    else refuse(stream, refusal);
   }
 
   #refused(request: CallRequest, why: string): Refusal {

@@ -91,7 +91,9 @@ export class CallLine {
     );
   }
 
-  /** Reads the first tasks that are on their way, and deletes the entries of those that are late. */
+  /**
+   * Reads the first tasks that are on their way, and deletes the entries of those that are late.
+   */
   async #readExpected(): Promise<void> {
     const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
     const [known, now] = [this.#expected, this.#clock.monotonic()];

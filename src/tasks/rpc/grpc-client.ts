@@ -58,7 +58,7 @@ const BROKEN: ReadonlySet<status> = new Set([
 ]);
 
 /** Whether a call failed because its connection broke, or could not be made for now. */
-export function isBroken(error: ServiceError): boolean {
+export function isConnectionLost(error: ServiceError): boolean {
   return BROKEN.has(error.code) && !isPermissionDenied(error);
 }
 

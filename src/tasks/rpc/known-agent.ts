@@ -17,7 +17,7 @@ const SUSPECT_MS = 200;
 const REPORT_MS = 1_000;
 
 /** A question whether an agent is there. */
-export interface Probe {
+export interface AgentProbe {
   readonly connection: AgentConnection;
   /** When it was sent, by the monotonic clock. */
   readonly at: number;
@@ -49,7 +49,7 @@ export class KnownAgent {
   /** Number of calls from here that have not ended; call `end` for each that was counted. */
   calls = 0;
   readonly #world: DialWorld;
-  #probe: Probe | undefined;
+  #probe: AgentProbe | undefined;
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
   #gone = sharedAbort();
   #replaced = false;
@@ -110,7 +110,7 @@ export class KnownAgent {
   }
 
   /** Asks the agent whether it is there, unless that is under way. */
-  probe(tls: TlsFiles | undefined): Probe {
+  probe(tls: TlsFiles | undefined): AgentProbe {
     const connection = this.connection(tls);
     if (this.#probe?.connection === connection) return this.#probe;
     const { clock } = this.#world;

@@ -8,7 +8,6 @@
  * this.
  */
 import type { EtaskError } from "../../base/errors.ts";
-import { OutcomeUnknownError } from "../../task/failure.ts";
 import { type AgentChoice, beatKnowsCalls } from "../../task/live-agents.ts";
 import { type Snooze, snooze } from "../../task/task-kind.ts";
 import type { CallOptions } from "./agent-link.ts";
@@ -52,9 +51,7 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   const isBusy = cause?.code === "AGENT_BUSY";
   if (!isBusy && !LOSSES.has(cause?.code)) throw cause;
   if (!isBusy && !call.isRecorded && (await hasEnded(call))) return untilBack(call);
-  if (!isRefused && context.calls?.isAtMostOnce) {
-    throw new OutcomeUnknownError(context.id, `its call was cut off (${cause.message})`);
-  }
+  if (!isRefused) context.calls?.requireRepeatable(`its call was cut off (${cause.message})`);
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
   const isOther = (other: KnownAgent) => other !== called?.agent && other.isReady(context.idle);

@@ -44,5 +44,5 @@ export function onlyOnce(run: AttemptRun, outcome: Outcome): Outcome {
   // A replay of a workflow repeats none of its steps, unless a function was cut off.
   if (run.workflow?.loop.rests) return outcome;
   const why = run.aborted === "preempted" ? "it was preempted" : "its worker stopped";
-  return { kind: "failed", error: outcomeUnknown(run.attempt.id, why), reason: "no-retry" };
+  return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
 }

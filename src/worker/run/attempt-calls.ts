@@ -22,6 +22,7 @@ import {
 import { acceptanceKey, callOrder } from "../../task/call-keys.ts";
 import type { AgentCalls, CallStatus } from "../../task/context.ts";
 import { isFirstTry } from "../../task/current.ts";
+import { OutcomeUnknownError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keyspace.ts";
 import type { StateRecord } from "../../task/records.ts";
 import { markBegun } from "./at-most-once.ts";
@@ -79,8 +80,8 @@ export class AttemptCalls implements AgentCalls {
     return this.#run.attempt.state.refused ?? 0;
   }
 
-  get isAtMostOnce(): boolean {
-    return this.#run.isAtMostOnce;
+  requireRepeatable(why: string): void {
+    if (this.#run.isAtMostOnce) throw new OutcomeUnknownError(this.#run.attempt.ready, why);
   }
 
   get expiresAt(): number | undefined {
@@ -97,7 +98,7 @@ export class AttemptCalls implements AgentCalls {
   }
 
   async beginUnrecorded(): Promise<void> {
-    if (this.isAtMostOnce) await markBegun(this.#run, this.#with);
+    if (this.#run.isAtMostOnce) await markBegun(this.#run, this.#with);
   }
 
   accepted(agent: string, begun: number): void {

@@ -93,11 +93,22 @@ export class OutcomeRecorder {
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.marked) await run.marked;
     if (stays) return this.#handOver(run, writes, []);
-    try {
-      return await this.#end(run, decided, this.#facts(run, writes), endedAt);
-    } catch (error) {
-      if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
-      throw error;
+    const [attempt, facts] = [run.ending(), this.#facts(run, writes)];
+    for (let outcome = decided; ; ) {
+      let ended: Ended | undefined;
+      try {
+        ended = await endAttempt(this.#commitOf(run, outcome), attempt, outcome, facts);
+      } catch (error) {
+        if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
+        // A result that is too large for a commit would be so in every attempt.
+        if (outcome.kind !== "succeeded" || !(error instanceof InvalidCommitError)) throw error;
+        const { stack: _ours, ...failure } = failureOf(error);
+        outcome = { kind: "failed", error: failure, reason: "invalid" };
+        continue;
+      }
+      if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
+      this.#release(run, outcome, facts, ended);
+      return ended !== undefined;
     }
   }
 
@@ -108,22 +119,9 @@ export class OutcomeRecorder {
     return attempt ? { ...attempt, accepted } : false;
   }
 
-  async #end(run: AttemptRun, decided: Outcome, facts: FinishFacts, endedAt: number) {
-    const { hands } = this.#with;
-    const attempt = run.ending();
-    const end = (as: Outcome) => endAttempt(this.#commitOf(run, as), attempt, as, facts);
-    let outcome = decided;
-    let ended: Awaited<ReturnType<typeof end>>;
-    try {
-      ended = await end(outcome);
-    } catch (error) {
-      // A result that is too large for a commit would be so in every attempt.
-      if (decided.kind !== "succeeded" || !(error instanceof InvalidCommitError)) throw error;
-      const { stack: _ours, ...failure } = failureOf(error);
-      outcome = { kind: "failed", error: failure, reason: "invalid" };
-      ended = await end(outcome);
-    }
-    if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
+  /** Frees what the attempt had. `ended` is `undefined` if its outcome was refused. */
+  #release(run: AttemptRun, outcome: Outcome, facts: FinishFacts, ended: Ended | undefined): void {
+    const [{ hands }, { attempt }] = [this.#with, run];
     if (ended?.parent) this.#heard(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     if (left.length > 0) this.#freeLater(run, left);
@@ -131,7 +129,6 @@ export class OutcomeRecorder {
     if (attempt.lent) this.#takeBack(run, attempt.lent);
     if (ended) this.#tidyAfter(run, ended, facts);
     if (ended && outcome.kind === "snoozed" && outcome.unbegun) this.#tidy(unstartedParts(attempt));
-    return ended !== undefined;
   }
 
   /** A step has ended: its parent may sleep, or be awake in this worker. */

@@ -1,9 +1,9 @@
 /**
  * Handlers that do not stop in time, reported as `etask:task:zombie`.
  *
- * The outcome is recorded without such a handler, and its late result is ignored. It leaves its slot
- * to the next task, unless there are as many zombies as slots already. If its task is given back
- * because the worker stops, it keeps its slot until it ends.
+ * The outcome is recorded without such a handler, and its late result is ignored. It leaves its
+ * slot to the next task, unless there are as many zombies as slots already. If its task is given
+ * back because the worker stops, it keeps its slot until it ends.
  *
  * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
  * its task is given back after that. It is a zombie only if it survives the kill.

@@ -28,6 +28,11 @@ const agent = await serveAgent({
       await new Promise<void>((resolve) => process.once("message", () => resolve()));
       return { pid: process.pid };
     },
+    /** Blocks its process, as `execSync` does. */
+    block: (_input: unknown, call: AgentCall) => {
+      tell("called", { task: call.task, attempt: call.attempt });
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 45_000);
+    },
     whoami: () => ({ pid: process.pid }),
     /** Ends the agent, or says so. */
     reboot: async ({ how, within }: { how: string; within?: string }, call: AgentCall) => {

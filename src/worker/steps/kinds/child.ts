@@ -52,6 +52,11 @@ export function childDraft(
         "chunk out.",
     );
   }
+  if (isChunk && (options.atMostOnce ?? task.atMostOnce)) {
+    throw new InvalidOptionsError(
+      `Task ${task.name} has atMostOnce, so each input needs a task of its own: leave chunk out.`,
+    );
+  }
   const none = {
     input: undefined,
     wrap: undefined,

@@ -5,6 +5,7 @@ import { requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempt.ts";
 import { kindOf } from "../../../task/canvas-names.ts";
+import type { EnqueueRequest } from "../../../task/enqueuer.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import type { TakenInput } from "../../../task/taken-input.ts";
 import { readRecords, type StoredTask } from "../../../task/task-reader.ts";
@@ -13,8 +14,8 @@ import { parentRecord } from "./held-above.ts";
 
 /**
  * Runs a failed task once more, after the workflow of which it is a step was retried. It gets the
- * input that the handler gives now, because the old one may be why it failed. Returns a revision
- * as of which the task has changed.
+ * input that the handler gives now, because the old one may be why it failed, and keeps to the
+ * handler's `expiresAt`. Returns a revision as of which the task has changed.
  *
  * @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task.
  */
@@ -22,13 +23,14 @@ export function redriveChild(
   host: StepsHost,
   task: StoredTask,
   { input, limits }: TakenInput,
+  { options: { expiresAt } }: EnqueueRequest,
 ): Promise<Revision> {
   const { store, world, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
   const own = kindOf(task.spec.name) === task.spec.name ? limits : undefined;
   const edit = { input: { value: input, limits: own } };
   const redrive = async () => {
-    const facts = { clock: world.clock, sequence: host.nextSequence() };
+    const facts = { clock: world.clock, sequence: host.nextSequence(), expiresAt };
     const part = await redrivePart(store, task, edit, facts, parentRecord(host));
     const guards = [...part.guards, attemptHolds(host.attempt)];
     const [result] = await commitUntilKnown(store, [{ ...part, guards }], world, giveUp);

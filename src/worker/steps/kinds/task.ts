@@ -106,7 +106,7 @@ export class TaskWork implements StepWork {
 
   async check(): Promise<void> {
     try {
-      if (!this.#failed) this.#draft?.();
+      this.#draft?.();
       const given = this.#given?.();
       this.#input = typeof given === "function" ? await given() : given;
       if (this.step.state.is === "new") this.step.state = { is: "ready" };
@@ -226,7 +226,8 @@ export class TaskWork implements StepWork {
     const { host, journal } = this.step.engine;
     const input = this.step.state.is === "ready" ? this.#input : undefined;
     if (this.#failed) {
-      const revision = input && (await redriveChild(host, this.#failed, input));
+      const draft = this.#draft?.() as EnqueueRequest;
+      const revision = input && (await redriveChild(host, this.#failed, input, draft));
       if (revision === undefined) return;
       journal.revision = Math.max(journal.revision, revision);
       return this.#saw(NOT_READ);

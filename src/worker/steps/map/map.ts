@@ -253,7 +253,8 @@ export class MapWork implements StepWork {
   async #startAgain(tasks: readonly StoredTask[]): Promise<void> {
     const { host, journal } = this.step.engine;
     await inLanes(tasks, async (task) => {
-      const revision = await redriveChild(host, task, this.#list[indexInStep(task)] ?? task.spec);
+      const input = this.#list[indexInStep(task)] ?? task.spec;
+      const revision = await redriveChild(host, task, input, this.#draft?.() as EnqueueRequest);
       journal.revision = Math.max(journal.revision, revision);
     });
   }

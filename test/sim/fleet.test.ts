@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import { runFleet } from "../../sim/fleet/run-fleet.ts";
+import { findingText } from "../../sim/oracle/finding.ts";
+import { extent } from "../support/extent.ts";
+
+const SEEDS = extent(4, 60);
+
+// `npm run sim -- --fleet --seed N` shows all of a failure.
+test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const { findings, takes } = await runFleet(seed);
+    expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
+    expect(takes).toBeGreaterThan(0);
+  }
+});
+
+test("fleet: a seed does the same twice, event by event", async () => {
+  expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
+});
