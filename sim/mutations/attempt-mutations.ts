@@ -54,12 +54,9 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     source: "Celery #5935, #3270 (redis visibility timeout); Bull #412",
     edits: [
       {
-        file: "src/broker/moves/rescue.ts",
-        find: `    keyAbsent(workerKey(from)),
-    keyUnchanged(stateEntry.key, stateEntry.modRevision),
-    cancel ?`,
-        replace: `    keyUnchanged(stateEntry.key, stateEntry.modRevision),
-    cancel ?`,
+        file: "src/broker/moves/rescue-worker.ts",
+        find: "const from = keyAbsent(workerKey(who.worker));",
+        replace: 'const from = keyAbsent(workerKey("nobody"));',
       },
       {
         file: "src/broker/moves/rescue-worker.ts",
@@ -142,7 +139,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/hands.ts",
-        find: "    if (open?.left !== 1) return NOTHING;",
+        find: "    if (open?.left.size !== 1) return NOTHING;",
         replace: "    if (!open) return NOTHING;",
       },
     ],

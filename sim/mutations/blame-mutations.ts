@@ -57,7 +57,7 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     source: "found by a workflow on machines that are replaced every few minutes",
     edits: [
       {
-        file: "src/broker/moves/rescue-worker.ts",
+        file: "src/broker/moves/task-rescue.ts",
         find: "return steps === 1 && lost > 0;",
         replace: "return steps === 1 && lost < 0;",
       },

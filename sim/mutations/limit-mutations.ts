@@ -97,7 +97,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "const leavesPermits = !run.handlerEnded && ",
+        find: "const leavesPermits = goesOn && ",
         replace: "const leavesPermits = attempt.fence === -1 && ",
       },
     ],
@@ -127,8 +127,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue-worker.ts",
-        find: "if (done && hands.length > 0) await freePermitsOf(",
-        replace: "if (done && hands.length > 9_999) await freePermitsOf(",
+        find: "if (done && hands.length > 0) done = await freePermitsOf(",
+        replace: "if (done && hands.length > 9_999) done = await freePermitsOf(",
       },
     ],
     caughtBy: ["W9"],

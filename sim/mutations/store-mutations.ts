@@ -277,8 +277,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; Oban #862, graphile-worker #204 (stuck after a crash)",
     edits: [
       {
-        file: "src/broker/moves/rescue-worker.ts",
-        find: "  requireSince(goneAt, readRevision);\n",
+        file: "src/broker/moves/task-rescue.ts",
+        find: "  requireSince(since, readRevision);\n",
         replace: "",
       },
     ],
