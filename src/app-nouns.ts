@@ -39,8 +39,8 @@ import type {
   CancelOptions,
   CancelReceipt,
   EditOptions,
-  RedriveOptions,
-  RedriveReceipt,
+  ManualRetryOptions,
+  ManualRetryReceipt,
 } from "./task/control.ts";
 import { currentRevision } from "./task/current-revision.ts";
 import type { DelayOptions } from "./task/enqueue-options.ts";
@@ -53,7 +53,7 @@ import type { SendSignalOptions, Signal } from "./task/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "./task/typed-by-name.ts";
 import type { TaskView } from "./task/view.ts";
 
-/** One page of tasks. With `partial`, older ones may be missing; see `Backend.list`. */
+/** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
 export interface TaskItems extends Page<TaskView> {
   readonly partial?: true;
 }
@@ -97,7 +97,10 @@ export class Tasks {
     this.#app = app;
   }
 
-  /** Enqueues a task by its name; see `App.enqueue`. */
+  /**
+   * Enqueues a task by name. The app need not know the task, but checks the input only if it does.
+   * `task.delay()` is the typed alternative.
+   */
   enqueue(
     name: string,
     input?: unknown,
@@ -139,13 +142,31 @@ export class Tasks {
     return this.#app.backend.tree(id, options);
   }
 
-  /** Tasks in order of their ids, or newest first; see `Backend.list`. */
+  /**
+   * Lists tasks by id, which for generated ids is the order of creation; with `latest`, newest
+   * first. To list and then follow, watch after the revision of the first page.
+   *
+   * One call reads at most about 20,000 keys. So a page with few matches may be short or even
+   * empty, although its cursor says that there is more.
+   *
+   * `latest` sorts by the time in generated ids and in those of scheduled tasks, and by `createdAt`
+   * for all others, each of which has to be read. If these are too many for one call, it returns
+   * only what was created in the last minutes, which the store's history tells, and marks the end
+   * with `partial`; a `prefix` narrows the search.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+   */
   async list(options?: ListOptions): Promise<TaskItems> {
     const { tasks, ...page } = await this.#app.backend.list(options);
     return { items: tasks, ...page };
   }
 
-  /** Yields changes of tasks as they happen; see `Backend.watch`. */
+  /**
+   * Every change of the tasks whose id starts with `prefix`, in order and without gaps. To resume,
+   * pass `resumeAfter` of the last change as `after`. Ends without an error when `signal` aborts.
+   *
+   * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
+   */
   watch(options?: BackendWatchOptions): AsyncGenerator<TaskChange, void> {
     return this.#app.backend.watch(options);
   }
@@ -166,7 +187,11 @@ export class Tasks {
     return { items: letters, ...page };
   }
 
-  /** Sends a signal to a task; see `Broker.signal`. */
+  /**
+   * Sends a signal, which is kept until the task waits for it.
+   *
+   * @throws TaskNotFoundError, TaskEndedError, NotJsonError or PayloadTooLargeError.
+   */
   signal(
     id: string,
     signal: Signal | string,
@@ -176,7 +201,14 @@ export class Tasks {
     return this.#app.broker.signal(id, signal, value, options);
   }
 
-  /** Changes a waiting task; see `Broker.update`. */
+  /**
+   * Changes the queue, priority, input or due time of a waiting task, all in one commit. Among
+   * tasks of the same priority, the older one still goes first.
+   *
+   * @throws TaskNotFoundError (`TASK_NOT_FOUND`), TaskRunningError (`TASK_RUNNING`) or
+   *   TaskEndedError (`TASK_ENDED`) when the task does not wait.
+   * @throws InvalidInputError, NotJsonError or PayloadTooLargeError before anything is written.
+   */
   edit(id: string, change: EditOptions): Promise<Revision> {
     return this.#app.broker.update(id, change);
   }
@@ -187,7 +219,7 @@ export class Tasks {
   }
 
   /** Retries a task that has ended, as a new generation with the same id. */
-  retry(id: string, options?: RedriveOptions): Promise<RedriveReceipt> {
+  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt> {
     return this.#app.broker.retry(id, options);
   }
 
@@ -196,7 +228,7 @@ export class Tasks {
     return retryEnded(this.#app, options);
   }
 
-  /** Cancels all matching tasks that have not ended; see `task/act-on-many.ts`. */
+  /** Cancels all matching tasks that have not ended. */
   async cancelMany(
     filter: TaskFilter,
     options: ManyOptions & Omit<CancelOptions, "ifRevision"> = {},
@@ -259,7 +291,13 @@ export class Tasks {
     return this.#app.broker.remove(id, options);
   }
 
-  /** Takes a waiting task, to process it without a worker; see `Broker.dequeue`. */
+  /**
+   * Takes a waiting task, to process it without a worker. The caller holds the task until it
+   * finishes or releases it; if this process dies, the task returns to its queue.
+   *
+   * Returns `undefined` if the task does not wait, may not start now, or was taken meanwhile.
+   * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
+   */
   take(id: string): Promise<TakenTask | undefined> {
     return this.#app.broker.dequeue(id);
   }

@@ -49,9 +49,12 @@ export class App implements AsyncDisposable {
   readonly store: Store;
   /** Show, cancel, edit and retry tasks. */
   readonly tasks: Tasks;
-  /** The API for producers; `tasks` and `queues` offer the same functions. */
+  /**
+   * @deprecated Use `app.tasks`, `app.queues` and `app.workers`. `broker.update` is `tasks.edit`
+   *   there, while `broker.edit(id, value)` replaces the task's input with `value`.
+   */
   readonly broker: Broker;
-  /** The API for readers; `tasks` offers the same functions. */
+  /** @deprecated Use `app.tasks`. */
   readonly backend: Backend;
   /** Pause, drain, purge and configure queues. */
   readonly queues: Queues;
@@ -61,6 +64,7 @@ export class App implements AsyncDisposable {
   readonly schedules: Schedules;
   /** The workers of the store, whichever program runs them. */
   readonly workers: Workers;
+  /** List, drain and resume the agents on nodes. */
   readonly agents: Agents;
   /** @internal */ readonly registry: Registry;
   readonly #world: { clock: Clock; random: Random };
@@ -130,10 +134,7 @@ export class App implements AsyncDisposable {
     }
   }
 
-  /**
-   * Enqueues a task by name. The app need not know the task, but checks the input only if it does.
-   * `task.delay()` is the typed alternative.
-   */
+  /** @deprecated Use `app.tasks.enqueue`. */
   async enqueue(
     name: string,
     input?: unknown,
@@ -150,7 +151,7 @@ export class App implements AsyncDisposable {
     return [...this.#workforce.workers];
   }
 
-  /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */
+  /** @deprecated Use `app.tasks.handle`. */
   handle(id: string): TaskHandle {
     return this.backend.handle({ id: requireId(id), revision: 0, created: false });
   }

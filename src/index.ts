@@ -136,6 +136,8 @@ export type {
   CancelOptions,
   CancelReceipt,
   EditOptions,
+  ManualRetryOptions,
+  ManualRetryReceipt,
   RedriveOptions,
   RedriveReceipt,
   Reschedule,
@@ -224,7 +226,7 @@ export {
   type TaskExtension,
 } from "./task/task.ts";
 export type { TimeoutOptions } from "./task/timeout.ts";
-export type { AnyTask, ArgumentsOf, HandleOf } from "./task/typed-by-name.ts";
+export type { AnyTask, ArgumentsOf, HandleOf, InputOf, ResultOf } from "./task/typed-by-name.ts";
 export type { AttemptView, CancelView, ProgressView, TaskView } from "./task/view.ts";
 export {
   MemoryLimitError,

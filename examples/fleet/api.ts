@@ -35,7 +35,7 @@ async function answerTo(request: IncomingMessage): Promise<readonly [number, unk
   }
   if (!tasks.some((task) => task.name === name)) return [404, { message: `No task ${name}.` }];
   const input = { node: place, ...Object.fromEntries(searchParams) };
-  const { id } = await app.enqueue(name, input, { idPrefix }, WAIT);
+  const { id } = await app.tasks.enqueue(name, input, { idPrefix }, WAIT);
   return [202, { id }];
 }
 

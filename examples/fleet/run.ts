@@ -38,7 +38,7 @@ interface Stage {
 async function ask({ api, app }: Stage, what: string): Promise<TaskHandle> {
   const response = await fetch(`${api}/${what}`, { method: "POST" });
   const { id } = (await response.json()) as { id: string };
-  return app.handle(id);
+  return app.tasks.handle(id);
 }
 
 /** Waits until a task meets a condition. */
@@ -137,12 +137,12 @@ async function rollOut({ app, cluster, report, nodes }: Stage): Promise<void> {
   const { items } = await app.agents.nodes({ labels: { cluster } });
   const until = new Date(Date.now() + 3_600_000).toISOString();
   const input = { nodes: items.map(({ name }) => name), until };
-  const { id } = await app.enqueue("cluster.rollout", input, { idPrefix: `${cluster}/` });
+  const { id } = await app.tasks.enqueue("cluster.rollout", input, { idPrefix: `${cluster}/` });
   const last = `${id}/node.renew.00002`;
   while ((await app.tasks.get(last))?.state !== "succeeded") await sleep(100);
   report.check("a rollout went past node-1, which is off", reboots() === "0,1,1");
   await nodes[0].on();
-  await app.handle(id).result(WAIT);
+  await app.tasks.handle(id).result(WAIT);
   report.check("and ended when each node was rebooted once", reboots() === "1,1,1");
 }
 
@@ -150,7 +150,7 @@ async function rollOut({ app, cluster, report, nodes }: Stage): Promise<void> {
 async function checkDisks({ app, cluster, report }: Stage): Promise<void> {
   const night = await app.schedules.trigger(`${cluster}-nightly`);
   const checks = (await night.result(WAIT)) as string[];
-  const results = await Promise.all(checks.map((id) => app.handle(id).result(WAIT)));
+  const results = await Promise.all(checks.map((id) => app.tasks.handle(id).result(WAIT)));
   report.check(`${results.length} disks are healthy`, results.length === 6);
 }
 
@@ -159,7 +159,7 @@ async function sendMessages({ api, app, cluster, report }: Stage): Promise<void>
   const body = JSON.stringify({ to, text: "node-1 is full" });
   const response = await fetch(`${api}/messages`, { method: "POST", body });
   const ids = (await response.json()) as string[];
-  await Promise.all(ids.map((id) => app.handle(id).result(WAIT)));
+  await Promise.all(ids.map((id) => app.tasks.handle(id).result(WAIT)));
   const { items } = await app.tasks.list({ prefix: `${cluster}/messages/`, limit: 1_000 });
   report.check(`${items.length} messages are sent`, items.length === MESSAGES);
 }

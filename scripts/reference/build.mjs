@@ -1,8 +1,8 @@
 // Builds the API reference, with the guides, as a static site: `npm run docs`. Another folder than
 // site/ can be given.
 //
-// Everything comes from the comments of the sources, without what is marked `@internal`, and from
-// docs/. A link that leads nowhere ends the run with an error.
+// Everything comes from the comments of the sources, without what is marked `@internal` or
+// `@deprecated`, and from docs/. A link that leads nowhere ends the run with an error.
 import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { ensureInstalled, installIn, Refusal, ROOT, runMain, runModule, say } from "../setup.mjs";
@@ -39,6 +39,7 @@ async function build(site) {
     disableSources: true,
     includeHierarchySummary: false,
   });
+  app.converter.on("resolveBegin", ({ project }) => removeDeprecated(project));
   const project = await app.convert();
   if (project === undefined) throw new Refusal("The sources have errors; they are above.");
   // The page has its name as a title already.
@@ -59,6 +60,13 @@ async function build(site) {
   }
   await writeTexts(site, index, sections);
   say(`The reference begins at ${join(site, "index.html")}`);
+}
+
+function removeDeprecated(project) {
+  for (const each of Object.values(project.reflections)) {
+    const comments = [each.comment, each.signatures?.[0]?.comment];
+    if (comments.some((comment) => comment?.getTag("@deprecated"))) project.removeReflection(each);
+  }
 }
 
 /** The sections of the index, with the paths of their pages. */

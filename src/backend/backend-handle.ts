@@ -5,7 +5,7 @@ import type { Revision, Store } from "../store/store.ts";
 import type {
   CancelOptions,
   CancelReceipt,
-  RedriveOptions,
+  ManualRetryOptions,
   Reschedule,
   TaskControl,
 } from "../task/control.ts";
@@ -155,7 +155,7 @@ export class BackendHandle implements TaskHandle {
     return this.#backend.control.edit(this.id, input);
   }
 
-  async retry(options?: RedriveOptions): Promise<BackendHandle> {
+  async retry(options?: ManualRetryOptions): Promise<BackendHandle> {
     const { revision } = await this.#backend.control.retry(this.id, options);
     this.#openAt = revision;
     return new BackendHandle(this.#backend, { id: this.id, revision, created: false }, revision);

@@ -56,7 +56,11 @@ export interface ProgressUpdate {
   readonly detail?: unknown;
 }
 
-/** The read side: what became of tasks, now and as it changes. */
+/**
+ * The read side: what became of tasks, now and as it changes.
+ *
+ * @deprecated Programs use `app.tasks`, which calls this.
+ */
 export class Backend {
   readonly #store: Store;
   readonly #world: LoopWorld;
@@ -96,20 +100,7 @@ export class Backend {
     return task && viewOf(task);
   }
 
-  /**
-   * Lists tasks by id, which for generated ids is the order of creation; with `latest`, newest
-   * first. To list and then follow, watch after the revision of the first page.
-   *
-   * One call reads at most about 20,000 keys. So a page with few matches may be short or even
-   * empty, although its cursor says that there is more.
-   *
-   * `latest` sorts by the time in generated ids and in those of scheduled tasks, and by `createdAt`
-   * for all others, each of which has to be read. If these are too many for one call, it returns
-   * only what was created in the last minutes, which the store's history tells, and marks the end
-   * with `partial`; a `prefix` narrows the search.
-   *
-   * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
-   */
+  /** See `app.tasks.list`. */
   list(options: ListOptions = {}): Promise<TaskPage> {
     const { clock } = this.#world;
     const request = resolveListOptions(options, clock.now());
@@ -117,12 +108,7 @@ export class Backend {
     return options.latest ? listLatest(store, clock, request) : listTasks(store, request);
   }
 
-  /**
-   * Every change of the tasks whose id starts with `prefix`, in order and without gaps. To resume,
-   * pass `resumeAfter` of the last change as `after`. Ends without an error when `signal` aborts.
-   *
-   * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
-   */
+  /** See `app.tasks.watch`. */
   async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
     requireKnownKeys("watch", options, ["prefix", "after", "signal"]);
     const prefix = prefixOf(options.prefix);

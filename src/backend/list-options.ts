@@ -39,7 +39,7 @@ export interface TaskFilter {
 
 /** Which tasks to list, and how. */
 export interface ListOptions extends TaskFilter, AtOption {
-  /** Newest first instead of by id; see {@link Backend.list}. Default false. */
+  /** Newest first instead of by id; see `app.tasks.list`. Default false. */
   readonly latest?: boolean;
   /** At most this many, 1 to 1,000. Default 100. */
   readonly limit?: number;

@@ -12,8 +12,8 @@ import type {
   CancelOptions,
   CancelReceipt,
   EditOptions,
-  RedriveOptions,
-  RedriveReceipt,
+  ManualRetryOptions,
+  ManualRetryReceipt,
   Reschedule,
   SignalArguments,
   TaskControl,
@@ -77,6 +77,8 @@ import { whyOf } from "./why/why.ts";
  *
  * Every change is a guarded commit, retried on conflict, so any number of callers in any number of
  * processes may use it at once.
+ *
+ * @deprecated Programs use `app.tasks`, which calls this.
  */
 export class Broker implements TaskControl {
   readonly #store: Store;
@@ -209,26 +211,12 @@ export class Broker implements TaskControl {
     });
   }
 
-  /**
-   * Takes one waiting task by its id, for a consumer that is not a `Worker`. The caller holds the
-   * task until it finishes or releases it; if this process dies, the task returns to its queue.
-   *
-   * Returns `undefined` when the task does not wait, may not start now, or was taken by another
-   * consumer.
-   * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
-   */
+  /** @deprecated Use `app.tasks.take`. */
   dequeue(id: string): Promise<TakenTask | undefined> {
     return this.#consumer.take(requireId(id));
   }
 
-  /**
-   * Changes the queue, priority, input or due time of a waiting task, all in one commit. Among
-   * tasks of the same priority, the older one still goes first.
-   *
-   * @throws TaskNotFoundError (`TASK_NOT_FOUND`), TaskRunningError (`TASK_RUNNING`) or
-   *   TaskEndedError (`TASK_ENDED`) when the task does not wait.
-   * @throws InvalidInputError, NotJsonError or PayloadTooLargeError before anything is written.
-   */
+  /** @deprecated Use `app.tasks.edit`. */
   async update(id: string, change: EditOptions): Promise<Revision> {
     const edit = resolveEdit("update", change, this.#world.clock.now());
     return this.#edit(id, edit);
@@ -239,7 +227,7 @@ export class Broker implements TaskControl {
     return this.#edit(id, resolveReschedule(when, this.#world.clock.now()));
   }
 
-  /** Gives a waiting task another input; see `TaskHandle.edit`. */
+  /** @deprecated Replaces the input, whatever it is. Use `app.tasks.edit(id, { input })`. */
   async edit(id: string, input: unknown): Promise<Revision> {
     return this.#edit(id, { input: { value: input } });
   }
@@ -270,7 +258,7 @@ export class Broker implements TaskControl {
    * @throws TaskNotFoundError (`TASK_NOT_FOUND`), or TaskNotEndedError (`TASK_NOT_ENDED`).
    * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
    */
-  async retry(id: string, options: RedriveOptions = {}): Promise<RedriveReceipt> {
+  async retry(id: string, options: ManualRetryOptions = {}): Promise<ManualRetryReceipt> {
     const { clock } = this.#world;
     const edit = this.#taken(resolveEdit("retry", options, clock.now()));
     const sequence = this.#nextSequence();
@@ -304,7 +292,7 @@ export class Broker implements TaskControl {
     return retryMany({ store: this.#store, clock, nextSequence, editFor }, options);
   }
 
-  /** Lists failed tasks from their index: by queue, the oldest failure of each first. */
+  /** @deprecated Use `app.tasks.failed`. */
   deadLetters(options: DeadLetterListOptions = {}): Promise<DeadLetterPage> {
     const { clock } = this.#world;
     return listDeadLetters(storeAsOf(this.#store, clock, options?.at), options, clock.now());
@@ -325,17 +313,17 @@ export class Broker implements TaskControl {
     return listWaitingTasks(this.#store, options);
   }
 
-  /** Lists every queue with waiting or running tasks or a live worker, by name. For display. */
+  /** @deprecated Use `app.queues.list`. */
   queues(): Promise<QueueView[]> {
     return listQueues(this.#store, this.#world.clock.now());
   }
 
-  /** Lists every live worker, in the order in which they registered. For display. */
+  /** @deprecated Use `app.workers.list`. */
   workers(): Promise<WorkerView[]> {
     return listWorkers(this.#store);
   }
 
-  /** Returns tasks that are still held by {@link Broker.dequeue} to their queues. */
+  /** Returns tasks that are still held by `app.tasks.take` to their queues. */
   close(): Promise<void> {
     return this.#consumer.close();
   }

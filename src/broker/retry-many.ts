@@ -18,7 +18,7 @@ import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { changeTask } from "../task/change.ts";
-import type { RedriveOptions } from "../task/control.ts";
+import type { ManualRetryOptions } from "../task/control.ts";
 import { currentRevision } from "../task/current-revision.ts";
 import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import type { Edit } from "./moves/edit.ts";
@@ -40,7 +40,7 @@ export interface RetryManyOptions extends DeadLetterFilter {
   /** Only reports which tasks would be retried. */
   readonly dryRun?: boolean;
   /** Changes to each retried task. */
-  readonly change?: RedriveOptions;
+  readonly change?: ManualRetryOptions;
 }
 
 /** The result of a call of `retryMany`. */

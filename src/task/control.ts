@@ -53,15 +53,21 @@ export interface EditOptions extends IfRevision {
 }
 
 /** Changes to a task that has ended and is retried. */
-export type RedriveOptions = EditOptions;
+export type ManualRetryOptions = EditOptions;
 
-/** The result of a retry by hand. */
-export interface RedriveReceipt {
+/** The result of a manual retry. */
+export interface ManualRetryReceipt {
   readonly id: string;
   readonly revision: Revision;
   /** 2 after the first retry. */
   readonly generation: number;
 }
+
+/** @deprecated Use {@link ManualRetryOptions}. */
+export type RedriveOptions = ManualRetryOptions;
+
+/** @deprecated Use {@link ManualRetryReceipt}. */
+export type RedriveReceipt = ManualRetryReceipt;
 
 /** The operations behind a handle. Each is one guarded commit, repeated until its guards hold. */
 export interface TaskControl {
@@ -76,7 +82,7 @@ export interface TaskControl {
   /** See `TaskHandle.signal`. */
   signal(...sent: SignalArguments): Promise<Revision>;
   /** See `TaskHandle.retry`. */
-  retry(id: string, options?: RedriveOptions): Promise<RedriveReceipt>;
+  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt>;
 }
 
 /** What sending a signal to a task takes. */

@@ -3,6 +3,7 @@ import type { TaskContext } from "./context.ts";
 import type { KeyedOptions, TaskOptions } from "./enqueue-options.ts";
 import type { TaskHandle } from "./handle.ts";
 import type { Directive } from "./outcome.ts";
+import type { RetryOptions } from "./retry-policy.ts";
 
 /** The function that does the work of a task. */
 export type Handler<In, Out, Progress> = (
@@ -19,6 +20,31 @@ export interface TaskDefinition<In, Out, Progress>
   readonly progress?: StandardSchemaV1<unknown, Progress>;
   run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> | Out | Directive;
 }
+
+/**
+ * A {@link TaskDefinition} with hints for the compiler's messages. They accept nothing more, but
+ * make it name three common mistakes.
+ */
+export interface HintedDefinition<In, Out, Progress>
+  extends Omit<TaskDefinition<In, Out, Progress>, keyof KeyedOptions | "retry">,
+    KeyedOptions<In & UntypedInput<In>> {
+  readonly retry?: Omit<RetryOptions, "backoff"> & {
+    readonly backoff?:
+      | NonNullable<RetryOptions["backoff"]>
+      | {
+          readonly type: { "write retry: { backoff: 'exponential', delay: '1s' }": never };
+          readonly delay?: unknown;
+        };
+  };
+}
+
+/**
+ * The compiler reads an object in order, so a key function before `run` does not know its input.
+ */
+// biome-ignore lint/suspicious/noConfusingVoidType: that is the default of an unknown input
+type UntypedInput<In> = [In] extends [void]
+  ? { "write run before this option, or give this parameter a type": never }
+  : unknown;
 
 /** Changes and additions to a base task, for {@link BaseTask.derive}. */
 export interface TaskExtension<Base, In, Out, Progress, More>

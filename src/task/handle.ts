@@ -1,6 +1,6 @@
 import type { Duration } from "../base/duration.ts";
 import type { Revision } from "../store/store.ts";
-import type { CancelOptions, CancelReceipt, RedriveOptions, Reschedule } from "./control.ts";
+import type { CancelOptions, CancelReceipt, ManualRetryOptions, Reschedule } from "./control.ts";
 import type { TaskFailure } from "./failure.ts";
 import type { LogOptions, LogPage } from "./log.ts";
 import type { SendSignalOptions, Signal } from "./steps.ts";
@@ -98,5 +98,5 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
    * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs; nothing was changed.
    * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
    */
-  retry(options?: RedriveOptions): Promise<TaskHandle<Out, Progress>>;
+  retry(options?: ManualRetryOptions): Promise<TaskHandle<Out, Progress>>;
 }

@@ -6,7 +6,7 @@ import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
 import { bindTask, enqueuerOf } from "./bindings.ts";
 import { replaces } from "./claim.ts";
 import type { TaskContext } from "./context.ts";
-import type { Handler, TaskDefinition, TaskExtension } from "./definition.ts";
+import type { Handler, HintedDefinition, TaskDefinition, TaskExtension } from "./definition.ts";
 import {
   checkTaskOptions,
   type DelayOptions,
@@ -363,7 +363,7 @@ export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unkn
   } & OnlyIfChanged<Out, Progress>,
 ): BaseTask<StandardSchemaV1.InferInput<Schema>, Arrived<Out>, Arrived<Progress>>;
 export function defineTask<In = void, Out = unknown, Progress = unknown>(
-  definition: TaskDefinition<In, Out, Progress> & OnlyIfChanged<Out, Progress>,
+  definition: HintedDefinition<In, Out, Progress> & OnlyIfChanged<Out, Progress>,
 ): DefinedBy<In, Arrived<Out>, Arrived<Progress>>;
 export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unknown>(
   definition: TaskDefinition<StandardSchemaV1.InferOutput<Schema>, Out, Progress> & {
@@ -373,10 +373,14 @@ export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unkn
 export function defineTask<In = void, Out = unknown, Progress = unknown>(
   definition: TaskDefinition<In, Out, Progress>,
 ): DefinedBy<In, Out, Progress>;
-export function defineTask<In, Out, Progress>(
-  definition: TaskDefinition<In, Out, Progress> & { input?: StandardSchemaV1 },
-): BaseTask<In, Out, Progress> {
-  return checked(new DefinedTask(definition));
+// The compiler reports the errors of the last overload, so this one knows every field.
+export function defineTask<In = void, Out = unknown, Progress = unknown>(
+  definition: HintedDefinition<In, Out, Progress> & {
+    readonly input?: StandardSchemaV1<unknown, In>;
+  },
+): DefinedBy<In, Out, Progress>;
+export function defineTask(definition: object): unknown {
+  return checked(new DefinedTask(definition as TaskDefinition<unknown, unknown, unknown>));
 }
 
 /**

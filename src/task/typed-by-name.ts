@@ -6,8 +6,10 @@ import type { DelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import type { BaseTask } from "./task.ts";
 
-/** Any task, whatever its types are. */
-export type AnyTask = Pick<BaseTask<never, unknown, unknown, unknown>, "name" | "run">;
+/** Any task, whatever its types are. Its `delay` takes any input. */
+export interface AnyTask extends Pick<BaseTask<never, unknown, unknown, unknown>, "name" | "run"> {
+  delay(input?: unknown, options?: DelayOptions, wait?: WaitOptions): Promise<TaskHandle>;
+}
 
 /** What follows the name of a task: its input, which may be left out if it has none. */
 export type ArgumentsOf<Task> = [
@@ -16,7 +18,13 @@ export type ArgumentsOf<Task> = [
   wait?: WaitOptions,
 ];
 
-type InputOf<Task> = Task extends BaseTask<infer In, infer _Out, infer _Progress> ? In : never;
+/** What `delay` of a task takes, as in `InputOf<typeof shrink>`. */
+export type InputOf<Task> =
+  Task extends BaseTask<infer In, infer _Out, infer _Progress> ? In : never;
+
+/** What `result()` of a task's handle resolves to, as in `ResultOf<typeof shrink>`. */
+export type ResultOf<Task> =
+  Task extends BaseTask<infer _In, infer Out, infer _Progress> ? Out : never;
 
 /** The handle of a task, without the methods that only its definition has. */
 export type HandleOf<Task> =

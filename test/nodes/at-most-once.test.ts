@@ -84,7 +84,7 @@ test("at most once: a workflow sleeps and is replayed, and hears of a step that 
   const order = defineTask({ name: "order", ...ONCE, run });
   const { kill } = await startMortalWorker(world, [pay, order], { awake: 0 });
   const app = await world.app([pay, order]);
-  await world.drive(app.createBeat().start());
+  app.createBeat().start();
   const handle = await world.drive(order.delay(undefined));
   await world.until(() => calls.length === 1);
   await kill();

@@ -29,7 +29,7 @@ export interface Work {
 export async function openCluster(tasks: readonly RegisteredTask[]) {
   const storage = createMemoryStorage({ clock: systemClock });
   const app: App = await createApp({ store: storage.open(), tasks, logger: false });
-  await app.createBeat().start();
+  app.createBeat().start();
   const connections: TroubledStore[] = [];
   const connect = () => connections[connections.push(new TroubledStore(storage.open())) - 1];
   const stops: (() => Promise<unknown>)[] = [];

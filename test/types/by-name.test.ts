@@ -1,5 +1,13 @@
 import { expect, expectTypeOf, test } from "vitest";
-import { type App, createApp, defineTask, type TaskHandle } from "../../src/index.ts";
+import {
+  type AnyTask,
+  type App,
+  createApp,
+  defineTask,
+  type InputOf,
+  type ResultOf,
+  type TaskHandle,
+} from "../../src/index.ts";
 
 const shrink = defineTask({
   name: "photo.shrink",
@@ -27,4 +35,13 @@ test("types: a task enqueued by name has the types of its definition", async () 
   expectTypeOf<Awaited<ReturnType<typeof typed>>>().toEqualTypeOf<TaskHandle<Shrunk, unknown>>();
   const plain = () => app.tasks.enqueue<typeof derived>("photo.shrink", { file: "a.jpg" });
   expectTypeOf<Awaited<ReturnType<typeof plain>>>().not.toHaveProperty("url");
+});
+
+test("types: the input and result of a task have names, and any task can be enqueued", async () => {
+  expectTypeOf<InputOf<typeof shrink>>().toEqualTypeOf<{ file: string }>();
+  expectTypeOf<ResultOf<typeof derived>>().toEqualTypeOf<{ file: string; bytes: number }>();
+  await using app = await createApp({ store: "memory:", tasks: [shrink, tick], logger: false });
+  const byName: Record<string, AnyTask> = { shrink, tick, derived };
+  const handle = await byName.shrink?.delay({ file: "a.jpg" });
+  expect(await app.tasks.get(handle?.id ?? "")).toMatchObject({ name: "photo.shrink" });
 });
