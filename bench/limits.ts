@@ -3,7 +3,7 @@
  * what limits cost, and whether they are made full use of, side by side with BullMQ's.
  *
  * It works as `npm run bench -- peers` does, and starts and removes all that it needs. `--docs`
- * puts the results into docs/benchmarks.md. bench/README.md says what is measured.
+ * puts the results into bench/RESULTS.md. bench/README.md says what is measured.
  */
 import { compare } from "./peers/compare.ts";
 import { CONTENDERS } from "./peers/contenders.ts";

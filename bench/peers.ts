@@ -6,7 +6,7 @@
  * Everything that is needed is started here, on the loopback address, on free ports, in temporary
  * directories, and removed at the end; Node's packages are installed into bench/peers/packages at
  * the first time. Prints a table, writes it to bench/results/ with all figures as JSON and a chart;
- * `--docs` puts table and chart into docs/ as well. bench/README.md says what is measured.
+ * `--docs` also updates bench/RESULTS.md and its chart. bench/README.md says what is measured.
  */
 import { compare } from "./peers/compare.ts";
 import { CONTENDERS } from "./peers/contenders.ts";

@@ -3,7 +3,7 @@
  * [--docs]`: etask's workflows side by side with BullMQ's flows and Celery's canvas.
  *
  * It works as `npm run bench -- peers` does, and starts and removes all that it needs. `--docs`
- * puts the results into docs/benchmarks.md. bench/README.md says what is measured.
+ * puts the results into bench/RESULTS.md. bench/README.md says what is measured.
  */
 import { compare } from "./peers/compare.ts";
 import { CONTENDERS } from "./peers/contenders.ts";

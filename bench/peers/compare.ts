@@ -15,8 +15,8 @@ import type { Sizes } from "./sizes.ts";
 
 const ROUNDS_MAX = 100;
 const RESULTS = "bench/results";
-const PAGE = "docs/benchmarks.md";
-const CHART = "docs/performance.svg";
+const PAGE = "bench/RESULTS.md";
+const CHART = "bench/performance.svg";
 
 /** A program that measures contenders side by side. */
 export interface Comparison {
@@ -28,7 +28,7 @@ export interface Comparison {
   readonly quick: Sizes;
   /** The names of the scenarios of a quick run that names none; all if not given. */
   readonly quickScenarios?: readonly string[];
-  /** Names the marks between which its results stand in docs/benchmarks.md. */
+  /** Names the marks between which its results stand in bench/RESULTS.md. */
   readonly mark: string;
   /** Has a chart. */
   readonly chart?: true;
@@ -127,7 +127,8 @@ async function publish(
   if (chart) await writeFile(join(ROOT, `${path}.svg`), chart);
   if (docs) {
     const page = await readFile(join(ROOT, PAGE), "utf8");
-    await writeFile(join(ROOT, PAGE), insertReport(page, text, mark, chart !== undefined));
+    const tables = writeReport(report, { goals: false });
+    await writeFile(join(ROOT, PAGE), insertReport(page, tables, mark, chart !== undefined));
     if (chart) await writeFile(join(ROOT, CHART), chart);
   }
   say(`\n${text}`);

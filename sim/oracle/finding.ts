@@ -1,4 +1,4 @@
-/** The invariants of the queue; `docs/reliability.md` describes them. */
+/** The invariants of the queue; `sim/README.md` describes them. */
 export type Invariant =
   | "I1"
   | "I2"

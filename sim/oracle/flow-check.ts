@@ -1,5 +1,5 @@
 /**
- * Checks the invariants of tasks with steps; `docs/reliability.md` describes them.
+ * Checks the invariants of tasks with steps; `sim/README.md` describes them.
  *
  * It does not look at how a task is woken, only at the outcome: whether a task sleeps although it
  * has something to do, who has started which step, what is remembered, and what handlers were told.

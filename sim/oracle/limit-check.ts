@@ -1,5 +1,5 @@
 /**
- * Checks the invariants of tasks with limits; `docs/reliability.md` describes them.
+ * Checks the invariants of tasks with limits; `sim/README.md` describes them.
  *
  * A permit is judged by its holder: a task whose state names it, or a handler that is still
  * running. The settings at the time of the grant decide who may have one. A worker that has

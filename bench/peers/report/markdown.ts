@@ -54,8 +54,8 @@ export function spreadIn(
   return spreadOf(own.map(({ figures }) => figures?.[figure] ?? Number.NaN));
 }
 
-/** The results as Markdown. */
-export function writeReport(report: Report): string {
+/** The results as Markdown; `goals` adds the table that compares them with the goals. */
+export function writeReport(report: Report, { goals } = { goals: true }): string {
   const { machine, versions, scenarios, contenders } = report;
   const kind = report.quick ? "quick run" : "full run";
   const ended = report.whole ? "" : ", ended before its time";
@@ -75,7 +75,7 @@ export function writeReport(report: Report): string {
       "member) and etask embedded (separate processes) are than the row.",
     "",
   ];
-  lines.push(...goalLines(report));
+  if (goals) lines.push(...goalLines(report));
   for (const { about, variants } of scenarios) {
     for (const [index, { key, title, rounds }] of variants.entries()) {
       lines.push(`### ${title}`, "", ...(index === 0 ? [about, ""] : []));
