@@ -53,8 +53,9 @@ export interface AppOptions {
   readonly telemetry?: Telemetry;
   /** Functions that wrap every enqueue and every attempt, outermost first. */
   readonly middleware?: readonly Middleware[];
-  /** Clock and randomness, for tests. Default: those of the system. */
+  /** The clock, for tests. */
   readonly clock?: Clock;
+  /** The source of random numbers, for tests. */
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
 }

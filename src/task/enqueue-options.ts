@@ -45,16 +45,17 @@ export interface KeyedOptions<In = never> extends ClaimOptions<In> {
 
 /** Options of a task's definition and of a single enqueue, which takes precedence. */
 export interface TaskOptions extends KeyedOptions {
-  /** 1 to 64 characters out of letters, digits and `_ . -`. Default `"default"`. */
+  /** Its name has 1 to 64 letters, digits and `_ . -`. Default `"default"`. */
   readonly queue?: string;
   /** 0 to 9; 9 runs first. Default 5. */
   readonly priority?: number;
   /** Prefix of the generated id, such as `"node-7/"`; tasks can be listed and watched by it. */
   readonly idPrefix?: string;
-  /** Default: one attempt. */
+  /** `{ attempts, backoff, delay, max, jitter, noRetry, retryIf }`. Default: one attempt. */
   readonly retry?: RetryOptions;
   /**
    * How long a task is kept after its end: one duration, or one for success and one for other ends.
+   * Default: 1 hour after a success, otherwise 7 days.
    */
   readonly retention?: Duration | RetentionOptions;
   /** How long one attempt may take. Default: no limit. */
@@ -95,17 +96,17 @@ export interface TaskOptions extends KeyedOptions {
 /** Options of a single enqueue. */
 export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   /**
-   * The whole id. If a task with this id exists, none is created: its handle is returned with
+   * The whole id; if a task has it already, none is created, and its handle is returned with
    * `created: false`.
    */
   readonly id?: string;
   /** Replaces the definition's policy. It is stored, so it holds no functions. */
   readonly retry?: StoredRetryOptions;
-  /** Ready after this delay. At most 10 years. */
+  /** Starts after this delay. At most 10 years. */
   readonly in?: Duration;
-  /** Ready at this time; a time in the past means now. At most 10 years from now. */
+  /** Starts at this time; a time in the past means now. At most 10 years from now. */
   readonly at?: Instant;
-  /** The task expires if it has not started by then. Must be in the future and after `at`. */
+  /** The task expires if it has not started by then. For `delay`, it must be after `at` and now. */
   readonly expiresAt?: Instant;
   readonly unique?: string | (UniqueOptions & { readonly key: string });
   readonly throttle?: ThrottleOptions & { readonly key: string };

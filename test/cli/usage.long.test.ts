@@ -2,7 +2,6 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { VERSION } from "../../src/base/version.ts";
-import { textOf } from "../tidy/sources.ts";
 import {
   APP,
   type CommandOptions,
@@ -25,16 +24,6 @@ for (const command of allCommands().keys()) {
     for (const line of stdout.split("\n")) expect(line.length).toBeLessThanOrEqual(100);
   });
 }
-
-test("help: the overview in docs/cli.md names every command, and no other", () => {
-  const rows = textOf("docs/cli.md").matchAll(/^\| \[(`etask .+`)\]\(#.+\)/gm);
-  const named = [...rows].flatMap(([, cell = ""]) => {
-    const [first = "", ...more] = cell.replaceAll("`", "").split(", ");
-    return [first, ...more.map((name) => first.replace(/\S+$/, name))];
-  });
-  const all = [...allCommands()].filter(([, command]) => command.commands.length === 0);
-  expect(named.sort()).toEqual(all.map(([words]) => words).sort());
-});
 
 test("help: -h and help show the same, for a command of a command, too", async () => {
   const wanted = await within("tasks", "list", "--help");

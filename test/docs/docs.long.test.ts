@@ -1,7 +1,9 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CommanderError } from "commander";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { allCommands } from "../cli/within.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/sources.ts";
@@ -25,11 +27,7 @@ const BESIDE = {
 
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {
-  "docs/cli.md": [
-    "$ etask enqueue disk.format --input '{",
-    "$ etask schedules create",
-    "$ etask queues pause",
-  ],
+  "docs/cli.md": ["$ etask enqueue disk.format --input '{"],
   "docs/guides/scheduling.md": ["$ etask schedules create bad", "$ etask schedules create nightly"],
 };
 
@@ -89,6 +87,16 @@ test(
   },
   SESSION_MS_MAX,
 );
+
+test("docs: the program of the README greets, and stops when it is told to", async () => {
+  const args = ["--import", "tsx", "README.md/welcome.ts"];
+  const env = { ...process.env, ETASK_STORE: "memory:" };
+  const program = spawn(process.execPath, args, { cwd: project.folder, env });
+  onTestFinished(() => void program.kill("SIGKILL"));
+  expect(String((await once(program.stdout, "data"))[0])).toBe("Hello, new-user\n");
+  program.kill("SIGTERM");
+  expect(await once(program, "exit")).toEqual([0, null]);
+});
 
 test(
   "docs: tests pass",

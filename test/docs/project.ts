@@ -20,8 +20,8 @@ export interface Program {
 }
 
 /**
- * Writes the programs of all pages: what is TypeScript, and the JavaScript of the first page. That
- * of the guides is for tools that are not here, such as Jest. A block that begins with
+ * Writes the programs of all pages: what is TypeScript. JavaScript is for tools that are not here,
+ * such as Jest. A block that begins with
  * `// tasks.ts` is that file, so that others of its page can import it; the rest is numbered.
  */
 export async function writeProject(pages: readonly Page[]): Promise<Project> {
@@ -53,9 +53,7 @@ export async function writeProject(pages: readonly Page[]): Promise<Project> {
 }
 
 function programsOf({ path: page, blocks }: Page): readonly Program[] {
-  const programs = blocks.filter(
-    ({ language }) => language === "ts" || (language === "js" && page === "README.md"),
-  );
+  const programs = blocks.filter(({ language }) => language === "ts");
   return programs.map(({ language, text, line }, index) => {
     const [, name = `${index + 1}.${language}`] = /^\/\/ ([\w./-]+\.m?[jt]s)\b/.exec(text) ?? [];
     // Below as many empty lines as the page has before it, so that errors name the page's line.

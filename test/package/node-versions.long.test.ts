@@ -5,8 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findNode } from "../../scripts/node.mjs";
-import { readPages } from "../docs/pages.ts";
-import { type Packed, type Project, pack, ROOT, runIn } from "./installed.ts";
+import { type Packed, type Project, pack, ROOT, runIn, runsTasks } from "./installed.ts";
 
 const TASKS = `
   import { defineTask } from "etask";
@@ -38,13 +37,11 @@ describe.each([
     await writeFile(join(project.folder, "package.json"), '{ "type": "module" }');
   }, 600_000);
 
-  test("the first program of the README", async () => {
-    const readme = readPages().find(({ path }) => path === "README.md");
-    const first = readme?.blocks.find(({ text }) => text.startsWith("// first.mjs"))?.text ?? "";
-    await writeFile(join(project.folder, "first.mjs"), first);
+  test("a program with an embedded store", async () => {
+    await writeFile(join(project.folder, "first.mjs"), runsTasks("embedded:first"));
     const { code, stdout, stderr } = await runIn(project.folder, node, ["first.mjs"]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-    expect(stdout).toMatch(/^\w+ Hello, world!\n$/);
+    expect(JSON.parse(stdout)).toEqual(["embedded", 84]);
   });
 
   test("tasks in TypeScript, in the worker, in a thread and in a process", async () => {

@@ -28,10 +28,10 @@ export interface AgentTlsOptions {
 export interface AgentOptions {
   /** The URL of the callers' store, or that store itself, which then stays open. */
   readonly store: string | Store;
-  /** Unique, like the name of the node. 1 to 100 of letters, digits and `_ . -`. */
+  /** A unique name, such as that of the node. 1 to 100 of letters, digits and `_ . -`. */
   readonly name: string;
   /**
-   * By which tasks can choose agents, as in `{ zone: "b" }`. Up to 64, of up to 100 characters
+   * Labels by which tasks can choose agents, as in `{ zone: "b" }`. Up to 64, of up to 100 characters
    * each.
    */
   readonly labels?: Readonly<Record<string, string>>;
@@ -41,6 +41,7 @@ export interface AgentOptions {
   readonly address?: string;
   /** The host, or `host:port`, at which workers reach the agent. Default: `address`. */
   readonly advertise?: string;
+  /** `{ cert, key, ca }`; with `ca`, callers need a certificate of that authority. */
   readonly tls?: AgentTlsOptions;
   /** Listen for other hosts without TLS, so that everybody there can call. Default false. */
   readonly insecure?: boolean;
@@ -61,8 +62,9 @@ export interface AgentOptions {
   readonly idle?: IdleOptions | false;
   /** How long `run()` lets calls continue after a stop signal. Default 20 s, at most 1 h. */
   readonly drain?: Duration;
-  /** Clock and randomness, for tests. Default: the real ones. */
+  /** The clock, for tests. */
   readonly clock?: Clock;
+  /** The source of random numbers, for tests. */
   readonly random?: Random;
 }
 

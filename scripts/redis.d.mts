@@ -1,0 +1,1 @@
+export function findRedis(): Promise<{ readonly file: string; readonly env: NodeJS.ProcessEnv }>;

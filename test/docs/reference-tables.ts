@@ -1,0 +1,86 @@
+/** Writes the reference of commands from the command line, and that of options from their types. */
+import ts from "@typescript/typescript6";
+import type { Command, Option } from "commander";
+import type { App } from "../../src/app.ts";
+import { createProgram } from "../../src/cli/program.ts";
+import { OPTION_TABLE, type OptionRow } from "../../src/task/enqueue-options.ts";
+import { readSources } from "../tidy/sources.ts";
+
+const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
+const DEPRECATED = ["queues.configure", "schedules.upsert"];
+
+/** A page with fresh text between its marks. */
+export function regenerated(page: string, textFor: (name: string) => string): string {
+  return page.replaceAll(MARKED, (_, begin, name, end) => `${begin}\n${textFor(name)}\n\n${end}`);
+}
+
+/** The commands with one of these first words. A flag is explained where it first occurs. */
+export function commandsText(words: string, app: App): string {
+  const program = createProgram({ output: {}, env: {} } as never);
+  const tops = program.commands.filter((each) => words.split(" ").includes(each.name()));
+  const explained = new Set<string>();
+  const flagText = ({ flags, long, description }: Option) => {
+    const isKnown = explained.has(`${flags} ${description}`);
+    explained.add(`${flags} ${description}`);
+    return isKnown ? { known: `\`${long}\`` } : { line: `  - \`${flags}\`: ${description}` };
+  };
+  const entryOf = (command: Command, name: string) => {
+    const flags = command.options.filter(({ hidden }) => !hidden).map(flagText);
+    const known = flags.flatMap((flag) => flag.known ?? []);
+    const args = command.registeredArguments.map((each) => ` ${each.name().toUpperCase()}`);
+    return [
+      `- **\`etask ${name}${args.join("")}\`** ${sentencesOf(command.description())[0]}`,
+      ...flags.flatMap((flag) => flag.line ?? []),
+      ...(known.length > 0 ? [`  - as above: ${known.join(", ")}`] : []),
+    ];
+  };
+  const lines = tops.flatMap((top) =>
+    top.commands.length === 0
+      ? entryOf(top, top.name())
+      : top.commands.flatMap((each) => entryOf(each, `${top.name()} ${each.name()}`)),
+  );
+  return [lines.join("\n"), ...tops.flatMap((top) => methodsText(top.name(), app))].join("\n\n");
+}
+
+function methodsText(noun: string, app: App): string[] {
+  const group = app[noun as keyof App];
+  if (typeof group !== "object") return [];
+  const names = Object.getOwnPropertyNames(Object.getPrototypeOf(group)).filter(
+    (name) => name !== "constructor" && !DEPRECATED.includes(`${noun}.${name}`),
+  );
+  return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
+}
+
+/** A list of the fields of these interfaces, each with the beginning of its comment. */
+export function optionsText(interfaces: string): string {
+  const wanted = interfaces.split(" ");
+  const found = readSources("src")
+    .flatMap(({ tree }) => tree.statements.filter(ts.isInterfaceDeclaration))
+    .filter(({ name }) => wanted.includes(name.text))
+    .sort((a, b) => wanted.indexOf(a.name.text) - wanted.indexOf(b.name.text));
+  const seen = new Set<string>();
+  const lines = found.flatMap(({ members }) =>
+    members.flatMap((member) => {
+      if (!member.name || !ts.isIdentifier(member.name) || seen.has(member.name.text)) return [];
+      seen.add(member.name.text);
+      const [comment] = ts.getJSDocCommentsAndTags(member).filter(ts.isJSDoc);
+      const text = ts.getTextOfJSDocComment(comment?.comment) ?? "";
+      const [first = "", ...more] = sentencesOf(text.replaceAll(/\{@link (.+?) ?\}/g, "`$1`"));
+      if (first === "") throw new Error(`The option ${member.name.text} has no comment.`);
+      const place = wanted.includes("TaskOptions") ? placeOf(member.name.text) : "";
+      const said = [first, ...more.filter((each) => each.startsWith("Default"))];
+      return [`- \`${member.name.text}\`${place}: ${said.join(" ")}`];
+    }),
+  );
+  return lines.join("\n");
+}
+
+function placeOf(option: string): string {
+  const places = (OPTION_TABLE as Record<string, OptionRow>)[option]?.for ?? [];
+  if (!places.includes("delay")) return " (definition only)";
+  return places.includes("definition") ? "" : " (`delay` only)";
+}
+
+function sentencesOf(text: string): string[] {
+  return text.replaceAll(/\s+/g, " ").split(/(?<=\.) (?=[A-Z`])/);
+}
