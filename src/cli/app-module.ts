@@ -55,8 +55,8 @@ export async function loadApp(file: string): Promise<AppModule> {
   }
   const names = Object.keys(exported);
   throw new InvalidOptionsError(
-    `The app module ${path} exports no task. Export what defineTask(...) returns, or instances ` +
-      `of classes that extend BaseTask, each by itself or in lists; it exports ${names.length === 0 ? "nothing" : firstFew(names)}.`,
+    `The app module ${path} exports no task. Export the result of defineTask(...) or an instance ` +
+      `of a BaseTask subclass, individually or in an array. It exports ${names.length === 0 ? "nothing" : firstFew(names)}.`,
   );
 }
 
@@ -67,13 +67,15 @@ export async function loadApp(file: string): Promise<AppModule> {
 async function requireFile(path: string): Promise<void> {
   const found = await stat(path).catch(() => undefined);
   if (!found) {
-    throw new InvalidOptionsError(`There is no app module ${path}; --app takes a file.`);
+    throw new InvalidOptionsError(
+      `The app module ${path} does not exist. Check the path in --app.`,
+    );
   }
   if (!found.isFile()) {
     throw new InvalidOptionsError(`The app module ${path} is not a file.`);
   }
   if (!isUtf8(await readFile(path))) {
-    throw new InvalidOptionsError(`The app module ${path} is not UTF-8; --app needs it saved so.`);
+    throw new InvalidOptionsError(`The app module ${path} is not UTF-8. Save it as UTF-8.`);
   }
 }
 
@@ -96,7 +98,7 @@ function tasksIn(name: string, value: unknown): readonly AppTask[] {
   // A list without any task is an unrelated export.
   if (value.some(isTask) || name === "tasks") {
     throw new InvalidOptionsError(
-      `The app module's list ${name} must hold tasks only; it holds ${shown(stranger)}.`,
+      `The app module's array ${name} must contain only tasks; it contains ${shown(stranger)}.`,
     );
   }
   return [];

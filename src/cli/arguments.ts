@@ -17,13 +17,13 @@ export { wholeNumber };
 
 /** `--at` of commands that set when a task becomes ready; excludes `--in`. */
 export function atOption(): Option {
-  const text = "ready at this time, as in 2030-01-31T09:00:00Z";
+  const text = "run at this time, such as 2030-01-31T09:00:00Z";
   return new Option("--at <time>", text).conflicts("in");
 }
 
 /** `--at` of commands that read; see {@link atOf}. */
 export function pastOption(): Option {
-  return new Option("--at <moment>", "the state at a time: 5m ago, a date, or a revision");
+  return new Option("--at <moment>", "show a past state: an age such as 5m, a date, or a revision");
 }
 
 /** Converts `--at` to the option of the API. */
@@ -54,7 +54,7 @@ interface PageOptions extends AtOption {
 
 /** `--if-revision` of commands that change something; see {@link ifRevisionOf}. */
 export function ifRevisionOption(): Option {
-  return new Option("--if-revision <n>", "only if it has not changed after this revision");
+  return new Option("--if-revision <n>", "only if unchanged since this revision");
 }
 
 /** Converts `--if-revision` to the option of the API. */
@@ -110,9 +110,9 @@ function parseBytes(from: string, bytes: Uint8Array): unknown {
 /** Guesses what the user meant by an input that is not JSON. */
 async function adviceFor(given: string): Promise<string | undefined> {
   const found = await stat(given).catch(() => undefined);
-  if (found?.isFile()) return `To read the file, write --input @${given}`;
+  if (found?.isFile()) return `To read the file, use --input @${given}`;
   if (!given.startsWith("{") || given.includes('"')) return undefined;
-  return "The input has no double quotes: did the shell remove them? --input @FILE needs none.";
+  return "The input has no double quotes: the shell may have removed them. Use --input @FILE to avoid quoting.";
 }
 
 async function readFile(path: string): Promise<Uint8Array> {
@@ -122,7 +122,7 @@ async function readFile(path: string): Promise<Uint8Array> {
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;
     const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidOptionsError(`--input names a file that cannot be read: ${path} (${why}).`, {
+    throw new InvalidOptionsError(`Cannot read the --input file ${path} (${why}).`, {
       cause: error,
     });
   }
@@ -138,7 +138,7 @@ async function readAll(
     bytes += chunk.length;
     if (bytes > INPUT_BYTES_MAX) {
       throw new InvalidOptionsError(
-        `The input from ${what} has more than ${INPUT_BYTES_MAX} bytes.`,
+        `The input from ${what} is larger than ${INPUT_BYTES_MAX} bytes.`,
       );
     }
     chunks.push(Buffer.from(chunk));

@@ -43,8 +43,8 @@ export function storeUrlOf({ env }: Cli, { store, app }: StoreChoice): string {
     store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
   if (parseStoreUrl(url).driver !== "memory") return url;
   throw new InvalidOptionsError(
-    "memory: is a store within one process and would end with this command; " +
-      "use embedded:DIRECTORY or etcd://HOST:PORT.",
+    "A memory: store exists only in one process and would be lost when this command exits. " +
+      "Use embedded:DIRECTORY or etcd://HOST:PORT.",
   );
 }
 

@@ -48,7 +48,7 @@ test.each([
   ['$env:TOKEN = "secret"', "expected NAME=value"],
   ['TOKEN="secret', "the value of TOKEN must end with the quote"],
   ['TOKEN="a\\"secret"', "the value of TOKEN must end with the quote"],
-  ["T\0O\0=\0secret", "it mixes encodings"],
+  ["T\0O\0=\0secret", "the file mixes encodings"],
 ])("env file: %j is refused by its line, and its value is not shown", (line, why) => {
   const parse = () => read(`A=1\r\n\r\n${line}\r\nB="2"\r\n`);
   expect(parse).toThrow(`It, line 3: ${why}`);
@@ -57,14 +57,14 @@ test.each([
 
 test("env file: UTF-16 that is cut off is refused", () => {
   const bytes = Buffer.from("\ufeffA=12", "utf16le").subarray(0, -1);
-  expect(() => read(bytes)).toThrow("It begins as UTF-16, but is cut off");
+  expect(() => read(bytes)).toThrow("It begins as UTF-16, but is truncated");
 });
 
 test("env file: a value that a shell would read differently gets a warning", () => {
   expect(read("PASSWORD=a#b\nURL=$HOST/api")).toEqual({
     variables: { PASSWORD: "a", URL: "$HOST/api" },
     warnings: [
-      expect.stringContaining("PASSWORD ends at its #"),
+      expect.stringContaining("PASSWORD is cut off at #"),
       expect.stringContaining("$ in URL is not expanded"),
     ],
   });

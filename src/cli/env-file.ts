@@ -24,7 +24,7 @@ const UNQUOTED = /(?!["'`])([^#\n]*)/y;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the whole file can be read. */
 export async function readEnvFile(path: string): Promise<EnvFile> {
-  const what = `The file ${path} of --env-file`;
+  const what = `The --env-file ${path}`;
   const bytes = await readFile(path).catch((cause: NodeJS.ErrnoException) => {
     const why = cause.code === "ENOENT" ? "does not exist" : `cannot be read (${cause.message})`;
     throw new InvalidOptionsError(`${what} ${why}.`, { cause });
@@ -59,7 +59,7 @@ export function parseEnvFile(what: string, given: string): EnvFile {
   const refusal = (why: string, offset = at) =>
     new InvalidOptionsError(`${what}, line ${text.slice(0, offset).split("\n").length}: ${why}`);
   if (text.includes("\0")) {
-    throw refusal("it mixes encodings. Save it as UTF-8.", text.indexOf("\0"));
+    throw refusal("the file mixes encodings. Save it as UTF-8.", text.indexOf("\0"));
   }
   for (take(BLANKS_AND_COMMENTS); at < text.length; take(BLANKS_AND_COMMENTS)) {
     const [name, gap] = take(NAME);
@@ -72,11 +72,13 @@ export function parseEnvFile(what: string, given: string): EnvFile {
     }
     variables.set(name, unquoted(raw));
     if (text[at] === "#" && /[^\s"'`]$/.test(`=${gap}${raw}`)) {
-      warnings.push(`${what}: the value of ${name} ends at its #. Quote it to keep the rest.`);
+      warnings.push(
+        `${what}: the value of ${name} is cut off at #, which starts a comment. Quote the value to keep the rest.`,
+      );
     }
     if (!raw.startsWith("'") && /\$\{?[A-Za-z_]/.test(raw)) {
       warnings.push(
-        `${what}: the $ in ${name} is not expanded. Write the value out, or use single quotes.`,
+        `${what}: the $ in ${name} is not expanded. Write the full value, or use single quotes for a literal $.`,
       );
     }
   }

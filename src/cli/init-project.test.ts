@@ -130,7 +130,7 @@ test("init: a project that depends on typescript gets TypeScript", async () => {
 
 test("init: a package.json that is not JSON is refused before anything is written", async () => {
   await using place = await makeFolder({ "package.json": '{\n  "name": "shop",\n}' });
-  const message = "package.json must be JSON; line 2, column 17: a comma with nothing after it.";
+  const message = "package.json must be JSON; line 2, column 17: trailing comma.";
   await expect(initProject(place.folder)).rejects.toMatchObject({ message });
   await expect(place.read("tasks.ts")).rejects.toMatchObject({ code: "ENOENT" });
   const file = join(place.folder, "package.json");

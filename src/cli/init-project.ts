@@ -182,7 +182,9 @@ async function namesIn(folder: string): Promise<readonly string[]> {
     await mkdir(folder, { recursive: true });
     return await readdir(folder);
   } catch (error) {
-    throw new InvalidOptionsError(`There can be no folder ${folder}: ${error}.`, { cause: error });
+    throw new InvalidOptionsError(`Cannot create or read the folder ${folder}: ${error}.`, {
+      cause: error,
+    });
   }
 }
 

@@ -23,19 +23,25 @@ test("text: another encoding is refused, with the place, and never read with \uf
 });
 
 test.each([
-  ['{\n  "a": 1,\n}', "line 2, column 9: a comma with nothing after it"],
-  ["[1, 2, ]", "line 1, column 6: a comma with nothing after it"],
-  ['{\n  // why\n  "a": 1\n}', "line 2, column 3: a comment, which JSON does not have"],
-  ['{"a": 1 /* one */}', "line 1, column 9: a comment, which JSON does not have"],
-  ['{\n  "a": "b\n}', "line 2, column 8: the text that begins here has no closing quote"],
-  ['{\n  "a: 1,\n  "b": 2\n}', "line 2, column 3: the text that begins here has no closing quote"],
-  ["{a: 1}", 'line 1, column 2: "a" is not JSON; names and text need double quotes'],
-  ["{'a': 1}", "line 1, column 2: \"'a'\" is not JSON; names and text need double quotes"],
+  ['{\n  "a": 1,\n}', "line 2, column 9: trailing comma"],
+  ["[1, 2, ]", "line 1, column 6: trailing comma"],
+  ['{\n  // why\n  "a": 1\n}', "line 2, column 3: comments are not allowed"],
+  ['{"a": 1 /* one */}', "line 1, column 9: comments are not allowed"],
+  ['{\n  "a": "b\n}', "line 2, column 8: unterminated string"],
+  ['{\n  "a: 1,\n  "b": 2\n}', "line 2, column 3: unterminated string"],
+  ["{a: 1}", 'line 1, column 2: "a" is not JSON; property names and strings need double quotes'],
+  [
+    "{'a': 1}",
+    "line 1, column 2: \"'a'\" is not JSON; property names and strings need double quotes",
+  ],
   ['{"a": 1\n "b": 2}', "line 2, column 2: a comma is missing"],
   ['{"a" 1}', "line 1, column 6: a colon is missing"],
   ['{"a": [1', "line 1, column 9: a closing ] is missing"],
-  ['{"a": 1}}', "line 1, column 9: nothing may follow the value"],
-  [String.raw`{"a": "C:\data"}`, String.raw`line 1, column 7: a backslash in text is written \\`],
+  ['{"a": 1}}', "line 1, column 9: unexpected text after the value"],
+  [
+    String.raw`{"a": "C:\data"}`,
+    String.raw`line 1, column 7: a backslash in a string must be escaped as \\`,
+  ],
   ["", "line 1, column 1: a value is missing"],
 ])("JSON: %j is refused with the place and the cause", (text, says) => {
   expect(() => parseJson("x.json", text)).toThrow(

@@ -12,19 +12,19 @@ import { lineAndColumn, requireExactNumbers } from "../base/exact-numbers.ts";
 import { shown } from "../base/options.ts";
 
 const FAULTS: Readonly<Record<string, string>> = {
-  InvalidCommentToken: "a comment, which JSON does not have",
-  PropertyNameExpected: "a name in double quotes is missing",
+  InvalidCommentToken: "comments are not allowed",
+  PropertyNameExpected: "expected a property name in double quotes",
   ValueExpected: "a value is missing",
   ColonExpected: "a colon is missing",
   CommaExpected: "a comma is missing",
   CloseBraceExpected: "a closing } is missing",
   CloseBracketExpected: "a closing ] is missing",
-  EndOfFileExpected: "nothing may follow the value",
-  UnexpectedEndOfString: "the text that begins here has no closing quote on its line",
+  EndOfFileExpected: "unexpected text after the value",
+  UnexpectedEndOfString: "unterminated string",
   UnexpectedEndOfNumber: "a digit is missing",
-  InvalidUnicode: "\\u needs four digits, 0 to 9 and a to f",
-  InvalidEscapeCharacter: "a backslash in text is written \\\\",
-  InvalidCharacter: "a control character in text is written \\t, \\n or \\u0000",
+  InvalidUnicode: "\\u needs four hex digits",
+  InvalidEscapeCharacter: "a backslash in a string must be escaped as \\\\",
+  InvalidCharacter: "a control character in a string must be escaped, such as \\t, \\n or \\u0000",
 };
 
 /**
@@ -40,7 +40,7 @@ export function decodeText(what: string, bytes: Uint8Array): string {
   } catch (cause) {
     if (encoding === "utf-8") throw notUtf8(what, bytes);
     throw new InvalidOptionsError(
-      `${what} begins as UTF-16, but is cut off or continues in another encoding. Save it as UTF-8.`,
+      `${what} begins as UTF-16, but is truncated or continues in another encoding. Save it as UTF-8.`,
       { cause },
     );
   }
@@ -96,10 +96,11 @@ function faultIn(text: string): string | undefined {
   const before = text.slice(0, first.offset);
   const comma = /,\s*$/.exec(before);
   if (comma && /^[}\]]/.test(text.slice(first.offset))) {
-    return `${lineAndColumn(text, comma.index)}: a comma with nothing after it`;
+    return `${lineAndColumn(text, comma.index)}: trailing comma`;
   }
   const code = printParseErrorCode(first.error);
   const symbol = shown(text.slice(first.offset, first.offset + first.length));
-  const fault = FAULTS[code] ?? `${symbol} is not JSON; names and text need double quotes`;
+  const fault =
+    FAULTS[code] ?? `${symbol} is not JSON; property names and strings need double quotes`;
   return `${lineAndColumn(text, first.offset)}: ${fault}`;
 }

@@ -29,17 +29,17 @@ export interface ManyArguments {
 /** Adds the options of {@link ManyArguments}; `queueFlag` if `--queue` has another meaning. */
 export function addManyOptions(command: Command, queueFlag = "--queue"): Command {
   return command
-    .option(`${queueFlag} <name>`, "without ids: all tasks of this queue")
-    .option("--name <task>", "without ids: all tasks of this name")
-    .addOption(new Option("--state <state...>", "only those in these states").choices(TASK_STATES))
-    .option("--error <name>", "only those whose last error has this name or code")
-    .option("--prefix <prefix>", "only ids that begin with this")
-    .option("--since <time>", "only those created or changed since this time, as in 10m")
-    .option("--until <time>", "only those created until this time, as in 7d")
-    .option("--all", "without ids and filters: all tasks")
-    .option("--dry-run", "only show which tasks")
-    .option("--limit <n>", "at most this many")
-    .option("--cursor <cursor>", "continue where this was interrupted");
+    .option(`${queueFlag} <name>`, "only tasks in this queue")
+    .option("--name <task>", "only tasks with this name")
+    .addOption(new Option("--state <state...>", "only tasks in these states").choices(TASK_STATES))
+    .option("--error <name>", "only tasks whose last error has this name or code")
+    .option("--prefix <prefix>", "only ids with this prefix")
+    .option("--since <time>", "only tasks created or changed since this time, such as 10m")
+    .option("--until <time>", "only tasks created up to this time, such as 7d")
+    .option("--all", "select all tasks")
+    .option("--dry-run", "list the matching tasks without changing them")
+    .option("--limit <n>", "maximum number of tasks (default: all)")
+    .option("--cursor <cursor>", "continue from the cursor that an earlier run printed");
 }
 
 /**
@@ -70,18 +70,22 @@ export function filterUnlessIds(
   const many = filtered || all || given.dryRun || given.limit !== undefined || given.cursor;
   if (ids.length > 0) {
     if (many)
-      throw new InvalidOptionsError("Use either ids, or filters with --limit and --dry-run.");
+      throw new InvalidOptionsError(
+        "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
+      );
     for (const id of ids) requireId(id);
     return undefined;
   }
   if (given.ifRevision !== undefined) {
     throw new InvalidOptionsError(
-      "--if-revision needs ids; with filters, each task is checked anyway.",
+      "--if-revision requires task ids. With filters, each task is rechecked before it is changed.",
     );
   }
   if (filtered) return filter;
   if (all) return { prefix: "" };
-  throw new InvalidOptionsError("Which tasks? Name ids, a filter such as --name, or --all.");
+  throw new InvalidOptionsError(
+    "No tasks selected. Pass task ids, a filter such as --name, or --all.",
+  );
 }
 
 /**
@@ -113,7 +117,7 @@ export async function sayMany(
     // A script must not take an interrupted run for a complete one.
     cli.exitCode = EXIT.failed;
   });
-  const rest = reached.skipped > 0 ? `; ${reached.skipped} could not be` : "";
+  const rest = reached.skipped > 0 ? `; ${reached.skipped} could not be ${done}` : "";
   const more = reached.cursor === undefined ? "" : `; continue with --cursor ${reached.cursor}`;
   output.note(`${reached.done} ${dryRun ? "would be " : ""}${done}${rest}${more}.`, reached);
 }

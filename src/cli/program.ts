@@ -23,7 +23,7 @@ import { usageOf } from "./usage.ts";
 const EXAMPLES = `
 Durations are milliseconds or text such as 250ms, 30s, 5min, 1h30m, "3 days".
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the store cannot be used.
+Exit codes: 0 success, 1 failure, 2 usage error, 3 the store cannot be used.
 
 Examples:
   $ etask worker --app tasks.ts
@@ -85,8 +85,8 @@ function spelledOut(program: Command, args: readonly string[]): readonly string[
 /** Defines the whole command line; help and completions are generated from it. */
 export function createProgram(cli: Cli): Command {
   const program = new Command("etask")
-    .description("A durable task queue on etcd, or on an embedded store without any server.")
-    .version(VERSION, "--version", "show the version; so does -v")
+    .description("A task queue with durable workflows, on etcd or an embedded store.")
+    .version(VERSION, "--version", "show the version (also -v)")
     .option(
       "--store <url>",
       "embedded:DIRECTORY or etcd://HOST:PORT/NAMESPACE " +
@@ -94,7 +94,7 @@ export function createProgram(cli: Cli): Command {
     )
     .option("--json", "print everything as JSON, one value per line")
     .helpOption("-h, --help", "show this help")
-    .helpCommand("help [command...]", "show the help of a command")
+    .helpCommand("help [command...]", "show help for a command")
     .addHelpText("after", EXAMPLES)
     .configureHelp({ showGlobalOptions: true, helpWidth: 90 })
     .configureOutput({

@@ -39,8 +39,8 @@ const SELFTEST_MS_MAX = 300_000;
 const MARK_MS = 120_000;
 
 const ADVICE =
-  "etask requires all of this: do not use this store for etask. If it is a plain etcd or a " +
-  "local directory, please report the failed cases with its version.";
+  "Do not use this store: etask requires every case to pass. If it is a standard etcd or a " +
+  "local directory, please report the failed cases and the store's version.";
 
 /** Options of {@link selftest}. */
 export interface SelftestOptions {
@@ -98,11 +98,11 @@ function caseFinding(name: string, wrong: string | undefined): Finding {
 
 function summary(all: number, passed: number, failed: number): Finding {
   if (failed > 0) return error("selftest", `${failed} of ${passed + failed} cases failed`, ADVICE);
-  if (passed === all) return ok("selftest", `all ${all} cases passed, and left nothing behind`);
+  if (passed === all) return ok("selftest", `all ${all} cases passed; test data removed`);
   return warning(
     "selftest",
-    `ended after ${passed} of ${all} cases, which passed and left nothing behind`,
-    "Run it to its end for a result; a store that is too slow for it is too slow for etask.",
+    `stopped after ${passed} of ${all} cases, which passed; test data removed`,
+    "Let the selftest finish to get a result. A store that is too slow to finish it is too slow for etask.",
   );
 }
 
@@ -126,7 +126,8 @@ async function tryCase(
     store: await another(),
     namespaceBytes: prefix.length,
     elapse: (ms) => clock.sleep(ms),
-    compact: () => Promise.reject(new Error("The history is not this case's to give up.")),
+    compact: () =>
+      Promise.reject(new Error("A selftest case must not compact the store's history.")),
     another,
     [Symbol.asyncDispose]: async () => {},
   };
@@ -138,7 +139,7 @@ async function tryCase(
   over.abort();
   await Promise.all(clients.map((client) => client.close()));
   await deleteRange(janitor, prefixRange(prefix));
-  return ended ? ended.wrong : `it did not end within ${CASE_MS_MAX / 1_000} s`;
+  return ended ? ended.wrong : `timed out after ${CASE_MS_MAX / 1_000} s`;
 }
 
 /** Removes the keys of selftests that were killed. */

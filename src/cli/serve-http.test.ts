@@ -12,7 +12,7 @@ test.each(["", ":9464", "localhost", "localhost:", "::1:9464", "a b:1", "99999",
   "--http: %j is refused with what is allowed",
   (text) => {
     expect(() => httpAddress(text)).toThrow(
-      "--http must be a port, as 9464, or HOST:PORT, as 0.0.0.0:9464",
+      "--http must be a port, such as 9464, or HOST:PORT, such as 0.0.0.0:9464",
     );
   },
 );

@@ -16,8 +16,8 @@ export function httpAddress(text: string): ProbeAddress {
     return { port: Number(port), ...(host && { host }) };
   }
   throw new InvalidOptionsError(
-    `--http must be a port, as 9464, or HOST:PORT, as 0.0.0.0:9464 for all addresses of this ` +
-      `machine; got ${shown(text)}.`,
+    `--http must be a port, such as 9464, or HOST:PORT, such as 0.0.0.0:9464 for all ` +
+      `interfaces; got ${shown(text)}.`,
   );
 }
 
@@ -30,6 +30,6 @@ export async function serveHttp(
   if (!address) return undefined;
   const { serveProbe } = await import("../probe/index.ts");
   const probe = await serveProbe(app, address);
-  log.info({ url: probe.url }, "answering /livez, /readyz, /metrics and /scale");
+  log.info({ url: probe.url }, "serving /livez, /readyz, /metrics and /scale");
   return probe;
 }

@@ -84,7 +84,7 @@ test("task text: an empty listing names the store without its password, and the 
   const url = "etcds://anna:secret@host:2379/shop";
   expect(noneText("tasks", url, {})).toBe("No tasks in etcds://host:2379/shop.");
   expect(noneText("tasks", url, { state: ["failed", "expired"], since: "10m" })).toBe(
-    "No tasks in etcds://host:2379/shop fit --state failed expired --since 10m.",
+    "No tasks in etcds://host:2379/shop match --state failed expired --since 10m.",
   );
   expect(noneText("tasks", url, { cursor: "a" })).toBe("No more tasks.");
 });

@@ -60,7 +60,7 @@ export function noneText(
     value === undefined ? [] : [`--${name}`, ...[value].flat()],
   );
   const where = `No ${what} in ${redactStoreUrl(store)}`;
-  return given.length === 0 ? `${where}.` : `${where} fit ${given.join(" ")}.`;
+  return given.length === 0 ? `${where}.` : `${where} match ${given.join(" ")}.`;
 }
 
 /** Shortens a text to at most `lengthMax` characters. */
@@ -108,7 +108,9 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
     progress: progress && `${progress.percent}%`,
     detail: jsonText(progress?.detail),
     result: jsonText(task.result),
-    late: task.lateResult && `its method returned ${jsonText(task.lateResult.result) ?? "nothing"}`,
+    late:
+      task.lateResult &&
+      `the agent's method returned ${jsonText(task.lateResult.result) ?? "nothing"}`,
     worker: task.worker,
     agent: task.agent,
     generation: task.generation === 1 ? undefined : String(task.generation),
@@ -125,7 +127,7 @@ function orderOf(task: TaskView): Facts {
     queue: task.queue,
     priority: String(task.priority),
     when: hostText(task),
-    begins: task.atMostOnce && "at most once",
+    runs: task.atMostOnce && "at most once",
     unique: task.unique,
     throttle: throttle && `${throttle.key}, until ${throttle.until.toISOString()}`,
     debounce: debounce && `${debounce.key}, until ${debounce.latestAt.toISOString()} at most`,
@@ -139,7 +141,7 @@ export function hostText({
   when,
   preempt,
 }: Pick<TaskView, "when" | "preempt">): string | undefined {
-  return when === "idle" ? `idle${preempt ? ", given back for others" : ""}` : undefined;
+  return when === "idle" ? `idle${preempt ? ", preemptible" : ""}` : undefined;
 }
 
 /** The lines of an error: its message, its indented stack, then its inner errors and its cause. */
@@ -156,7 +158,7 @@ function failureLines(failure: TaskFailure): string[] {
       .split("\n")
       .slice(1)
       .map((place) => `  ${place.trim()}`),
-    ...errors.flatMap((each) => within("one of them:", each)),
+    ...errors.flatMap((each) => within("inner error:", each)),
     ...(cause ? within("caused by", cause) : []),
   ];
 }
@@ -172,8 +174,8 @@ function attemptText({ attempt, outcome, worker, agent, error, ...times }: Attem
 }
 
 function cancelText({ at, forced, ...said }: NonNullable<TaskView["cancel"]>): string {
-  const end = forced ? " (the handler did not obey)" : "";
-  return `wanted at ${at.toISOString()}${byWhom(said)}${end}`;
+  const end = forced ? " (forced: the handler did not stop in time)" : "";
+  return `requested at ${at.toISOString()}${byWhom(said)}${end}`;
 }
 
 function fromNow(time: Date, now: number): string {

@@ -7,7 +7,7 @@ import { remedyOf, type Usage } from "./failure.ts";
 /** Message and hint for an error about the arguments of `command`. */
 export function usageOf(error: Error, command: Command): Usage {
   if (error instanceof ModuleFailedError) {
-    const hint = remedyOf(error.cause)?.hint ?? "ETASK_DEBUG=1 shows where it fails.";
+    const hint = remedyOf(error.cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
     return { message: error.message, hint };
   }
   if (!(error instanceof CommanderError)) {
@@ -32,7 +32,7 @@ function explained(code: string, message: string, command: Command): string {
   if (code === "commander.excessArguments") {
     const taken = registeredArguments.map((each) => `<${each.name()}>`).join(" ") || "none";
     const more = args.slice(registeredArguments.length).map(shown).join(" ");
-    return `too many arguments: ${pathOf(command)} takes ${taken}; got ${more}, too`;
+    return `too many arguments: ${pathOf(command)} takes ${taken}; unexpected: ${more}`;
   }
   if (!/^commander\.(missing|optionMissing)/.test(code)) return message;
   const name = /'(.+)'/.exec(message)?.[1];
@@ -43,7 +43,8 @@ function explained(code: string, message: string, command: Command): string {
 }
 
 function hintFor(code: string, message: string, command: Command): string {
-  if (code === "commander.unknownOption") return `${pathOf(command)} --help lists its options.`;
+  if (code === "commander.unknownOption")
+    return `Run ${pathOf(command)} --help to list its options.`;
   if (code !== "commander.unknownCommand") return exampleFor(message, command);
   const given = command.args[0];
   const elsewhere = command.commands.flatMap((group) =>
@@ -51,7 +52,7 @@ function hintFor(code: string, message: string, command: Command): string {
   );
   if (elsewhere.length > 1) return `Did you mean one of ${elsewhere.join(", ")}?`;
   if (elsewhere.length === 1) return `Did you mean ${elsewhere[0]}?`;
-  return `${pathOf(command)} --help lists its commands.`;
+  return `Run ${pathOf(command)} --help to list its commands.`;
 }
 
 /**
@@ -82,5 +83,5 @@ function exampleFor(message: string, command: Command): string {
   const option = /(?<![^ '])--[a-z-]+/.exec(message)?.[0];
   const fitting = examples.find((each) => !option || each.split(" ").includes(option));
   if (fitting !== undefined) return `For example: ${fitting}`;
-  return `${pathOf(command)} --help explains ${option ?? "its options"}.`;
+  return `Run ${pathOf(command)} --help for details on ${option ?? "its options"}.`;
 }

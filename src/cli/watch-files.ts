@@ -46,7 +46,7 @@ export async function watchFiles(
     });
     child.once("exit", () => {
       if (!child.killed && !stop.signal.aborted) {
-        cli.output.note("The worker has ended. It starts again when a file changes.");
+        cli.output.note("The worker exited. It will restart when a file changes.");
       }
     });
     await watched.changed(stop.signal);

@@ -14,8 +14,13 @@ const leader = { id: "a", host: "h1", pid: 7, at: NOW - 99_000 };
 const beat = (at: number, by = "a") => ({ at, leader: by });
 
 const CASES: readonly (readonly [string, object | undefined, object | undefined, RegExp])[] = [
-  ["without a leader nothing goes on", undefined, beat(NOW), /^warning: nobody keeps time/],
-  ["a leader that shows itself is fine", leader, beat(NOW - 9_000), /^ok: h1 \(process 7\) leads$/],
+  ["without a leader nothing goes on", undefined, beat(NOW), /^warning: no Beat is running/],
+  [
+    "a leader that shows itself is fine",
+    leader,
+    beat(NOW - 9_000),
+    /^ok: h1 \(process 7\) is the leader$/,
+  ],
   ["a new leader has shown nothing yet", leader, undefined, /^ok/],
   ["what an earlier leader showed says nothing", leader, beat(NOW - 90_000, "b"), /^ok/],
   ["a heartbeat of the future is skew", leader, beat(NOW + 5_000), /^warning: .*ahead.* 5\.0 s$/],
@@ -25,7 +30,7 @@ const CASES: readonly (readonly [string, object | undefined, object | undefined,
     beat(NOW - 60_000),
     /^warning: .*heartbeat is 60\.0 s old/,
   ],
-  ["a damaged record is no obstacle", [], beat(NOW), /^ok: somebody/],
+  ["a damaged record is no obstacle", [], beat(NOW), /^ok: an unknown host/],
 ];
 
 test.each(CASES)("beat: %s", async (_what, leads, heartbeat, says) => {
@@ -58,7 +63,7 @@ test("doctor: a Beat that does not lead because of its clock is named", async ()
   const store = createMemoryStorage({ clock: createVirtualClock(NOW) }).open();
   await noteDoubt(store, 8 * 86_400_000);
   const [none, doubt] = await checkBeat(store, () => NOW);
-  expect(none?.message).toContain("nobody keeps time");
+  expect(none?.message).toContain("no Beat is running");
   expect(doubt).toMatchObject({ level: "warning", check: "beat" });
-  expect(doubt?.message).toMatch(/^the Beat of .* does not lead: .* ahead by 8d$/);
+  expect(doubt?.message).toMatch(/^the Beat on .* is not the leader: .* ahead by 8d$/);
 });

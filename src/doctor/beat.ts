@@ -10,9 +10,9 @@ export async function checkBeat(store: Store, now: () => number): Promise<readon
   if (!doubted) return [leaderFinding(view)];
   const doubt = warning(
     "beat",
-    `the Beat of ${nameOf(doubted)} does not lead: its clock seems to be ahead by ` +
+    `the Beat on ${nameOf(doubted)} is not the leader: its clock seems to be ahead by ` +
       ageText(doubted.aheadMs),
-    "Let every host keep its time by NTP. If that clock is right, it leads again within a minute.",
+    "Sync all hosts with NTP. If that clock is correct, the Beat can lead again within a minute.",
   );
   return [leaderFinding(view), doubt];
 }
@@ -22,29 +22,29 @@ function leaderFinding({ leader, shownMs = 0, late }: BeatView): Finding {
   if (!leader) {
     return warning(
       "beat",
-      "nobody keeps time: delayed tasks, schedules and pauses of retries stand still",
-      "Start a worker, or `etask beat`.",
+      "no Beat is running: delayed tasks, schedules and retries will not start",
+      "Start a worker, or run: etask beat",
     );
   }
   const who = nameOf(leader);
   if (shownMs < -1_000) {
     return warning(
       "beat",
-      `${who} leads, and its clock is ahead of this machine's by at least ${seconds(-shownMs)}`,
-      "Let every host keep its time by NTP: delayed tasks start by the leader's clock.",
+      `${who} is the leader, but its clock is ahead of this machine's by at least ${seconds(-shownMs)}`,
+      "Sync all hosts with NTP: the leader's clock decides when delayed tasks start.",
     );
   }
   if (late) {
     return warning(
       "beat",
-      `${who} leads, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
-      "Its clock is behind, or the process hangs: compare the clocks, then restart it.",
+      `${who} is the leader, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
+      "Its clock is behind, or the process is stuck. Compare the clocks, then restart it.",
     );
   }
-  return ok("beat", `${who} leads`);
+  return ok("beat", `${who} is the leader`);
 }
 
-function nameOf({ host = "somebody", pid }: BeatProcess): string {
+function nameOf({ host = "an unknown host", pid }: BeatProcess): string {
   return `${host} (process ${pid ?? "unknown"})`;
 }
 

@@ -42,7 +42,7 @@ test("clocks: a later registration with an earlier time proves skew beyond delay
   expect(messages(late(20_000))[0]).toMatch(/^ok/);
   expect(messages(late(50_000))).toEqual([
     "warning: clock skew between a and b of at least 30.0 s: b registered later, but with an " +
-      "earlier time",
+      "earlier timestamp",
   ]);
 });
 

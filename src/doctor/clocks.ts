@@ -23,8 +23,8 @@ const AHEAD_MS_MIN = 1_000;
 const REGISTRATION_MS_MAX = 20_000;
 
 const ADVICE =
-  "Let every host keep its time by NTP: a delayed task starts by the clock of the worker that " +
-  "promotes it, and ages are shown by the clocks of those who wrote them.";
+  "Sync all hosts with NTP: start times of delayed tasks and displayed ages depend on the " +
+  "clocks of the workers.";
 
 /** Findings about clocks; `now` must be read on this machine after everything else. */
 export function clockFindings(
@@ -77,7 +77,7 @@ function orderFindings(workers: readonly LiveWorker[]): Finding[] {
     warning(
       "clocks",
       `clock skew between ${earlier.host} and ${later.host} of at least ${seconds(byMs)}: ` +
-        `${later.host} registered later, but with an earlier time`,
+        `${later.host} registered later, but with an earlier timestamp`,
       ADVICE,
     ),
   );

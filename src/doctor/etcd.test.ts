@@ -16,19 +16,19 @@ function server(over: object = {}): EtcdEndpointStatus {
 
 const CASES: readonly (readonly [what: string, over: object, says: readonly string[]])[] = [
   ["a sound server is fine", {}, []],
-  ["a server without a leader is an error", { hasLeader: false }, ["error: .*knows no leader"]],
+  ["a server without a leader is an error", { hasLeader: false }, ["error: .*has no leader"]],
   ["NOSPACE is an error, once", { alarms: ["NOSPACE"], errors: ["NOSPACE"] }, ["error: .*NOSPACE"]],
   ["CORRUPT is an error", { alarms: ["CORRUPT"] }, ["error: .*CORRUPT"]],
   ["what it reports itself is an error", { errors: ["disk"] }, ["error: .*reports: disk"]],
   [
     "a file near the quota is a warning",
     { dbSizeBytes: 1_800 * MIB, dbSizeInUseBytes: 1_700 * MIB },
-    ["warning: .*1800.0 MiB on disk, and refuses writes from 2048.0 MiB on"],
+    ["warning: .*1800.0 MiB on disk and will reject writes at 2048.0 MiB"],
   ],
   [
     "the quota is the server's own",
     { dbSizeBytes: 200 * MIB, dbSizeInUseBytes: 180 * MIB, quota: { bytes: 256 * MIB } },
-    ["warning: .*refuses writes from 256.0 MiB on"],
+    ["warning: .*will reject writes at 256.0 MiB"],
   ],
   [
     "without a quota no file is too large",
@@ -71,8 +71,8 @@ test("etcd: a missing server is a warning beside the others, and a hazard is rep
   expect(findings.map(({ level, message }) => `${level}: ${message}`)).toEqual([
     "ok: 10.0.0.1:2379 runs 3.5.33, leader, 20.0 MiB on disk, 10.0 MiB in use, quota 2048.0 MiB",
     "ok: 10.0.0.2:2379 runs 3.5.33, follower, 20.0 MiB on disk, 10.0 MiB in use, quota 2048.0 MiB",
-    "warning: 10.0.0.3:2379 does not answer: connection refused",
-    "ok: 10.0.0.4:2379 answers, but reports its state only to users with the role root",
+    "warning: 10.0.0.3:2379 does not respond: connection refused",
+    "ok: 10.0.0.4:2379 responds, but reports its status only to users with the root role",
     "warning: 3.5.33 on 10.0.0.1:2379, 10.0.0.2:2379: Old.",
   ]);
 });
@@ -85,18 +85,21 @@ const OTHER = {
 };
 
 test.each([
-  [{ connected: true }, "ok: the member m1 (http://m1:2379) is connected with the others; no more"],
+  [
+    { connected: true },
+    "ok: the member m1 (http://m1:2379) is connected to the other members; its status is unknown",
+  ],
   [
     { connected: undefined },
-    "ok: the member m1 (http://m1:2379) is in the cluster's list; no more",
+    "ok: the member m1 (http://m1:2379) is in the member list; its status is unknown",
   ],
   [
     { connected: false },
-    "warning: the member m1 (http://m1:2379) is not connected with the others",
+    "warning: the member m1 (http://m1:2379) is not connected to the other members",
   ],
   [
     { connected: false, name: "", urls: [] },
-    "warning: the member 8e9e was added and has never run",
+    "warning: the member 8e9e was added but has never started",
   ],
 ])("etcd: a member that is known from the others alone: %j", (over, says) => {
   const { level, message } = otherFinding({ ...OTHER, ...over });

@@ -21,16 +21,17 @@ export async function checkEtcd({ driver: _, ...address }: EtcdLocation): Promis
 /** The finding about a member that is known only from the cluster's member list. */
 export function otherFinding({ id, name, urls, why, connected }: EtcdSilentMember): Finding {
   if (name === "" && urls.length === 0) {
-    const advice = `Start it, or take it out: \`etcdctl member remove ${id}\`.`;
-    return warning("etcd", `the member ${id} was added and has never run`, advice);
+    const advice = `Start it, or remove it: \`etcdctl member remove ${id}\`.`;
+    return warning("etcd", `the member ${id} was added but has never started`, advice);
   }
   const who = `the member ${name || id} (${firstFew(urls, 3)})`;
   if (connected === false) {
-    const advice = "Bring it back; the cluster works while a majority of its members does.";
-    return warning("etcd", `${who} is not connected with the others`, advice);
+    const advice =
+      "Restore this member. The cluster works as long as a majority of its members are up.";
+    return warning("etcd", `${who} is not connected to the other members`, advice);
   }
-  const seen = connected ? "is connected with the others" : "is in the cluster's list";
-  return ok("etcd", `${who} ${seen}; no more is known, because its address ${why}`);
+  const seen = connected ? "is connected to the other members" : "is in the member list";
+  return ok("etcd", `${who} ${seen}; its status is unknown because its address ${why}`);
 }
 
 /** The findings from the status of all servers. */
@@ -47,11 +48,12 @@ function silentFinding({ endpoint, error, denied }: Silent): Finding {
   if (denied === true) {
     return ok(
       "etcd",
-      `${endpoint} answers, but reports its state only to users with the role root`,
+      `${endpoint} responds, but reports its status only to users with the root role`,
     );
   }
-  const advice = "Bring it back; the cluster works while a majority of its members does.";
-  return warning("etcd", `${endpoint} does not answer: ${error}`, advice);
+  const advice =
+    "Restore this member. The cluster works as long as a majority of its members are up.";
+  return warning("etcd", `${endpoint} does not respond: ${error}`, advice);
 }
 
 type Silent = Extract<EtcdEndpointStatus, { readonly error: string }>;
@@ -61,8 +63,8 @@ function serverFindings(server: Answered): Finding[] {
   const { endpoint, version, leader, hasLeader, learner, alarms, errors } = server;
   const { dbSizeBytes, dbSizeInUseBytes } = server;
   if (!hasLeader) {
-    const advice = "A majority of the members must run and reach one another.";
-    return [error("etcd", `${endpoint} knows no leader: nothing can be written.`, advice)];
+    const advice = "A majority of the members must be running and able to reach each other.";
+    return [error("etcd", `${endpoint} has no leader: writes are not possible.`, advice)];
   }
   const role = leader ? "leader" : learner ? "learner" : "follower";
   const size = `${megabytes(dbSizeBytes)} on disk, ${megabytes(dbSizeInUseBytes)} in use`;
@@ -71,14 +73,14 @@ function serverFindings(server: Answered): Finding[] {
   return [
     ok("etcd", `${endpoint} runs ${version}, ${role}, ${size}, ${limit}`),
     ...unexplained.map((text) =>
-      error("etcd", `${endpoint} reports: ${text}`, "See etcd's log of that server."),
+      error("etcd", `${endpoint} reports: ${text}`, "Check the etcd log on that server."),
     ),
   ];
 }
 
 function quotaText({ bytes, source }: Answered["quota"]): string {
   if (bytes === undefined) return "no quota";
-  const said = { url: " by the store URL", server: "", assumed: " presumably" }[source];
+  const said = { url: " (from the store URL)", server: "", assumed: " (assumed)" }[source];
   return `quota ${megabytes(bytes)}${said}`;
 }
 
@@ -87,19 +89,21 @@ function spaceFindings(server: Answered): Finding[] {
   const findings: Finding[] = [];
   if (alarms.includes("CORRUPT")) {
     const advice = "Stop writing, and restore the member from the others or from a backup.";
-    findings.push(error("etcd", `${endpoint} has the alarm CORRUPT.`, advice));
+    findings.push(error("etcd", `${endpoint} has a CORRUPT alarm.`, advice));
   }
   if (alarms.includes("NOSPACE")) {
     const advice =
-      "Outcomes wait in their workers meanwhile. Remove tasks (etask tasks remove works), compact, " +
-      "defragment each member, then `etcdctl alarm disarm`; or raise --quota-backend-bytes.";
-    findings.push(error("etcd", `${endpoint} has the alarm NOSPACE: it accepts no tasks.`, advice));
+      "Workers hold task results until there is space. Remove tasks (etask tasks remove still works), compact, " +
+      "defragment each member, then run `etcdctl alarm disarm`; or raise --quota-backend-bytes.";
+    findings.push(error("etcd", `${endpoint} has a NOSPACE alarm and rejects new tasks.`, advice));
   } else if (quota.bytes !== undefined && dbSizeBytes > QUOTA_SHARE * quota.bytes) {
     findings.push(nearQuota(server, quota.bytes));
   }
   if (dbSizeBytes > WORTH_DEFRAGMENTING_BYTES && dbSizeInUseBytes < dbSizeBytes / 2) {
-    const advice = "Defragment it: `etcdctl defrag`, one member after the other.";
-    findings.push(warning("etcd", `More than half of ${endpoint}'s file is free space.`, advice));
+    const advice = "Run `etcdctl defrag` on one member at a time.";
+    findings.push(
+      warning("etcd", `More than half of ${endpoint}'s database file is free space.`, advice),
+    );
   }
   return findings;
 }
@@ -107,13 +111,13 @@ function spaceFindings(server: Answered): Finding[] {
 function nearQuota(server: Answered, quotaBytes: number): Finding {
   const { endpoint, dbSizeBytes, dbSizeInUseBytes, quota } = server;
   const message =
-    `${endpoint} has ${megabytes(dbSizeBytes)} on disk, and refuses writes from ` +
-    `${megabytes(quotaBytes)} on.`;
+    `${endpoint} uses ${megabytes(dbSizeBytes)} on disk and will reject writes at ` +
+    `${megabytes(quotaBytes)}.`;
   const free = dbSizeInUseBytes < QUOTA_SHARE * dbSizeBytes;
   const advice = free
-    ? "Much of the file is free and is used again; `etcdctl defrag` makes it smaller."
-    : "Raise --quota-backend-bytes, or keep less: retention, queues' keep, compaction.";
-  const unsure = "If its quota is different, put it into the store URL: ?quota=8GiB.";
+    ? "Much of the file is free space that etcd will reuse. Run `etcdctl defrag` to shrink it."
+    : "Raise --quota-backend-bytes, or store less: lower retention, the queues' keep limits or the compaction window.";
+  const unsure = "If its quota is different, set it in the store URL: ?quota=8GiB.";
   return warning("etcd", message, quota.source === "assumed" ? `${advice} ${unsure}` : advice);
 }
 

@@ -47,7 +47,7 @@ export async function* examineWork(
   clock: Clock,
 ): AsyncGenerator<Finding, void> {
   const { store } = app;
-  yield ok("schema", `the keys have layout version ${SCHEMA_VERSION}, as this etask writes them`);
+  yield ok("schema", `key layout version ${SCHEMA_VERSION} matches this version of etask`);
   using records = listenForRecords();
   const tasks = await readSomeTasks(app);
   const { running, workers, queues } = await viewWork(store, clock.now());
@@ -62,7 +62,7 @@ export async function* examineWork(
   yield* ahead;
   if (driver === "etcd") yield* clockFindings(workers, running.tasks, clock.now());
   else if (ahead.length === 0) {
-    yield ok("clocks", "an embedded store serves one machine, which has one clock");
+    yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
   yield recordFindings(records, tasks);
 }
@@ -83,7 +83,7 @@ async function checkDisk(directory: string): Promise<Finding> {
   const freeBytes = bavail * bsize;
   const mib = freeBytes / 1024 ** 2;
   const free = mib >= 1024 ? `${(mib / 1024).toFixed(1)} GiB` : `${Math.floor(mib)} MiB`;
-  const message = `${free} are free on the disk of ${directory}`;
+  const message = `${free} free on the disk that holds ${directory}`;
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
-  return error("disk", message, "Free some space: a full disk takes no tasks.");
+  return error("disk", message, "Free up disk space: tasks cannot be stored on a full disk.");
 }

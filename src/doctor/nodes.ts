@@ -16,21 +16,23 @@ export function nodeFindings(nodes: readonly NodeView[]): Finding[] {
   const findings: Finding[] = [];
   if (cut) {
     const names = namesOf(({ unreachable }) => unreachable);
-    const text = `registered, but unreachable for workers: ${names} (${cut.unreachable})`;
+    const text = `workers cannot reach these registered agents: ${names} (${cut.unreachable})`;
     findings.push(error("agents", text, "Check the agent's advertise option and the firewall."));
   }
   if (nodes.some(({ drain }) => drain)) {
-    const text = `drained, so their tasks wait: ${namesOf(({ drain }) => drain)}`;
-    findings.push(warning("agents", text, "When the work there is done: etask agents resume NAME"));
+    const text = `these nodes are drained, so their tasks are waiting: ${namesOf(({ drain }) => drain)}`;
+    findings.push(
+      warning("agents", text, "When maintenance is done, run: etask agents resume NAME"),
+    );
   }
   if (live.some(({ recordsCalls }) => !recordsCalls)) {
     const names = namesOf(({ state, recordsCalls }) => state !== "off" && !recordsCalls);
     const advice =
-      "Upgrade them, and give their etcd role the keys that the guide on agents lists.";
-    findings.push(warning("agents", `these do not record their calls: ${names}`, advice));
+      "Upgrade them, and grant their etcd role the keys listed in docs/guides/fleet.md.";
+    findings.push(warning("agents", `these agents do not record their calls: ${names}`, advice));
   }
   const off =
-    live.length === nodes.length ? "" : `; off: ${namesOf(({ state }) => state === "off")}`;
+    live.length === nodes.length ? "" : `; offline: ${namesOf(({ state }) => state === "off")}`;
   return findings.length > 0
     ? findings
     : [ok("agents", `${counted(live.length, "live agent")}${off}`)];

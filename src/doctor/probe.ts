@@ -30,14 +30,10 @@ export async function probeStore(
   await store.revoke(lease.id);
   const writeMs = median(writes);
   const text =
-    `reachable; a guarded write takes ${writeMs.toFixed(1)} ms, a read ` +
+    `reachable; a conditional write takes ${writeMs.toFixed(1)} ms, a read ` +
     `${median(reads).toFixed(1)} ms (medians of ${ROUNDS})`;
   if (writeMs <= SLOW_MS) return ok("store", text);
-  return warning(
-    "store",
-    text,
-    "Tasks wait for such writes: look at the store's disks and network.",
-  );
+  return warning("store", text, "Slow writes delay tasks. Check the store's disks and network.");
 }
 
 async function timed(clock: Clock, action: () => Promise<unknown>): Promise<number> {

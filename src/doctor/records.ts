@@ -33,12 +33,12 @@ export async function readSomeTasks({ tasks }: App): Promise<number> {
 
 /** The finding about the reported records, among those of this many tasks. */
 export function recordFindings({ met }: RecordListener, tasks: number): Finding {
-  if (met.size === 0) return ok("records", `no damaged record in ${counted(tasks, "task")}`);
+  if (met.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
   const [first = ""] = met.values();
-  const least = met.size < KEYS_MAX ? "" : ", at least";
+  const least = met.size < KEYS_MAX ? "" : ", possibly more";
   return warning(
     "records",
-    `damaged, or not etask's: ${firstFew([...met.keys()], 3)}${least} (${first})`,
-    "They are left alone and hurt no other task. Delete the keys when nobody needs them.",
+    `damaged or not written by etask: ${firstFew([...met.keys()], 3)}${least} (${first})`,
+    "etask ignores these records, and other tasks are not affected. Delete the keys if you do not need them.",
   );
 }

@@ -12,10 +12,10 @@ export async function checkSchedules({ schedules }: App): Promise<Finding> {
   const { items } = await schedules.list({ limit: SCHEDULES_MAX });
   const dropped = items.filter(({ nextRun, declared }) => nextRun && declared?.droppedAt);
   const names = dropped.map(({ name }) => name);
-  if (names.length === 0) return ok("schedules", "none is left over from older code");
+  if (names.length === 0) return ok("schedules", "no schedules left over from older code");
   return warning(
     "schedules",
-    `the code of their app has these no more, and they go on: ${firstFew(names, 5)}`,
-    `If they were renamed or removed there: etask schedules remove ${names.slice(0, 5).join(" ")}`,
+    `removed from the code but still running: ${firstFew(names, 5)}`,
+    `If you renamed or removed them on purpose, run: etask schedules remove ${names.slice(0, 5).join(" ")}`,
   );
 }

@@ -6,9 +6,9 @@ import { error, type Finding, ok, warning } from "./finding.ts";
 const WATCHFUL_SHARE = 0.5;
 
 const ADVICE =
-  "Running tasks can finish. Space comes back by itself as ended tasks are swept and history is " +
-  "compacted; to hurry it, remove tasks, shorten retention or set queues' keep, or raise the " +
-  "quota. When the file itself is at the quota, defragment each member.";
+  "Running tasks can finish. Space is freed automatically as finished tasks are removed and history is " +
+  "compacted. To speed this up, remove tasks, shorten retention, set keep limits on queues, or raise the " +
+  "quota. If the database file itself is at the quota, defragment each member.";
 
 /**
  * Checks whether the store accepts new tasks, how full it is, and who compacts it if the Beat may
@@ -27,14 +27,17 @@ export async function checkSpace(store: Store, now: number): Promise<Finding[]> 
 
 function compactionFinding({ since, neglected }: CompactionView, now: number): Finding {
   if (!neglected)
-    return ok("history", "the Beat's user may not compact the store, and others do it");
+    return ok(
+      "history",
+      "the Beat's user lacks permission to compact the store, but something else compacts it",
+    );
   const age = Math.max(0, now - since.getTime());
   return warning(
     "history",
-    "the Beat's user may not compact the store, and nobody else has done it for " +
-      `${Math.floor(age / 60_000)} min: without that it fills up`,
-    "Turn on etcd's own compaction (--auto-compaction-retention=5m), or give the Beat a user with " +
-      "the role root: docs/operating/etcd.md, Compaction.",
+    "the Beat's user lacks permission to compact the store, and nothing has compacted it for " +
+      `${Math.floor(age / 60_000)} min: the store will fill up`,
+    "Enable etcd's auto-compaction (--auto-compaction-retention=5m), or give the Beat a user with " +
+      "the root role. See Compaction in docs/operating/etcd.md.",
   );
 }
 
@@ -48,7 +51,7 @@ export function spaceFindings(usage: StoreUsage | undefined, closed: boolean): F
   if (!usage || !used) return [];
   if (usage.usedBytes < WATCHFUL_SHARE * usage.quotaBytes) return [ok("space", used)];
   const advice =
-    "History is compacted after 30 s now. From 80 % on new tasks are refused: see what is kept.";
+    "History is now compacted after 30 s. At 80%, new tasks are refused: check your retention settings.";
   return [warning("space", used, advice)];
 }
 

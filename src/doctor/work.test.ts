@@ -69,7 +69,11 @@ test("doctor: a queue in which tasks wait without a worker is an error", async (
   const { workers, queues } = await look();
   expect(queueFindings(workers, queues)).toMatchObject([
     { level: "ok", message: "1 live worker on 1 host" },
-    { level: "error", check: "queues", message: "no live worker takes from: mail (1 waiting)" },
+    {
+      level: "error",
+      check: "queues",
+      message: "no live worker for these queues: mail (1 waiting)",
+    },
   ]);
 });
 
@@ -100,7 +104,7 @@ test("doctor: the task of a vanished worker is an error when no worker is left",
   await unregister("w1");
   const one = await look();
   expect(await checkRunning(store, one.running, one.workers)).toMatchObject([
-    { level: "warning", message: "1 task left behind by workers that are gone: a" },
+    { level: "warning", message: "1 task left behind by dead workers: a" },
   ]);
   await unregister("w2");
   const none = await look();
@@ -146,7 +150,7 @@ test("doctor: damaged records are reported, but only while it listens", async ()
     const tasks = await readSomeTasks(app);
     expect(recordFindings(records, tasks)).toMatchObject({
       level: "warning",
-      message: "damaged, or not etask's: task/b#spec (The record is not valid JSON.)",
+      message: "damaged or not written by etask: task/b#spec (The record is not valid JSON.)",
     });
   }
   using records = listenForRecords();

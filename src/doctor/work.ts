@@ -27,9 +27,8 @@ export function queueFindings(
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0);
   if (stuck.length > 0 && first.level === "ok") {
     const where = stuck.map(({ host, pid }) => `${host} (process ${pid})`);
-    const text =
-      "handlers that go on although their attempts are over keep slots of the workers on";
-    first = warning("workers", `${text} ${firstFew(where, 5)}`, "Restart them.");
+    const text = "handlers are still running after their attempts ended, and hold worker slots on";
+    first = warning("workers", `${text} ${firstFew(where, 5)}`, "Restart these workers.");
   }
   if (left.length === 0) {
     const count = waiting.reduce((sum, each) => sum + each.waiting, 0);
@@ -40,7 +39,7 @@ export function queueFindings(
     first,
     error(
       "queues",
-      `no live worker takes from: ${firstFew(names, 5)}`,
+      `no live worker for these queues: ${firstFew(names, 5)}`,
       "Start a worker with --queue for each of them.",
     ),
   ];
@@ -60,16 +59,16 @@ export async function checkKinds(
   const worked = queues.filter((each) => each.waiting > 0 && each.workers > 0);
   const unknown = (await inLanes(worked, ({ queue }) => unknownIn(store, workers, queue))).flat();
   const scope = worked.some(({ waiting }) => waiting > WAITING_LOOKS_MAX)
-    ? ` (the first ${WAITING_LOOKS_MAX} of each queue were looked at)`
+    ? ` (checked the first ${WAITING_LOOKS_MAX} tasks of each queue)`
     : "";
   if (unknown.length === 0) {
-    return [ok("kinds", `no kind waits that the workers of its queue do not know${scope}`)];
+    return [ok("kinds", `no waiting task has a type unknown to its queue's workers${scope}`)];
   }
   return [
     error(
       "kinds",
-      `tasks wait whose kind no live worker of their queue knows: ${firstFew(unknown, 5)}${scope}`,
-      "Start a worker whose app module exports them, or remove them.",
+      `tasks are waiting, but no live worker of their queue knows their task type: ${firstFew(unknown, 5)}${scope}`,
+      "Start a worker whose app module exports these task types, or remove the tasks.",
     ),
   ];
 }
@@ -114,8 +113,8 @@ export async function checkRunning(
   }
   const all = complete && suspects.length <= GONE_LOOKS_MAX;
   const count = `${all ? "" : "at least "}${counted(left.length, "task")}`;
-  const message = `${count} left behind by workers that are gone: ${firstFew(left, 3)}`;
+  const message = `${count} left behind by dead workers: ${firstFew(left, 3)}`;
   return workers.some(({ concurrency }) => concurrency > 0)
-    ? [warning("running", message, "A live worker takes them over within seconds.")]
-    : [error("running", message, "Start a worker: it takes them over.")];
+    ? [warning("running", message, "A live worker will take them over within seconds.")]
+    : [error("running", message, "Start a worker to take them over: etask worker --app FILE")];
 }

@@ -12,7 +12,7 @@ const NAMED_MAX = 20;
 const LIMITS_MAX = 1_000;
 
 /** If this machine's clock is behind, the commands would make things start early. */
-const IF_RIGHT = "If this machine's clock is right,";
+const IF_RIGHT = "If this machine's clock is correct,";
 
 /** No findings if nothing seems to come from a clock that was ahead. */
 export async function checkWrittenAhead(app: App, now: number): Promise<Finding[]> {
@@ -30,7 +30,7 @@ async function taskFindings({ store }: App, now: number): Promise<Finding[]> {
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
         `${ageText(aheadMs)} late`,
       delayMs === undefined
-        ? "The sleep of a workflow cannot be moved. If it cannot wait, enqueue it again after: " +
+        ? "A workflow's sleep cannot be rescheduled. If it cannot wait, cancel it and enqueue it again: " +
             `etask tasks cancel ${id}`
         : `${IF_RIGHT} reschedule it: etask tasks edit ${id} --in ${durationText(delayMs)}`,
     ),
@@ -42,7 +42,7 @@ async function scheduleFindings({ store }: App, now: number): Promise<Finding[]>
     warning(
       "clocks",
       `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
-      `${IF_RIGHT} compute it again: etask schedules pause ${name} && ` +
+      `${IF_RIGHT} recalculate it: etask schedules pause ${name} && ` +
         `etask schedules resume ${name}`,
     ),
   );
@@ -70,8 +70,8 @@ function bounded(noun: string, findings: readonly Finding[]): Finding[] {
   if (more <= 0) return [...findings];
   const rest = warning(
     "clocks",
-    `the same goes for at least ${counted(more, `more ${noun}`)}`,
-    "Correct those above, then list the next ones: etask doctor",
+    `the same applies to at least ${counted(more, `more ${noun}`)}`,
+    "Fix the ones above, then list the rest: etask doctor",
   );
   return [...findings.slice(0, NAMED_MAX), rest];
 }

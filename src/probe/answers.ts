@@ -57,7 +57,7 @@ export class Answers implements Disposable {
       case "scale":
         return this.#scale(new URLSearchParams(query));
       default:
-        return answerText(404, "There are /livez, /readyz, /metrics and /scale?queue=NAME.");
+        return answerText(404, "Not found. Use /livez, /readyz, /metrics or /scale?queue=NAME.");
     }
   }
 
@@ -76,7 +76,7 @@ export class Answers implements Disposable {
     await within(this.#ask(), { ms: ANSWER_MS_MAX, clock: this.#clock });
     const silentMs = this.#clock.monotonic() - (this.#silentSince ?? this.#clock.monotonic());
     if (silentMs < SILENT_MS_MAX) return answerText(200, "ok");
-    return answerText(503, `The store has not answered for ${Math.round(silentMs / 1_000)} s.`);
+    return answerText(503, `The store has not responded for ${Math.round(silentMs / 1_000)} s.`);
   }
 
   /** Concurrent requests share a single check of the store. */
@@ -102,7 +102,7 @@ export class Answers implements Disposable {
       if (scale) {
         return { status: 200, type: "application/json", body: `${JSON.stringify(scale)}\n` };
       }
-      return answerText(503, "The store has not answered yet.");
+      return answerText(503, "The store has not responded yet.");
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
       const isAsked = isEtaskError(error) && error.code === "INVALID_OPTIONS";

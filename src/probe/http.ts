@@ -13,7 +13,7 @@ export function answerText(status: number, message: string): WebAnswer {
 /** The refusal of a method that would change something; `undefined` for GET and HEAD. */
 export function refusal(method: string | undefined): WebAnswer | undefined {
   if (method === "GET" || method === "HEAD") return undefined;
-  return answerText(405, "Only GET and HEAD are answered.");
+  return answerText(405, "Only GET and HEAD are allowed.");
 }
 
 /** Response headers for this content type. */

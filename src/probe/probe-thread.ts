@@ -11,13 +11,13 @@ import type { ProbeAddress, ProbeQuestion, ProbeReply } from "./serve-probe.ts";
 const ANSWER_MS_MAX = 950;
 const METRICS_MS_MAX = 3_000;
 const DAY_MS = 86_400_000;
-const BUSY = "A handler keeps this process busy.";
+const BUSY = "A handler has blocked the event loop.";
 const ASKED_MAX = 100;
 const REQUEST_MS_MAX = 5_000;
 const CONNECTIONS_MAX = 100;
 
 const port = parentPort;
-if (!port) throw new Error("probe-thread.ts is the entry of a worker thread.");
+if (!port) throw new Error("probe-thread.ts must be run as a worker thread.");
 const ask = (question: ProbeQuestion) => port.postMessage(question);
 const asked = new Map<number, (answer: WebAnswer) => void>();
 let count = 0;

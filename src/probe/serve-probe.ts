@@ -96,7 +96,7 @@ function notListening(
   port: number,
   { code, message }: { readonly code: string; readonly message: string },
 ): InvalidOptionsError {
-  const why = code === "EADDRINUSE" ? "another program has the port; choose another one" : message;
+  const why = code === "EADDRINUSE" ? "the port is already in use; choose another one" : message;
   return new InvalidOptionsError(`The probe cannot listen on ${host}, port ${port}: ${why}.`);
 }
 

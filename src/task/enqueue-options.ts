@@ -149,7 +149,7 @@ export const OPTION_TABLE = {
     check: (given: unknown): string => requireQueue(given),
     inherits: true,
     default: DEFAULT_QUEUE as string,
-    flag: { name: "--queue <name>", help: "the queue to wait in" },
+    flag: { name: "--queue <name>", help: 'queue name (default: "default")' },
   },
   priority: {
     for: ["definition", "delay", "schedule", "step"],
@@ -157,7 +157,7 @@ export const OPTION_TABLE = {
     check: (given: unknown): number => requirePriority(given),
     inherits: true,
     default: DEFAULT_PRIORITY as number,
-    flag: { name: "--priority <n>", help: "0 to 9, 9 runs first" },
+    flag: { name: "--priority <n>", help: "priority, 0 to 9; 9 runs first (default: 5)" },
   },
   headers: {
     for: ["delay", "schedule", "step"],
@@ -165,7 +165,7 @@ export const OPTION_TABLE = {
     check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
     flag: {
       name: "--header <key=value>",
-      help: "travels with the task; may be given several times",
+      help: "header that the handler reads from ctx.headers; repeatable",
     },
   },
   totalTimeout: {
@@ -173,7 +173,10 @@ export const OPTION_TABLE = {
     stored: "totalMs",
     check: (given: Duration): number => durationMs("totalTimeout", given, SECOND_MS, TEN_YEARS_MS),
     inherits: true,
-    flag: { name: "--total-timeout <duration>", help: "how long it may take in all" },
+    flag: {
+      name: "--total-timeout <duration>",
+      help: "time limit for the whole task, including waiting and retries",
+    },
   },
   when: {
     for: ["definition", "delay", "schedule", "step"],
@@ -184,7 +187,7 @@ export const OPTION_TABLE = {
     default: "always",
     flag: {
       name: "--when <when>",
-      help: "idle: only on a host that has room, after all other tasks (default: always)",
+      help: "idle runs it only on a host with spare capacity, after other tasks (default: always)",
       choices: ["always", "idle"],
     },
   },
@@ -194,7 +197,10 @@ export const OPTION_TABLE = {
     check: (given: unknown): true | undefined => requireBoolean("preempt", given) || undefined,
     inherits: true,
     default: false,
-    flag: { name: "--preempt", help: "with --when idle: a host that becomes busy gives it back" },
+    flag: {
+      name: "--preempt",
+      help: "with --when idle: stop and requeue the task when its host gets busy",
+    },
   },
   atMostOnce: {
     for: ["definition", "delay", "schedule", "step"],
@@ -202,36 +208,49 @@ export const OPTION_TABLE = {
     check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
     inherits: true,
     default: false,
-    flag: { name: "--at-most-once", help: "once begun, only a manual retry starts it again" },
+    flag: {
+      name: "--at-most-once",
+      help: "once the task has started, only a manual retry runs it again",
+    },
   },
   timeout: {
     for: ["definition", "delay", "schedule", "step"],
     stored: "timeout",
     check: (given: Duration | TimeoutOptions): TimeoutRecord => resolveTimeout(given),
-    flag: { name: "--timeout <duration>", help: "how long one attempt may take" },
+    flag: { name: "--timeout <duration>", help: "time limit per attempt" },
   },
   retry: {
     for: ["definition", "delay", "schedule", "step"],
     stored: "retry",
     check: (given: StoredRetryOptions): RetryRecord => resolveStoredRetry(given),
-    flag: { name: "--attempts <n>", help: "how many attempts it has in all", member: "attempts" },
+    flag: {
+      name: "--attempts <n>",
+      help: "total attempts, including the first (default: 1)",
+      member: "attempts",
+    },
   },
   retention: {
     for: ["definition", "delay", "schedule"],
     stored: "retention",
     check: (given: Duration | RetentionOptions): RetentionRecord => resolveRetention(given),
     inherits: true,
-    flag: { name: "--retention <duration>", help: "how long it is kept after its end" },
+    flag: {
+      name: "--retention <duration>",
+      help: "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
+    },
   },
   expiresIn: {
     for: ["definition", "delay", "schedule", "step"],
-    flag: { name: "--expires-in <duration>", help: "expires if not started within this time" },
+    flag: {
+      name: "--expires-in <duration>",
+      help: "expire the task if it has not started within this time",
+    },
   },
   unique: {
     for: ["definition", "delay", "schedule"],
     flag: {
       name: "--unique <key>",
-      help: "while a task with this key waits or runs, no second one is created",
+      help: "deduplication key: create no task while another with this key is unfinished",
     },
   },
   throttle: { for: ["definition", "delay"] },

@@ -48,14 +48,14 @@ test("agents: a node that is off is listed by its label, drained, resumed and fo
   const options = { store, name: "node-1", labels: { zone: "a" }, methods: { check: () => 1 } };
   await (await serveAgent(options)).stop();
   const agents = (...args: string[]) => place.etask("agents", ...args);
-  expect((await agents("list")).stderr).toContain("Away: node-1");
-  expect((await agents("drain", "node-1", "--wait", "1s")).stdout).toContain("has no calls");
+  expect((await agents("list")).stderr).toContain("Offline: node-1");
+  expect((await agents("drain", "node-1", "--wait", "1s")).stdout).toContain("is drained");
   expect((await agents("list", "--label", "zone=a")).stdout).toMatch(/node-1 .* off, drained/);
-  expect((await agents("list", "--label", "zone=b")).stderr).toBe("No such nodes.");
+  expect((await agents("list", "--label", "zone=b")).stderr).toBe("No matching nodes.");
   expect((await agents("list", "--label", "zone")).stderr).toContain("--label must be name=value");
   expect((await agents("resume", "node-2")).stderr).toContain("No agent named node-2");
   const resumed = await agents("resume", "node-1", "--json");
   expect(jsonLines(resumed.stdout)).toEqual([{ name: "node-1", changed: true }]);
   await agents("forget", "node-1");
-  expect((await agents("list", "--all")).stderr).toBe("No such nodes.");
+  expect((await agents("list", "--all")).stderr).toBe("No matching nodes.");
 });

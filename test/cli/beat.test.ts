@@ -10,12 +10,12 @@ test("beat: one leads; at SIGTERM it ends with 0 and another one leads", async (
   const first = place.start("beat", "--lease-ttl", "1h");
   await first.line("stdout", leads);
   const second = place.start("beat", "--compaction", "off");
-  await second.line("stdout", (line) => line.includes("standing for election"));
+  await second.line("stdout", (line) => line.includes("joining the leader election"));
   first.signal("SIGTERM");
   const { code, stdout, stderr } = await first.ended;
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(jsonLines(stdout).map(({ msg }) => msg)).toEqual([
-    "standing for election",
+    "joining the leader election",
     "this process leads the Beat",
     "stopping",
     "this process leads the Beat no longer",
@@ -29,8 +29,8 @@ test("beat: one leads; at SIGTERM it ends with 0 and another one leads", async (
 test.each([
   [["--lease-ttl", "1s"], "--lease-ttl must be a duration from 2s to 1h"],
   [["--compaction", "on"], "--compaction must be a duration from 1m to 1d"],
-  [["--app", "tasks.ts"], "There is no app module"],
-  [["--http", "here"], "--http must be a port, as 9464, or HOST:PORT"],
+  [["--app", "tasks.ts"], "tasks.ts does not exist"],
+  [["--http", "here"], "--http must be a port, such as 9464, or HOST:PORT"],
 ])("beat: %j is wrong usage", async (args, message) => {
   await using place = await makePlace();
   const { code, stdout, stderr } = await place.etask("beat", ...args);

@@ -31,7 +31,7 @@ test("dashboard: the printed address lets one in, and SIGTERM ends it with 0", a
   const dashboard = start(place, "--read-only");
   const url = await addressOf(dashboard);
   const [, token] = url.hash.split("=");
-  expect(await ask(url)).toEqual([401, expect.stringContaining("needs the token")]);
+  expect(await ask(url)).toEqual([401, expect.stringContaining("token is missing or wrong")]);
   expect(await ask(url, { authorization: "Bearer 1234" })).toEqual([401, expect.anything()]);
   expect(await ask(url, { authorization: `Bearer ${token}` })).toEqual([200, ["read", "payloads"]]);
   dashboard.signal("SIGTERM");
@@ -44,14 +44,14 @@ test("dashboard: without a token no other site can pass for it", async () => {
   expect(await ask(url)).toEqual([200, expect.arrayContaining(["purge"])]);
   expect(await ask(url, { host: "tools.example" })).toEqual([200, expect.anything()]);
   expect(await ask(url, { host: "evil.example" })).toEqual([
-    ...[403, expect.stringContaining("start it with --allow-host evil.example")],
+    ...[403, expect.stringContaining("start the dashboard with --allow-host evil.example")],
   ]);
 });
 
 test.each([
-  [["--host", "0.0.0.0"], "add a --token, or allow access without one by --no-auth"],
+  [["--host", "0.0.0.0"], "set --token, or use --no-auth to allow access without a token"],
   [["--port", "x"], "--port must be a whole number"],
-  [["--app", "tasks.ts"], "There is no app module"],
+  [["--app", "tasks.ts"], "tasks.ts does not exist"],
 ])("dashboard: %j is wrong usage", async (args, message) => {
   await using place = await makePlace();
   const { code, stdout, stderr } = await place.etask("dashboard", ...args);

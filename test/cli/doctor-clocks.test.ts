@@ -108,5 +108,5 @@ test("doctor: it finds tasks from a clock that was ahead behind many others, and
   await whileAhead(place, enqueue(23));
   const warnings = await clockWarnings(place);
   expect(warnings).toHaveLength(21);
-  expect(warnings.at(-1)?.message).toBe("the same goes for at least 3 more tasks");
+  expect(warnings.at(-1)?.message).toBe("the same applies to at least 3 more tasks");
 });

@@ -25,7 +25,7 @@ test("doctor: a new store is sound, and the code is 0", async () => {
     "ok       clocks ",
     "ok       records",
   ]);
-  expect(stdout).toMatch(/a guarded write takes \d+\.\d ms, a read \d+\.\d ms/);
+  expect(stdout).toMatch(/a conditional write takes \d+\.\d ms, a read \d+\.\d ms/);
 });
 
 test("doctor: an error that needs somebody is code 1, each finding says what to do", async () => {
@@ -48,17 +48,21 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
       ...{
         level: "error",
         check: "queues",
-        message: "no live worker takes from: mail (1 waiting)",
+        message: "no live worker for these queues: mail (1 waiting)",
       },
       advice: "Start a worker with --queue for each of them.",
     },
     {
-      ...{ level: "warning", check: "beat", message: expect.stringContaining("nobody keeps time") },
-      advice: "Start a worker, or `etask beat`.",
+      ...{
+        level: "warning",
+        check: "beat",
+        message: expect.stringContaining("no Beat is running"),
+      },
+      advice: "Start a worker, or run: etask beat",
     },
     {
       ...{ level: "warning", check: "records", advice: expect.any(String) },
-      message: "damaged, or not etask's: task/broken#spec (The record is not valid JSON.)",
+      message: "damaged or not written by etask: task/broken#spec (The record is not valid JSON.)",
     },
   ]);
   // What it wrote to see whether it can is gone.

@@ -48,7 +48,7 @@ test("enqueue: an id that exists is said to, and no second task is made", async 
   expect(again).toMatchObject({
     code: 0,
     stdout: "once",
-    stderr: "task once exists already; not created again",
+    stderr: "task once already exists; no new task was created",
   });
   const json = await place.etask(...args, "--json");
   expect(json.code).toBe(0);
@@ -56,7 +56,7 @@ test("enqueue: an id that exists is said to, and no second task is made", async 
     { id: "once", created: false, revision: expect.any(Number) },
   ]);
   expect(jsonLines(json.stderr)).toEqual([
-    { level: "note", message: "task once exists already; not created again", id: "once" },
+    { level: "note", message: "task once already exists; no new task was created", id: "once" },
   ]);
 });
 
@@ -135,7 +135,7 @@ test("enqueue: with --unique, the id of the task that has the key is printed, an
   const second = await place.etask("enqueue", "disk.scan", "--unique", "sdb");
   expect([first.code, second.code]).toEqual([0, 0]);
   expect(second.stdout).toBe(first.stdout);
-  expect(second.stderr).toBe(`task ${first.stdout} exists already; not created again`);
+  expect(second.stderr).toBe(`task ${first.stdout} already exists; no new task was created`);
   const shown = await place.etask("tasks", "get", first.stdout);
   expect(shown.stdout).toMatch(/^unique +sdb$/m);
   const other = await place.etask("enqueue", "disk.wipe", "--unique", "sdb");

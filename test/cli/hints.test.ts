@@ -9,9 +9,9 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   ["tasks lst", "unknown command 'lst'", "Did you mean list?"],
   ["help tasks lst", "unknown command 'lst'", "Did you mean list?"],
   ["retry a", "unknown command 'retry'", "Did you mean etask tasks retry?"],
-  ["frobnicate", "unknown command 'frobnicate'", "etask --help lists its commands."],
+  ["frobnicate", "unknown command 'frobnicate'", "Run etask --help to list its commands."],
   ["tasks list --stat failed", "unknown option '--stat'", "Did you mean --state?"],
-  ["doctor --fix", "unknown option '--fix'", "etask doctor --help lists its options."],
+  ["doctor --fix", "unknown option '--fix'", "Run etask doctor --help to list its options."],
   [
     "worker tasks.ts",
     "required option '--app <file>' not specified: module that exports the tasks",
@@ -19,12 +19,12 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   ],
   [
     "queues get",
-    "missing required argument 'queue': the queue's name",
+    "missing required argument 'queue': queue name",
     "For example: etask queues get mail",
   ],
   [
     "queues get a b",
-    'too many arguments: etask queues get takes <queue>; got "b", too',
+    'too many arguments: etask queues get takes <queue>; unexpected: "b"',
     "For example: etask queues get mail",
   ],
   [
@@ -50,13 +50,13 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   [
     "schedules create n --task t --every 10s --attempts 0",
     "--attempts must be a whole number from 1 to 1000; got 0.",
-    "etask schedules create --help explains --attempts.",
+    "Run etask schedules create --help for details on --attempts.",
   ],
   [
     "enqueue x --input {a:1}",
-    'The input from --input must be JSON; line 1, column 2: "a" is not JSON; names and text ' +
-      "need double quotes. The input has no double quotes: did the shell remove them? " +
-      "--input @FILE needs none.",
+    'The input from --input must be JSON; line 1, column 2: "a" is not JSON; property names and strings ' +
+      "need double quotes. The input has no double quotes: the shell may have removed them. " +
+      "Use --input @FILE to avoid quoting.",
     `For example: etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/`,
   ],
 ];
@@ -76,7 +76,7 @@ test("hints: a file that was named without @ is pointed out", async () => {
   await writeFile(file, "[1]");
   const { code, stderr } = await within("enqueue", "x", "--input", file, "--store", place.store);
   expect(code).toBe(2);
-  expect(stderr).toContain(`To read the file, write --input @${file}`);
+  expect(stderr).toContain(`To read the file, use --input @${file}`);
 });
 
 test("hints: nothing is handed over when how long to wait is refused", async () => {

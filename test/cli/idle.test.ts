@@ -12,14 +12,14 @@ test("idle: a task and a schedule are told that they are, and say so", async () 
   expect(made).toMatchObject({ code: 0, stdout: "a" });
   await place.etask("enqueue", "disk.scrub", "--id", "b");
   const shown = await place.etask("tasks", "get", "a");
-  expect(shown.stdout).toMatch(/^when {7}idle, given back for others$/m);
+  expect(shown.stdout).toMatch(/^when {7}idle, preemptible$/m);
   expect((await place.etask("tasks", "get", "b")).stdout).not.toMatch(/^when/m);
   const queues = await place.etask("queues", "list");
   expect(queues.stdout.split("\n")[1]).toMatch(/^default +2 \(1 idle\) /);
   const schedule = await place.etask(
     ...["schedules", "create", "s", "--task", "disk.scrub", "--every", "1h", ...idle],
   );
-  expect(schedule.stdout).toMatch(/^only when {3}idle, given back for others$/m);
+  expect(schedule.stdout).toMatch(/^only when {3}idle, preemptible$/m);
 });
 
 test.each([

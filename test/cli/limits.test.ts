@@ -63,15 +63,15 @@ test("limits list and get: show what is allowed, who takes it up and who waits",
 test("limits set: one number of the limit's own kind, for all keys or for one", async () => {
   await using place = await makeBusyPlace();
   const set = await place.etask("limits", "set", "report", "--running", "3");
-  expect(set.stdout).toMatch(/^report has these settings from revision \d+ on$/);
+  expect(set.stdout).toMatch(/^report is configured as of revision \d+$/);
   const again = await place.etask("limits", "set", "report", "--running", "3");
-  expect(again.stdout).toBe("report has these settings already, nothing changed");
+  expect(again.stdout).toBe("report is configured already; nothing changed");
   const own = await place.etask("limits", "set", "report", "--key", "acme", "--running", "5");
-  expect(own.stdout).toMatch(/^report for acme has these settings from/);
+  expect(own.stdout).toMatch(/^report for acme is configured as of/);
   expect((await place.etask("limits", "get", "report")).stdout).toMatch(/\nacme {2}running 5 /);
   const reset = ["set", "report", "--key", "acme", "--reset"];
-  expect((await place.etask("limits", ...reset)).stdout).toMatch(/has these settings from/);
-  expect((await place.etask("limits", ...reset)).stdout).toMatch(/already, nothing changed$/);
+  expect((await place.etask("limits", ...reset)).stdout).toMatch(/is configured as of/);
+  expect((await place.etask("limits", ...reset)).stdout).toMatch(/already; nothing changed$/);
   expect((await place.etask("limits", "get", "report")).stdout).toMatch(/\nacme {2}running 3 /);
   for (const wrong of [
     [],
@@ -94,7 +94,7 @@ test("limits set: one number of the limit's own kind, for all keys or for one", 
 test("limits pause and resume: of all keys or one, with text that cannot steer the terminal", async () => {
   await using place = await makeBusyPlace();
   const pause = ["pause", "stripe", "--for", "1h", "--reason", "429\u001b[31m", "--by", "anna"];
-  expect((await place.etask("limits", ...pause)).stdout).toMatch(/^stripe is paused from/);
+  expect((await place.etask("limits", ...pause)).stdout).toMatch(/^stripe is paused as of/);
   expect((await place.etask("limits", "pause", "report", "--key", "acme")).code).toBe(0);
   const list = await place.etask("limits", "list");
   expect(list.stdout).toMatch(
@@ -105,7 +105,9 @@ test("limits pause and resume: of all keys or one, with text that cannot steer t
   expect(why.stdout).toContain("etask limits resume report --key acme");
   const resume = await place.etask("limits", "resume", "report", "--key", "acme", "--json");
   expect(jsonLines(resume.stdout)).toMatchObject([{ limit: "report", changed: true }]);
-  expect((await place.etask("limits", "resume", "stripe")).stdout).toMatch(/^stripe is open from/);
+  expect((await place.etask("limits", "resume", "stripe")).stdout).toMatch(
+    /^stripe is active as of/,
+  );
   expect((await place.etask("limits", "remove", "stripe")).stdout).toMatch(/^stripe is removed/);
   expect((await place.etask("limits", "list")).stdout).not.toContain("stripe");
   expect((await place.etask("limits", "remove", "stripe")).code).toBe(1);

@@ -11,14 +11,14 @@ test("queues pause, get and resume: say who did it and from when on it holds", a
   const { code, stdout } = await place.etask(...pause);
   expect({ code, stdout: stdout.replace(/\d+/, "7") }).toEqual({
     code: 0,
-    stdout: "mail is paused from revision 7 on",
+    stdout: "mail is paused as of revision 7",
   });
   const again = await place.etask("queues", "pause", "mail");
-  expect(again.stdout).toBe("mail is paused already, nothing changed");
+  expect(again.stdout).toBe("mail is paused already; nothing changed");
   const get = await place.etask("queues", "get", "mail");
-  expect(get.stdout).toMatch(/\ntaking {7}paused since .*Z by anna: relay is down\nrevision/);
+  expect(get.stdout).toMatch(/\nstate {8}paused since .*Z by anna: relay is down\nrevision/);
   const list = await place.etask("queues", "list");
-  expect(list.stdout).toMatch(/^QUEUE .*TAKING\nmail .* paused$/);
+  expect(list.stdout).toMatch(/^QUEUE .*STATE\nmail .* paused$/);
   const resume = await place.etask("queues", "resume", "mail", "--json");
   expect(jsonLines(resume.stdout)).toMatchObject([{ queue: "mail", changed: true }]);
   expect((await place.etask("queues", "list")).stderr).toMatch(/^No queues/);
@@ -52,7 +52,7 @@ test("queues drain and purge: a purge needs the name once more", async () => {
     await app.enqueue("x", 4, { queue: "mail", in: "1h" });
   });
   const drain = await place.etask("queues", "drain", "mail", "--timeout", "5s");
-  expect(drain).toMatchObject({ code: 0, stdout: "mail is paused, and none of its tasks runs" });
+  expect(drain).toMatchObject({ code: 0, stdout: "mail is paused and has no running tasks" });
   const none = await place.etask("queues", "purge", "mail");
   expect(none.code).toBe(2);
   expect(none.stderr).toMatch(/add --confirm mail/);

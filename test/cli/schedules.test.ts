@@ -88,10 +88,7 @@ test("schedules: a bad expression is code 2 and says where it is bad", async () 
   expect(bad.stderr).toContain('the hour "25" at position 3');
   expect(bad.stderr).toContain("(INVALID_SCHEDULE)");
   const none = await schedules(place, "preview");
-  expect([none.code, none.stderr]).toEqual([
-    2,
-    expect.stringContaining("either a schedule's name"),
-  ]);
+  expect([none.code, none.stderr]).toEqual([2, expect.stringContaining("either a schedule name")]);
   const gone = await schedules(place, "remove", "s", "--json");
   expect([gone.code, jsonLines(gone.stderr)[0]?.code]).toEqual([1, "SCHEDULE_NOT_FOUND"]);
   const input = ["--input", '["x"]', "--app", APP];

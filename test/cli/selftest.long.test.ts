@@ -42,7 +42,7 @@ test.each(extent([], ETCD_LINES))(
     const findings = jsonLines(stdout);
     expect(findings.filter(({ level }) => level !== "ok")).toEqual([]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-    expect(findings.at(-1)?.message).toBe(`all ${SHARED} cases passed, and left nothing behind`);
+    expect(findings.at(-1)?.message).toBe(`all ${SHARED} cases passed; test data removed`);
     expect(await server.ctl("get", "--prefix", "", "--keys-only")).toBe(
       "shop/meta\n\nshop/others\n\n",
     );

@@ -23,14 +23,14 @@ test("tasks cancel: says of each what became of it, and of an unknown one that i
   const again = await place.etask("tasks", "cancel", "a");
   expect(again).toMatchObject({
     code: 0,
-    stdout: "a had already ended as cancelled, nothing changed",
+    stdout: "a has already finished (cancelled); nothing changed",
   });
   const json = await place.etask("tasks", "cancel", "a", "--json");
   expect(jsonLines(json.stdout)).toEqual([
     { id: "a", outcome: "ended", state: "cancelled", revision: expect.any(Number) },
   ]);
   const { stdout } = await place.etask("tasks", "get", "a");
-  expect(stdout).toMatch(/\ncancel {5}wanted at .*Z by anna: old\n/);
+  expect(stdout).toMatch(/\ncancel {5}requested at .*Z by anna: old\n/);
 });
 
 test("tasks edit: changes a waiting task at once, and no other", async () => {
@@ -84,7 +84,7 @@ test("tasks retry: by filter and by id, with another input, and never all by mis
   expect({ code: none.code, stdout: none.stdout }).toEqual({ code: 2, stdout: "" });
   const corrected = ["--input", "[20,22]", "--app", APP, "--to-queue", "other"];
   const one = await place.etask("tasks", "retry", "s1", ...corrected);
-  expect(one).toMatchObject({ code: 0, stdout: "s1 runs again, generation 2" });
+  expect(one).toMatchObject({ code: 0, stdout: "s1 will run again as generation 2" });
   const again = await place.etask("tasks", "retry", "s1", "--json");
   expect(again.code).toBe(1);
   expect(jsonLines(again.stderr)).toMatchObject([{ code: "TASK_NOT_ENDED" }]);
@@ -169,7 +169,7 @@ test("tasks retry: --state chooses like that of tasks list, within a limit, and 
   expect(none.stderr).toMatch(/^No failed tasks in embedded:\S+\.$/);
   const some = await retry("--state", "failed", "cancelled", "--limit", "2");
   expect(some).toMatchObject({ code: 0, stdout: "a\nb" });
-  const rest = /^2 retried; there may be more, continue with --cursor (\S+)\.$/;
+  const rest = /^2 retried; more may match: continue with --cursor (\S+)\.$/;
   const [, cursor = ""] = rest.exec(some.stderr) ?? [];
   const others = await retry("--state", "failed", "cancelled", "--limit", "2", "--cursor", cursor);
   expect(others).toMatchObject({ code: 0, stdout: "c", stderr: "1 retried." });

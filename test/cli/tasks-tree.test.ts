@@ -15,7 +15,7 @@ test("tasks tree and signal: show a workflow, what it waits for, and let it go o
   const waits = await place.etask("tasks", "tree", "f");
   expect(waits).toMatchObject({ code: 0, stderr: "" });
   expect(waits.stdout).toMatch(
-    /^f {2}scheduled waits for .*go\n├─ math\.sum {2}succeeded after .*\n└─ go {2}waits$/,
+    /^f {2}scheduled waits for .*go\n├─ math\.sum {2}succeeded after .*\n└─ go {2}waiting$/,
   );
   expect((await place.etask("tasks", "get", "f")).stdout).toMatch(/^progress +50%$/m);
   const listed = await place.etask("tasks", "list", "--state", "scheduled");
@@ -28,7 +28,7 @@ test("tasks tree and signal: show a workflow, what it waits for, and let it go o
   const wrong = await place.etask("tasks", "signal", "f", "go", "--value", "{");
   expect(wrong.code).toBe(2);
   const sent = await place.etask("tasks", "signal", "f", "go", "--value", '"anna"');
-  expect(sent).toMatchObject({ code: 0, stdout: "f got the signal go", stderr: "" });
+  expect(sent).toMatchObject({ code: 0, stdout: "Sent signal go to f", stderr: "" });
   await place.within(async (app) => {
     expect(await app.handle("f").result()).toEqual({ who: "anna", all: [3, 4] });
   });

@@ -49,7 +49,7 @@ test("tasks list: says how to get the next page, which goes on after the first",
   await enqueueIn(place, "a", "b", "c");
   const first = await place.etask("tasks", "list", "--limit", "2", "--json");
   expect(jsonLines(first.stderr)).toEqual([
-    { level: "note", message: "There are more: add --cursor b", cursor: "b", revision: 5 },
+    { level: "note", message: "More results: add --cursor b", cursor: "b", revision: 5 },
   ]);
   const next = await place.etask("tasks", "list", "--limit", "2", "--cursor", "b");
   expect(next.stdout).toMatch(/^ID.*\nc /);
@@ -62,14 +62,14 @@ test("tasks list: newest first, by several filters; when nothing fits it says wh
   const filters = ["--state", "pending", "failed", "--queue", "default", "--since", "1h"];
   const latest = await place.etask("tasks", "list", "--latest", "--limit", "2", ...filters);
   expect(latest.stdout).toMatch(/^ID.*\na .*\nc /);
-  const [, cursor = ""] = /^There are more: add --cursor (\S+)$/.exec(latest.stderr) ?? [];
+  const [, cursor = ""] = /^More results: add --cursor (\S+)$/.exec(latest.stderr) ?? [];
   const next = await place.etask("tasks", "list", "--latest", "--cursor", cursor);
   expect(next.stdout).toMatch(/^ID.*\nb .*$/);
   const none = await place.etask("tasks", "list", "--name", "other", "--until", "1h");
   expect(none).toMatchObject({
     code: 0,
     stdout: "",
-    stderr: `No tasks in ${place.store} fit --name other --until 1h.`,
+    stderr: `No tasks in ${place.store} match --name other --until 1h.`,
   });
 });
 

@@ -81,7 +81,7 @@ const WRONG: readonly (readonly [
   [
     "a missing file",
     ["enqueue", "x", "--input", "@none"],
-    /cannot be read: none/,
+    /Cannot read the --input file none/,
     "INVALID_OPTIONS",
   ],
   ["a header without =", ["enqueue", "x", "--header", "a"], /KEY=VALUE/, "INVALID_OPTIONS"],
@@ -92,7 +92,12 @@ const WRONG: readonly (readonly [
     /--wait/,
     "INVALID_OPTIONS",
   ],
-  ["a missing app", ["enqueue", "x", "--app", "none.ts"], /no app module/, "INVALID_OPTIONS"],
+  [
+    "a missing app",
+    ["enqueue", "x", "--app", "none.ts"],
+    /app module .* does not exist/,
+    "INVALID_OPTIONS",
+  ],
   ["a malformed store URL", ["doctor", "--store", "redis://x"], /malformed/, "STORE_URL"],
   ["a store of one process", ["doctor", "--store", "memory:"], /one process/, "INVALID_OPTIONS"],
 ];

@@ -31,7 +31,7 @@ test("worker --watch: runs the tasks of a Next project, and each new version of 
     place.within(async (app) => (await app.enqueue("city")).result({ timeout: PROCESSES_MS }));
   expect(await runs()).toBe("Rome1");
   await save(place, "lib/version.ts", "export const version = (;");
-  await worker.line("stderr", (line) => line.includes("starts again when a file changes"));
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
   await save(place, "lib/version.ts", "export const version = 2;");
   expect(await runs()).toBe("Rome2");
   await save(place, ".env.local", "CITY=Oslo\n");
@@ -56,7 +56,7 @@ test("worker --watch: runs the new code after each build that recreates its fold
   const worker = place.start("worker", "--app", "dist/tasks.mjs", "--watch");
   await worker.line("stdout", (line) => line.includes("worker started"));
   await clean();
-  await worker.line("stderr", (line) => line.includes("starts again when a file changes"));
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
   await build(2);
   await worker.line("stdout", (line) => line === "loaded 2");
   await clean();
@@ -70,7 +70,7 @@ test("worker --watch: an undone change of a limit or a schedule applies", async 
   await using place = await makePlace();
   const worker = place.start("worker", "--app", "tasks.mjs", "--watch");
   // It waits for an app module that is yet to be written.
-  await worker.line("stderr", (line) => line.includes("starts again when a file changes"));
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
   const stored = () =>
     place.within(async (app) => ({
       every: (await app.schedules.get("often"))?.every,

@@ -135,7 +135,7 @@ test("worker: options that are wrong are code 2, an app without tasks too", asyn
   await writeFile(join(place.directory, "empty.mjs"), "export const helper = () => 1;");
   const empty = await place.etaskWith({}, "worker", "--app", "empty.mjs");
   expect(empty.code).toBe(2);
-  expect(empty.stderr).toMatch(/exports no task.*it exports helper/);
+  expect(empty.stderr).toMatch(/exports no task.*It exports helper/);
   const ttl = await place.etask("worker", "--app", APP, "--lease-ttl", "1ms");
   expect({ code: ttl.code, stdout: ttl.stdout }).toEqual({ code: 2, stdout: "" });
   expect(ttl.stderr).toMatch(/--lease-ttl must be .*\(INVALID_OPTIONS\)/s);
@@ -212,16 +212,16 @@ test("workers and queues: show who works, what waits and what runs", async () =>
     place.etask("queues", "list", "--json"),
   ]);
   expect(workers.stdout.split("\n")[0]).toMatch(
-    /^ID +HOST +PID +QUEUES +KINDS +CONCURRENCY +RUNNING +SINCE +IDLE WORK$/,
+    /^ID +HOST +PID +QUEUES +TASK TYPES +CONCURRENCY +RUNNING +SINCE +IDLE WORK$/,
   );
   expect(workers.stdout.split("\n")[1]).toContain(
     `${pid}  default,mail  math.sum,test.fail,test.flow,test.hold  7            1        `,
   );
   expect(queues.stdout.replace(/\d+s +/, "0s      ").split("\n")).toEqual([
-    "QUEUE    WAITING  OLDEST  RUNNING  WORKERS  TAKING",
-    "default  0        -       1        1        open",
-    "mail     0        -       0        1        open",
-    "other    1        0s      0        0        open",
+    "QUEUE    WAITING  OLDEST  RUNNING  WORKERS  STATE",
+    "default  0        -       1        1        active",
+    "mail     0        -       0        1        active",
+    "other    1        0s      0        0        active",
   ]);
   const [{ room }] = jsonLines(workersJson.stdout) as [{ room?: object }];
   expect(jsonLines(workersJson.stdout)).toEqual([

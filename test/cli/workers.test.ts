@@ -8,7 +8,9 @@ vi.setConfig({ testTimeout: PROCESSES_MS });
 
 test("workers lost: who died, when, how, and with which tasks", async () => {
   await using place = await makePlace();
-  expect((await place.etask("workers", "lost")).stderr).toBe("No worker was lost with tasks.");
+  expect((await place.etask("workers", "lost")).stderr).toBe(
+    "No workers died while running tasks.",
+  );
   const worker = "media-1.4f5c0d2be1a87c36";
   await place.within(async ({ store }) => {
     const held = { count: 5, tasks: ["a", "b", "c", "d", "e"], how: "crashed" };
@@ -16,10 +18,8 @@ test("workers lost: who died, when, how, and with which tasks", async () => {
     await store.commit([{ guards: [], writes: [put(lostKey(worker), value)] }]);
   });
   const [head, row] = (await place.etask("workers", "lost")).stdout.split("\n");
-  expect(head).toMatch(/^ID +HOST +PID +SINCE +HOW +TASKS$/);
-  expect(row).toMatch(
-    /^media-1\.4f5c0d2be1a87c36 +n1 +7 +3m +an error ended it +a, b, c and 2 more$/,
-  );
+  expect(head).toMatch(/^ID +HOST +PID +SINCE +CAUSE +TASKS$/);
+  expect(row).toMatch(/^media-1\.4f5c0d2be1a87c36 +n1 +7 +3m +crashed +a, b, c and 2 more$/);
   const json = jsonLines((await place.etask("workers", "lost", "--json")).stdout);
   expect(json).toMatchObject([{ id: worker, name: "media-1", host: "n1", count: 5 }]);
 });

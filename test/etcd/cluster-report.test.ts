@@ -20,17 +20,17 @@ test("report: members that cannot be reached are judged by what the others see o
   await using cluster = await startEtcdCluster(3, { flags });
   const [named, second, third] = cluster.members as [EtcdServer, EtcdServer, EtcdServer];
   const runs = (name: string) =>
-    `ok: the member ${name} (http://0.0.0.0:2379) is connected with the others; ` +
-    "no more is known, because its address is not one to which clients can connect";
+    `ok: the member ${name} (http://0.0.0.0:2379) is connected to the other members; ` +
+    "its status is unknown because its address is not one to which clients can connect";
   const gone = (name: string) =>
-    `warning: the member ${name} (http://0.0.0.0:2379) is not connected with the others`;
+    `warning: the member ${name} (http://0.0.0.0:2379) is not connected to the other members`;
   const self = expect.stringMatching(/^ok: 127\.0\.0\.1:\d+ runs 3\.5\./);
   await expect.poll(() => findings(named)).toEqual([self, runs("m1"), runs("m2")]);
   await second.kill();
   await expect.poll(() => findings(named)).toEqual([self, runs("m2"), gone("m1")]);
   // Without a majority nothing can be read, and each member still says what it knows.
   await third.kill();
-  const alone = expect.stringMatching(/^error: .* knows no leader: nothing can be written/);
+  const alone = expect.stringMatching(/^error: .* has no leader: writes are not possible/);
   await expect.poll(() => findings(named)).toEqual([alone, gone("m1"), gone("m2")]);
 });
 

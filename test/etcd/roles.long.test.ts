@@ -74,8 +74,8 @@ test("roles: a Beat that may not compact says so once, and the doctor what to do
   expect(findings.find(({ check }) => check === "space")).toMatchObject({ level: "ok" });
   expect(findings.find(({ check }) => check === "history")).toMatchObject({
     level: "warning",
-    message: expect.stringContaining("nobody else has done it"),
-    advice: expect.stringMatching(/--auto-compaction-retention=5m.*role root/),
+    message: expect.stringContaining("nothing has compacted it"),
+    advice: expect.stringMatching(/--auto-compaction-retention=5m.*root role/),
   });
 
   // The first way out: a user of its own for the Beat.
@@ -97,7 +97,8 @@ test("roles: where etcd compacts by itself, nobody complains that the Beat may n
   await compactUntil(url, 45, () => store.get("beat/compaction"));
   expect((await doctor(url)).find(({ check }) => check === "history")).toEqual({
     ...{ level: "ok", check: "history" },
-    message: "the Beat's user may not compact the store, and others do it",
+    message:
+      "the Beat's user lacks permission to compact the store, but something else compacts it",
   });
   expect({ denied, failed }).toEqual({ denied: [], failed: [] });
 });

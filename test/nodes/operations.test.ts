@@ -66,6 +66,9 @@ test("unreachable: such a node takes no slot or attempt, and is reported", async
   const { items } = await cluster.app.agents.nodes();
   expect(items.map(({ state }) => state)).toEqual(["unreachable", "open"]);
   expect(nodeFindings(items)).toMatchObject([
-    { level: "error", message: expect.stringContaining("unreachable for workers: cut") },
+    {
+      level: "error",
+      message: expect.stringContaining("cannot reach these registered agents: cut"),
+    },
   ]);
 });

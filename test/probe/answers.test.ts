@@ -44,7 +44,7 @@ test("probe: a short silence of the store is none of its business, a long one is
   expect(await ask(world, answers, "/readyz")).toBe("200 ok");
   await world.clock.advance(10_000);
   expect(await ask(world, answers, "/readyz")).toMatch(
-    /^503 The store has not answered for 1\d s\.$/,
+    /^503 The store has not responded for 1\d s\.$/,
   );
 });
 
@@ -138,7 +138,7 @@ test("probe: what is asked for wrongly is said, and a store that is away is no e
   expect(await ask(world, answers, "/scale?queue=a&soon=x")).toMatch(
     /^400 soon must be a duration/,
   );
-  expect(await ask(world, answers, "/other")).toMatch(/^404 There are /);
+  expect(await ask(world, answers, "/other")).toMatch(/^404 Not found\. Use /);
   for (let n = 0; n < 50; n += 1) {
     await ask(world, answers, "/scale?queue=mail");
     await world.clock.advance(10);

@@ -21,16 +21,16 @@ test("serveProbe: /livez is answered while a handler keeps the process busy", as
   expect(JSON.parse(stdout)).toEqual([
     "200 ok\n",
     "200 ok\n",
-    "200 # A handler keeps this process busy.\n",
-    "503 A handler keeps this process busy.\n",
-    expect.stringMatching(/^503 A handler keeps this process busy for \d s\.\n$/),
+    "200 # A handler has blocked the event loop.\n",
+    "503 A handler has blocked the event loop.\n",
+    expect.stringMatching(/^503 A handler has blocked the event loop for \d s\.\n$/),
     expect.stringMatching(/^400 busy must be a duration/),
   ]);
   const metrics = await fetch(`${probe.url}/metrics`);
   expect(metrics.headers.get("content-type")).toBe("text/plain; version=0.0.4; charset=utf-8");
   expect(await metrics.text()).toContain("etask_worker_slots 0");
   const posted = await fetch(`${probe.url}/livez`, { method: "POST" });
-  expect([posted.status, await posted.text()]).toEqual([405, "Only GET and HEAD are answered.\n"]);
+  expect([posted.status, await posted.text()]).toEqual([405, "Only GET and HEAD are allowed.\n"]);
   await probe.stop();
   await expect(fetch(`${probe.url}/livez`)).rejects.toThrow();
 });
@@ -40,7 +40,7 @@ test("serveProbe: a port that is taken, and an address that is none, are said", 
   await using first = await serveProbe(app, { port: 0 });
   const port = Number(new URL(first.url).port);
   await expect(serveProbe(app, { port })).rejects.toThrow(
-    `The probe cannot listen on 127.0.0.1, port ${port}: another program has the port; choose ` +
+    `The probe cannot listen on 127.0.0.1, port ${port}: the port is already in use; choose ` +
       "another one.",
   );
   await expect(serveProbe(app, { port: 70_000 })).rejects.toThrow("port must be a whole number");

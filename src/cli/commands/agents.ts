@@ -37,53 +37,51 @@ export function addAgents(program: Command, cli: Cli): void {
   const agents = program
     .command("agents")
     .summary("list, drain and resume agents")
-    .description("Shows and drains agents, the processes on nodes whose methods tasks call.")
+    .description("Manages agents: the processes that run tasks' method calls on nodes.")
     .addHelpText("after", EXAMPLES);
   agents
     .command("list")
-    .description(
-      "Lists live agents by name, with their running calls; ? if an agent does not answer.",
-    )
-    .option("--all", "also list the nodes that are off")
+    .description("Lists live agents and their running calls (? if an agent does not respond).")
+    .option("--all", "include offline nodes")
     .option(
       "--label <name=value>",
-      "all nodes with this label; may be given several times",
+      "only nodes with this label, including offline ones; repeatable",
       collectOption,
     )
-    .option("--tls-ca <file>", "trusted certificate authorities for agents with TLS")
+    .option("--tls-ca <file>", "CA certificates for agents that use TLS")
     .option("--tls-cert <file>", "client certificate for agents that require one")
-    .option("--tls-key <file>", "the key of the client certificate")
+    .option("--tls-key <file>", "private key of the client certificate")
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   const onNode = (name: string, description: string, example: string) =>
     agents
       .command(name)
       .description(description)
-      .argument("<name>", "the agent's name")
+      .argument("<name>", "agent name")
       .addHelpText("after", `\nExample:\n  $ etask agents ${name} ${example}\n`);
   onNode(
     "drain",
-    "Lets a node finish its calls; it gets no new ones, also after a reboot.",
+    "Stops new calls to a node, even across reboots. Running calls finish.",
     "node-7 --wait 1h",
   )
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
-    .option("--wait <duration>", "wait at most this long for the end of its calls")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
+    .option("--wait <duration>", "wait up to this long for running calls to finish")
     .action((name: string, _options, command: Command) =>
       drain(cli, name, command.optsWithGlobals()),
     );
-  onNode("resume", "Lets a drained node get calls again.", "node-7").action(
+  onNode("resume", "Resumes calls to a drained node.", "node-7").action(
     async (name: string, _options, command: Command) => {
       const changed = await withApp(cli, command.optsWithGlobals(), (app) =>
         app.agents.resume(name),
       );
-      say(cli, name, changed, changed ? "gets calls again" : "was not drained");
+      say(cli, name, changed, changed ? "accepts calls again" : "was not drained");
     },
   );
-  onNode("forget", "Removes a node that is off for good from the list.", "node-7").action(
+  onNode("forget", "Removes a permanently offline node from the list.", "node-7").action(
     async (name: string, _options, command: Command) => {
       await withApp(cli, command.optsWithGlobals(), (app) => app.agents.forget(name));
-      say(cli, name, true, "is forgotten");
+      say(cli, name, true, "was removed from the list");
     },
   );
 }
@@ -96,8 +94,13 @@ async function drain(cli: Cli, name: string, options: DrainArguments): Promise<v
     ...(wait !== undefined && { wait: durationArgument(wait) }),
   };
   const changed = await withApp(cli, options, (app) => app.agents.drain(name, given));
-  const calls = wait === undefined ? "finishes its calls" : "has no calls";
-  say(cli, name, changed, `${calls}, and gets no new ones until: etask agents resume ${name}`);
+  const calls = wait === undefined ? "is draining" : "is drained";
+  say(
+    cli,
+    name,
+    changed,
+    `${calls} and accepts no new calls. To resume: etask agents resume ${name}`,
+  );
 }
 
 function say({ output }: Cli, name: string, changed: boolean, text: string): void {
@@ -125,7 +128,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   }
   const now = cli.clock.now();
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
-  if (rows.length === 0) output.note(withOff ? "No such nodes." : "No live agents.");
+  if (rows.length === 0) output.note(withOff ? "No matching nodes." : "No live agents.");
   else
     output.table(
       titles,
@@ -145,7 +148,7 @@ function sayMore(output: Output, nodes: readonly NodeView[], withOff: boolean, n
       AWAY_SHOWN_MAX,
     );
     output.note(
-      `These do not record their calls, so limits may be exceeded during a deploy: ${names}`,
+      `These agents do not record their calls, so limits may be exceeded during a deploy: ${names}`,
     );
   }
   const timeOf = ({ offSince }: NodeView) => offSince?.getTime() ?? 0;
@@ -155,17 +158,21 @@ function sayMore(output: Output, nodes: readonly NodeView[], withOff: boolean, n
   const names = off.map((node) =>
     node.offSince ? `${node.name} for ${ageText(now - timeOf(node))}` : node.name,
   );
-  if (!withOff && off.length > 0) output.note(`Away: ${firstFew(names, AWAY_SHOWN_MAX)}`);
+  if (!withOff && off.length > 0) output.note(`Offline: ${firstFew(names, AWAY_SHOWN_MAX)}`);
 }
 
 function labelsOf(pairs: readonly string[]): Record<string, string> {
   const labels = pairs.map((pair) => {
     const at = pair.indexOf("=");
     if (at > 0) return [pair.slice(0, at), pair.slice(at + 1)] as const;
-    throw new InvalidOptionsError(`--label must be name=value, as in zone=b; got ${shown(pair)}.`);
+    throw new InvalidOptionsError(
+      `--label must be name=value, such as zone=b; got ${shown(pair)}.`,
+    );
   });
   if (new Map(labels).size === labels.length) return Object.fromEntries(labels);
-  throw new InvalidOptionsError("--label names one label twice; a node has one value for each.");
+  throw new InvalidOptionsError(
+    "--label repeats a label name. Pass each label once: a node has one value per label.",
+  );
 }
 
 function tlsOf({ tlsCa, tlsCert, tlsKey }: ListArguments): ListAgentsOptions {

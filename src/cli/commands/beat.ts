@@ -19,11 +19,11 @@ interface Options extends GlobalOptions {
 }
 
 const EXAMPLES = `
-Every worker also runs a Beat, except with --no-beat; this command runs only a Beat. Any number
-may run, on any machines: one of them is elected.
+Every worker also runs a Beat, except with --no-beat; this command runs only a Beat. You can run
+any number of Beats on any machines: one is elected leader.
 
-SIGTERM, SIGINT and SIGHUP stop it, and another one takes over at once. A second signal ends it
-at once.
+SIGTERM, SIGINT and SIGHUP stop it, and another Beat takes over immediately. A second signal
+forces an exit.
 
 Examples:
   $ etask beat
@@ -35,18 +35,17 @@ Examples:
 export function addBeat(program: Command, cli: Cli): void {
   program
     .command("beat")
-    .summary("run the Beat until a signal stops it")
-    .description("Starts delayed tasks, runs schedules, ends overdue tasks, removes old ones.")
-    .option("--app <file>", "module with the telemetry and middleware for schedules")
+    .summary("run the scheduler (Beat) without a worker")
+    .description(
+      "Runs the Beat, which starts delayed tasks, runs schedules, ends overdue tasks and removes old ones.",
+    )
+    .option("--app <file>", "app module whose telemetry and middleware apply to schedules")
     .option(
       "--lease-ttl <duration>",
-      "how long after its death another one takes over (default: 5s)",
+      "time until another Beat takes over after a crash (default: 5s)",
     )
     .option("--compaction <duration>", 'how much history etcd keeps, or "off" (default: 3m)')
-    .option(
-      "--http <address>",
-      "serve health checks and metrics, at 9464 or 0.0.0.0:9464, for example",
-    )
+    .option("--http <address>", "serve health checks and metrics on PORT (localhost) or HOST:PORT")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => runBeat(cli, command.optsWithGlobals<Options>()));
@@ -65,7 +64,7 @@ async function runBeat(cli: Cli, options: Options): Promise<void> {
   const beat = app.createBeat();
   beat.start();
   await using _http = await serveHttp(app, address, log);
-  log.info("standing for election");
+  log.info("joining the leader election");
   await aborted(stop.signal);
   log.info({ signal: stop.signal.reason, leading: beat.leading }, "stopping");
   await beat.stop();

@@ -3,8 +3,8 @@ import type { Cli } from "../cli.ts";
 import { type Completion, completionsFor } from "../completions.ts";
 
 const EXAMPLES = `
-The script gets the completions from etask itself, so it fits every version. For that, etask has
-to be a command: installed with npm install --global, or defined as etask() { npx etask "$@"; }.
+The script asks etask for completions, so it works with every version. etask must be available as
+a command: install it with npm install --global, or define etask() { npx etask "$@"; }.
 
 Examples:
   $ echo 'source <(etask completion bash)' >> ~/.bashrc
@@ -65,10 +65,10 @@ const SHELLS: Readonly<Record<string, Shell>> = {
 export function addCompletion(program: Command, { output }: Cli): void {
   program
     .command("completion")
-    .summary("complete commands and options in your shell")
-    .description("Prints what a shell needs to complete etask's commands, options and choices.")
+    .summary("print a shell completion script")
+    .description("Prints a shell completion script.")
     .addArgument(new Argument("<shell>", "bash, zsh or fish").choices(Object.keys(SHELLS)))
-    .argument("[words...]", "the words typed so far; the script passes them")
+    .argument("[words...]", "the words typed so far (passed by the script)")
     .addHelpText("after", EXAMPLES)
     .action((name: string, typed: readonly string[]) => {
       const shell = SHELLS[name] as Shell;

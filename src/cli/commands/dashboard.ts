@@ -22,8 +22,8 @@ interface Options extends GlobalOptions, WithTasks {
 }
 
 const EXAMPLES = `
-Prints the address with an access token. To listen on an address that other machines can reach,
-it needs --token or --no-auth.
+Prints the dashboard's URL with an access token. Listening on an address that other machines can
+reach requires --token or --no-auth.
 
 Examples:
   $ etask dashboard
@@ -37,18 +37,18 @@ const PORT = "4680";
 export function addDashboard(program: Command, cli: Cli): void {
   program
     .command("dashboard")
-    .summary("monitor and control everything in a browser")
-    .description("Serves a live page with tasks, queues, schedules and workers.")
-    .option("--host <address>", "where to listen; by default only on this machine", "127.0.0.1")
-    .option("--port <n>", "0: any free port", PORT)
-    .option("--app <file>", "module that exports the tasks, so that their inputs are checked")
+    .summary("serve the web dashboard")
+    .description("Serves the web dashboard for tasks, queues, schedules and workers.")
+    .option("--host <address>", "address to listen on", "127.0.0.1")
+    .option("--port <n>", "port to listen on; 0 picks a free one", PORT)
+    .option("--app <file>", "app module, to validate task inputs")
     .option("--label <text>", 'name of this installation, such as "production"')
-    .option("--read-only", "show everything, change nothing")
-    .option("--token <text>", "the access token (default: a new one each time)")
+    .option("--read-only", "disable all changes")
+    .option("--token <text>", "access token (default: random on each start)")
     .option("--no-auth", "allow access without a token")
     .option(
       "--allow-host <name>",
-      "with --no-auth: a host name of the dashboard; repeatable",
+      "with --no-auth: an allowed host name; repeatable",
       collectOption,
       [],
     )
@@ -61,7 +61,7 @@ async function serve(cli: Cli, options: Options): Promise<void> {
   const port = wholeNumber("--port", options.port);
   if (!LOCAL.includes(host) && auth && given === undefined) {
     throw new InvalidOptionsError(
-      `Other machines can reach ${host}: add a --token, or allow access without one by --no-auth.`,
+      `Other machines can reach ${host}: set --token, or use --no-auth to allow access without a token.`,
     );
   }
   const token = auth ? (given ?? cli.random.hex(16)) : undefined;
@@ -86,7 +86,7 @@ async function serve(cli: Cli, options: Options): Promise<void> {
     await once(server.listen(port, host), "listening").catch((error: Error) => {
       throw new InvalidOptionsError(
         `The dashboard cannot listen on ${host}, port ${port} (${error.message}). Another ` +
-          "program may have the port: choose one with --port.",
+          "program may be using the port: choose another with --port.",
       );
     });
     const { port: taken } = server.address() as AddressInfo;
@@ -94,7 +94,8 @@ async function serve(cli: Cli, options: Options): Promise<void> {
     const url = token === undefined ? address : `${address}#token=${token}`;
     if (cli.output.json) cli.output.record({ url });
     else
-      for (const line of [`The dashboard is at ${url}`, "Ctrl-C ends it."]) cli.output.line(line);
+      for (const line of [`The dashboard is at ${url}`, "Press Ctrl-C to stop."])
+        cli.output.line(line);
     await aborted(stop.signal);
     server.close();
     server.closeAllConnections();
@@ -102,7 +103,8 @@ async function serve(cli: Cli, options: Options): Promise<void> {
 }
 
 function refused(): Response {
-  const message = "It needs the token that etask dashboard has printed.";
+  const message =
+    "The access token is missing or wrong. Open the URL that etask dashboard printed.";
   return Response.json({ code: "UNAUTHORIZED", message }, { status: 401 });
 }
 
@@ -117,7 +119,7 @@ function isOurs({ url }: Request, hosts: readonly string[]): boolean {
 
 function strange({ url }: Request): Response {
   const { hostname } = new URL(url);
-  const message = `Is ${hostname} a name of this dashboard? Then start it with --allow-host ${hostname}.`;
+  const message = `The host name ${hostname} is not allowed. If it is yours, start the dashboard with --allow-host ${hostname}.`;
   return Response.json({ code: "FORBIDDEN", message }, { status: 403 });
 }
 

@@ -16,11 +16,11 @@ import { selftest } from "../selftest.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 
 const EXAMPLES = `
-Checks the store, its servers, workers, queues and records, and says what to do. The exit code
+Checks the store, its servers, workers, queues and records, and suggests fixes. The exit code
 is 1 if something needs action, 3 if the store cannot be used.
 
---selftest tests whether the store meets etask's requirements, under its own prefix, and removes
-everything that it wrote. It takes about half a minute and writes less than 16 MiB.
+--selftest checks that the store meets etask's requirements. It takes about 30 seconds, writes
+less than 16 MiB under its own key prefix, and removes that data afterwards.
 
 Examples:
   $ etask doctor
@@ -45,9 +45,9 @@ interface DoctorOptions extends GlobalOptions {
 export function addDoctor(program: Command, cli: Cli): void {
   program
     .command("doctor")
-    .summary("look for problems")
-    .description("Checks the store, its workers, queues and records.")
-    .option("--selftest [url]", "test the store itself, by default that of --store")
+    .summary("check for problems")
+    .description("Checks the store, workers, queues and records for problems.")
+    .option("--selftest [url]", "test that a store meets etask's requirements (default: --store)")
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => doctor(cli, command.optsWithGlobals<DoctorOptions>()));
 }
@@ -58,8 +58,9 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!tried && isMissing(url)) {
-    const advice = "A worker or the first task creates it. Is this the right store?";
-    say(cli, warning("store", "there is no store yet", advice));
+    const advice =
+      "The first worker or task creates it. If you expected data, check --store or ETASK_STORE.";
+    say(cli, warning("store", "the store does not exist yet", advice));
     return;
   }
   let opened = false;

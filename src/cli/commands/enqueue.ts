@@ -21,7 +21,7 @@ interface Options extends GlobalOptions {
 
 const EXAMPLES = `
 Prints the task's id, and with --wait also its result as JSON. The exit code is 1 if the task
-fails or --wait-timeout expires.
+fails or --wait-timeout expires. With --app, the task's definition overrides the defaults above.
 
 Examples:
   $ etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/
@@ -38,17 +38,17 @@ export function addEnqueue(program: Command, cli: Cli): void {
   const command = program
     .command("enqueue")
     .summary("enqueue a task")
-    .description("Enqueues a task and prints its id as soon as the store has it on disk.")
-    .argument("<name>", "the task's name")
-    .option("--input <json>", "JSON, @FILE, or - for stdin (default: no input)")
-    .option("--app <file>", "module that exports the task, to check name and input first")
-    .option("--id <id>", "the whole id; a second task with the same id is not created")
+    .description("Enqueues a task and prints its id once it is stored on disk.")
+    .argument("<name>", "task name")
+    .option("--input <json>", "task input: JSON, @FILE, or - for stdin (default: none)")
+    .option("--app <file>", "app module, to validate the task name and input")
+    .option("--id <id>", "task id; if it already exists, no task is created (default: generated)")
     .addOption(new Option("--id-prefix <prefix>", "prefix of the generated id").conflicts("id"))
-    .option("--in <duration>", "ready after this delay")
+    .option("--in <duration>", "run after this delay")
     .addOption(atOption());
   addTaskOptions(command)
-    .option("--wait", "wait for the task to end and print its result")
-    .option("--wait-timeout <duration>", "with --wait: how long, as in 5m (default: no limit)")
+    .option("--wait", "wait for the task to finish and print its result")
+    .option("--wait-timeout <duration>", "with --wait: maximum time to wait (default: no limit)")
     .addHelpText("after", EXAMPLES)
     .action((name: string, _options, command: Command) =>
       enqueue(cli, name, command.optsWithGlobals<Options>()),
@@ -71,13 +71,13 @@ async function enqueue(cli: Cli, name: string, options: Options): Promise<void> 
 function sayEnqueued({ output }: Cli, { id, created, revision }: TaskHandle): void {
   if (output.json) output.record({ id, created, revision });
   else output.line(id);
-  if (!created) output.note(`task ${id} exists already; not created again`, { id });
+  if (!created) output.note(`task ${id} already exists; no new task was created`, { id });
 }
 
 /** Checked before the task is enqueued. */
 function waitOptionsOf({ wait, waitTimeout }: Options): WaitOptions {
   if (waitTimeout === undefined) return {};
-  if (wait !== true) throw new InvalidOptionsError("--wait-timeout needs --wait.");
+  if (wait !== true) throw new InvalidOptionsError("--wait-timeout requires --wait.");
   const given = durationArgument(waitTimeout);
   return { timeout: durationMs("--wait-timeout", given, 1, WAIT_MS_MAX) };
 }

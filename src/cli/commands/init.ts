@@ -4,8 +4,8 @@ import type { Cli, GlobalOptions } from "../cli.ts";
 import { initProject } from "../init-project.ts";
 
 const EXAMPLES = `
-Overwrites no file: package.json and .gitignore get missing entries, other files stay. The
-language follows from the existing files; an empty folder gets TypeScript.
+Never overwrites a file; it only adds missing entries to package.json and .gitignore. The
+language is detected from existing files; an empty folder gets TypeScript.
 
 Examples:
   $ etask init
@@ -21,11 +21,11 @@ interface InitOptions extends GlobalOptions {
 export function addInit(program: Command, cli: Cli): void {
   program
     .command("init")
-    .summary("write a small working project")
-    .description("Writes a task, a program that enqueues it, and what they need.")
-    .argument("[folder]", "a new or empty folder, or a project (default: this folder)")
-    .addOption(new Option("--ts", "in TypeScript").conflicts("js"))
-    .option("--js", "in JavaScript")
+    .summary("create a starter project")
+    .description("Creates a starter project: a task, a script that enqueues it, and config files.")
+    .argument("[folder]", "a new folder or an existing project (default: current folder)")
+    .addOption(new Option("--ts", "use TypeScript").conflicts("js"))
+    .option("--js", "use JavaScript")
     .addHelpText("after", EXAMPLES)
     .action((folder: string | undefined, _options, command: Command) =>
       init(cli, folder, command.optsWithGlobals<InitOptions>()),
@@ -40,11 +40,11 @@ async function init({ output }: Cli, where = ".", { ts, js }: InitOptions): Prom
   }
   const { folder, files, next } = report;
   for (const [path, fate] of Object.entries(files)) {
-    output.line(`${(fate === "kept" ? "left alone" : fate).padEnd(10)}  ${path}`);
+    output.line(`${(fate === "kept" ? "unchanged" : fate).padEnd(10)}  ${path}`);
   }
   const place = relative("", folder);
   output.line(`Next${place === "" ? "" : `, in ${place}`}:`);
   for (const command of next.slice(0, -1)) output.line(`  ${command}`);
-  output.line("and in another terminal there:");
+  output.line("Then, in a second terminal in the same folder:");
   output.line(`  ${next.at(-1)}`);
 }

@@ -25,8 +25,8 @@ interface PauseArguments extends KeyArguments {
 }
 
 const SET_EXAMPLES = `
-The kind of a limit is defined in code, so use the option of that kind, which etask limits list
-shows. Running tasks continue.
+A limit's type is defined in code. Use the option for that type, which etask limits list shows.
+Running tasks continue.
 
 Examples:
   $ etask limits set stripe --starts 50/1m
@@ -45,14 +45,14 @@ Example:
 export function addLimitsControl(limits: Command, cli: Cli): void {
   limits
     .command("set")
-    .description("Sets how many tasks a limit allows, for each key or for one.")
-    .argument("<name>", "the limit's name")
-    .option("--running <n>", "at most this many run at once")
-    .option("--unfinished <n>", "at most this many have started and not ended")
-    .option("--starts <n/time>", "at most this many start in a period, as in 100/1m")
-    .option("--ready <n>", "this many in a row, when keys take turns")
+    .description("Changes a concurrency or rate limit, for all keys or for one.")
+    .argument("<name>", "limit name")
+    .option("--running <n>", "concurrency limit: maximum running tasks")
+    .option("--unfinished <n>", "maximum tasks that have started but not finished")
+    .option("--starts <n/time>", "rate limit: maximum starts per period, such as 100/1m")
+    .option("--ready <n>", "round-robin weight: tasks per turn of a key")
     .option("--key <key>", "only for this key")
-    .option("--reset", "remove the key's own number")
+    .option("--reset", "with --key: remove the override for that key")
     .addOption(ifRevisionOption())
     .addHelpText("after", SET_EXAMPLES)
     .action((name: string, _options, command: Command) =>
@@ -60,12 +60,12 @@ export function addLimitsControl(limits: Command, cli: Cli): void {
     );
   limits
     .command("pause")
-    .description("Pauses a limit: no task that needs it starts, for a time or until it is resumed.")
-    .argument("<name>", "the limit's name")
-    .option("--for <duration>", "how long, as in 30s (default: until it is resumed)")
+    .description("Pauses a limit, so that no task that uses it starts.")
+    .argument("<name>", "limit name")
+    .option("--for <duration>", "how long to pause (default: until resumed)")
     .option("--key <key>", "only tasks with this key")
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
     .addOption(ifRevisionOption())
     .addHelpText("after", PAUSE_EXAMPLES)
     .action((name: string, _options, command: Command) =>
@@ -74,8 +74,8 @@ export function addLimitsControl(limits: Command, cli: Cli): void {
   limits
     .command("resume")
     .description("Resumes a paused limit.")
-    .argument("<name>", "the limit's name")
-    .option("--key <key>", "only those with this key")
+    .argument("<name>", "limit name")
+    .option("--key <key>", "only tasks with this key")
     .addOption(ifRevisionOption())
     .addHelpText("after", "\nExample:\n  $ etask limits resume stripe\n")
     .action((name: string, _options, command: Command) =>
@@ -86,7 +86,7 @@ export function addLimitsControl(limits: Command, cli: Cli): void {
     .description(
       "Removes a limit's settings; the next app that declares the limit stores it again.",
     )
-    .argument("<name>", "the limit's name")
+    .argument("<name>", "limit name")
     .addOption(ifRevisionOption())
     .addHelpText("after", "\nExample:\n  $ etask limits remove stripe\n")
     .action((name: string, _options, command: Command) =>
@@ -97,7 +97,7 @@ export function addLimitsControl(limits: Command, cli: Cli): void {
 async function set(cli: Cli, name: string, given: SetArguments): Promise<void> {
   const options = { ...numberOf(given), ...keyOf(given), ...ifRevisionOf(given) };
   const change = await withApp(cli, given, (app) => app.limits.set(name, options));
-  sayChange(cli, whatOf(name, given), change, "has these settings");
+  sayChange(cli, whatOf(name, given), change, "is configured");
 }
 
 function numberOf(given: SetArguments): Omit<SetLimitOptions, "key" | "ifRevision"> {
@@ -107,13 +107,16 @@ function numberOf(given: SetArguments): Omit<SetLimitOptions, "key" | "ifRevisio
   );
   const [first, ...more] = numbers;
   if (reset) {
-    if (first) throw new InvalidOptionsError("Use either a number or --reset.");
-    if (key === undefined) throw new InvalidOptionsError("--reset needs --key.");
+    if (first)
+      throw new InvalidOptionsError(
+        "--reset cannot be combined with --running, --unfinished, --starts or --ready.",
+      );
+    if (key === undefined) throw new InvalidOptionsError("--reset requires --key.");
     return { running: null };
   }
   if (!first || more.length > 0) {
     throw new InvalidOptionsError(
-      "Use the one of --running, --unfinished, --starts and --ready that is the limit's kind.",
+      "Pass exactly one of --running, --unfinished, --starts or --ready, matching the limit's type.",
     );
   }
   const [kind, value = ""] = first;
@@ -136,7 +139,7 @@ async function pause(cli: Cli, name: string, given: PauseArguments): Promise<voi
 async function resume(cli: Cli, name: string, given: KeyArguments): Promise<void> {
   const options = { ...keyOf(given), ...ifRevisionOf(given) };
   const change = await withApp(cli, given, (app) => app.limits.resume(name, options));
-  sayChange(cli, whatOf(name, given), change, "is open");
+  sayChange(cli, whatOf(name, given), change, "is active");
 }
 
 async function remove(cli: Cli, name: string, given: KeyArguments): Promise<void> {

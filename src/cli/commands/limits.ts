@@ -18,8 +18,8 @@ interface ListArguments extends GetArguments {
 }
 
 const EXAMPLES = `
-Tasks declare their limits in code, and an app stores them when it opens. A number set here
-applies until the code declares another one.
+Tasks declare their limits in code, and an app stores them when it starts. A value set here
+applies until the code declares a different one.
 
 Examples:
   $ etask limits list
@@ -30,21 +30,21 @@ Examples:
 export function addLimits(program: Command, cli: Cli): void {
   const limits = program
     .command("limits")
-    .summary("list, set and pause limits of tasks")
-    .description("Shows and changes how many tasks may run at once or start within a period.")
+    .summary("list, set and pause concurrency and rate limits")
+    .description("Manages concurrency limits and rate limits.")
     .addHelpText("after", EXAMPLES);
   limits
     .command("list")
-    .description("Lists limits in the order of their names.")
-    .option("--limit <n>", "at most this many, 1 to 1000 (default: 100)")
+    .description("Lists limits, sorted by name.")
+    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
     .option("--cursor <name>", "continue after this name")
     .addOption(pastOption())
     .addHelpText("after", "\nExample:\n  $ etask limits list\n")
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   limits
     .command("get")
-    .description("Shows one limit: for each key, the tasks that hold it and how many are waiting.")
-    .argument("<name>", "the limit's name")
+    .description("Shows a limit and, per key, the tasks that hold it and the number waiting.")
+    .argument("<name>", "limit name")
     .addOption(pastOption())
     .addHelpText("after", "\nExample:\n  $ etask limits get stripe\n")
     .action((name: string, _options, command: Command) =>
@@ -69,9 +69,9 @@ async function list(cli: Cli, given: ListArguments): Promise<void> {
       pausesText(view.paused, now),
     ]);
     output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows);
-  } else output.note("No limits: no app that has opened here has a task with one.");
+  } else output.note("No limits: no app using this store has declared one.");
   if (page.cursor !== undefined) {
-    output.note(`There are more; continue with --cursor ${page.cursor}`, { cursor: page.cursor });
+    output.note(`More results: add --cursor ${page.cursor}`, { cursor: page.cursor });
   }
 }
 
@@ -102,7 +102,7 @@ async function get(cli: Cli, name: string, given: GetArguments): Promise<void> {
   if (rows.length > 0) {
     output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], rows);
   }
-  if (view.moreKeys) output.note("There are more keys than these.");
+  if (view.moreKeys) output.note("Not all keys are shown.");
 }
 
 function keyRows({ kind, perKey }: LimitDetail, now: number): string[][] {

@@ -8,20 +8,23 @@ Workers and Beats serve metrics to Prometheus with --http HOST:PORT.
 
 Examples:
   $ etask metrics alerts > etask.rules.yml      # for rule_files in prometheus.yml
-  $ etask metrics grafana > etask.json          # to be imported in Grafana
+  $ etask metrics grafana > etask.json          # import this into Grafana
 `;
 
 /** Adds `etask metrics` with its subcommands. */
 export function addMetrics(program: Command, { output }: Cli): void {
   const metrics = program
     .command("metrics")
-    .summary("alerts for Prometheus, a dashboard for Grafana")
-    .description("Prints configurations to monitor etask with Prometheus and Grafana.")
+    .summary("print Prometheus alerts or a Grafana dashboard")
+    .description("Prints monitoring configuration for Prometheus and Grafana.")
     .addHelpText("after", EXAMPLES);
   metrics
     .command("alerts")
-    .description("Prints alert rules for Prometheus, each with what to do first.")
-    .option("--match <labels>", "one of several installations, as 'namespace=\"shop\"'")
+    .description("Prints Prometheus alert rules, each with a first troubleshooting step.")
+    .option(
+      "--match <labels>",
+      "label matchers that select an installation, such as 'namespace=\"shop\"'",
+    )
     .addHelpText("after", "\nExample:\n  $ etask metrics alerts > etask.rules.yml\n")
     .action(({ match }: { readonly match?: string }) => output.text(alertRules(match)));
   metrics

@@ -22,7 +22,7 @@ interface PurgeArguments extends GlobalOptions {
 }
 
 const DRAIN_EXAMPLES = `
-The queue also stays paused if --timeout expires or the command is interrupted.
+The queue stays paused even if --timeout expires or the command is interrupted.
 
 Example:
   $ etask queues drain mail --timeout 5m
@@ -43,10 +43,10 @@ const PROGRESS_MS = 2_000;
 export function addQueuesControl(queues: Command, cli: Cli): void {
   queues
     .command("pause")
-    .description("Pauses a queue: running tasks continue, waiting ones stay.")
-    .argument("<queue>", "the queue's name")
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
+    .description("Pauses a queue: no new tasks start, and running tasks continue.")
+    .argument("<queue>", "queue name")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
     .addOption(ifRevisionOption())
     .addHelpText("after", "\nExample:\n  $ etask queues pause mail --reason 'relay is down'\n")
     .action((queue: string, _options, command: Command) =>
@@ -55,7 +55,7 @@ export function addQueuesControl(queues: Command, cli: Cli): void {
   queues
     .command("resume")
     .description("Resumes a paused queue.")
-    .argument("<queue>", "the queue's name")
+    .argument("<queue>", "queue name")
     .addOption(ifRevisionOption())
     .addHelpText("after", "\nExample:\n  $ etask queues resume mail\n")
     .action((queue: string, _options, command: Command) =>
@@ -63,20 +63,20 @@ export function addQueuesControl(queues: Command, cli: Cli): void {
     );
   queues
     .command("drain")
-    .description("Pauses a queue and waits until none of its tasks runs; it stays paused.")
-    .argument("<queue>", "the queue's name")
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
-    .option("--timeout <duration>", "how long to wait, as in 5m (default: no limit)")
+    .description("Pauses a queue and waits for its running tasks to finish. It stays paused.")
+    .argument("<queue>", "queue name")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
+    .option("--timeout <duration>", "maximum time to wait (default: no limit)")
     .addHelpText("after", DRAIN_EXAMPLES)
     .action((queue: string, _options, command: Command) =>
       drain(cli, queue, command.optsWithGlobals<DrainArguments>()),
     );
   queues
     .command("purge")
-    .description("Removes the waiting tasks of a queue.")
-    .argument("<queue>", "the queue's name")
-    .option("--confirm <queue>", "the queue's name again; required")
+    .description("Permanently removes a queue's waiting tasks.")
+    .argument("<queue>", "queue name")
+    .option("--confirm <queue>", "repeat the queue name to confirm (required)")
     .option("--include-scheduled", "also remove scheduled tasks")
     .addHelpText("after", PURGE_EXAMPLES)
     .action((queue: string, _options, command: Command) =>
@@ -92,8 +92,8 @@ export function sayChange(
   what: string,
 ): void {
   if (output.json) output.record(change);
-  else if (change.changed) output.line(`${name} ${what} from revision ${change.revision} on`);
-  else output.line(`${name} ${what} already, nothing changed`);
+  else if (change.changed) output.line(`${name} ${what} as of revision ${change.revision}`);
+  else output.line(`${name} ${what} already; nothing changed`);
 }
 
 async function pause(cli: Cli, queue: string, options: PauseArguments): Promise<void> {
@@ -105,7 +105,7 @@ async function resume(cli: Cli, queue: string, options: ResumeArguments): Promis
   const change = await withApp(cli, options, (app) =>
     app.queues.resume(queue, ifRevisionOf(options)),
   );
-  sayChange(cli, queue, change, "is open");
+  sayChange(cli, queue, change, "is active");
 }
 
 async function drain(cli: Cli, queue: string, options: DrainArguments): Promise<void> {
@@ -117,7 +117,7 @@ async function drain(cli: Cli, queue: string, options: DrainArguments): Promise<
     }),
   );
   if (cli.output.json) cli.output.record(change);
-  else cli.output.line(`${queue} is paused, and none of its tasks runs`);
+  else cli.output.line(`${queue} is paused and has no running tasks`);
 }
 
 async function purge(cli: Cli, queue: string, options: PurgeArguments): Promise<void> {
@@ -125,7 +125,7 @@ async function purge(cli: Cli, queue: string, options: PurgeArguments): Promise<
   requireQueue(queue);
   if (confirm === undefined) {
     throw new InvalidOptionsError(
-      `This permanently removes the waiting tasks of ${queue}. To do it, add --confirm ${queue}.`,
+      `This permanently removes the waiting tasks of ${queue}. To confirm, add --confirm ${queue}.`,
     );
   }
   const { clock, output } = cli;

@@ -24,7 +24,7 @@ interface SetArguments extends GlobalOptions {
 const NONE = "none";
 
 const EXAMPLES = `
-The word none removes a setting: --timeout none, --retry-attempts none (the whole policy).
+The value none removes a setting: --timeout none, --retry-attempts none (the whole policy).
 
 Examples:
   $ etask queues set mail --retry-attempts 5 --retry-delay 10s --timeout 30s
@@ -35,33 +35,30 @@ Examples:
 export function addQueuesSet(queues: Command, cli: Cli): void {
   queues
     .command("set")
-    .description("Changes settings of a queue; omitted ones do not change.")
-    .argument("<queue>", "the queue's name")
-    .option("--retry-attempts <n>", "attempts in all, for tasks that set no retry policy")
+    .description("Changes a queue's settings; omitted ones stay unchanged.")
+    .argument("<queue>", "queue name")
+    .option("--retry-attempts <n>", "total attempts, for tasks without their own retry policy")
     .addOption(
-      new Option("--retry-backoff <kind>", "how the delays grow (default: exponential)").choices([
-        "immediate",
-        "constant",
-        "linear",
-        "exponential",
-      ]),
+      new Option(
+        "--retry-backoff <kind>",
+        "backoff between retries (default: exponential)",
+      ).choices(["immediate", "constant", "linear", "exponential"]),
     )
-    .option("--retry-delay <duration>", "the delay before the first retry")
-    .option("--retry-max <duration>", "the maximum delay")
-    .option("--timeout <duration>", "how long one attempt may take")
-    .option("--retention <duration>", "how long ended tasks are kept")
-    .option("--retention-succeeded <duration>", "the same, only for succeeded tasks")
-    .option("--retention-failed <duration>", "the same, for all other tasks")
+    .option("--retry-delay <duration>", "delay before the first retry (default: 1s)")
+    .option("--retry-max <duration>", "maximum delay between retries (default: 1h)")
+    .option("--timeout <duration>", "time limit per attempt")
+    .option("--retention <duration>", "how long finished tasks are kept")
+    .option("--retention-succeeded <duration>", "how long succeeded tasks are kept (default: 1h)")
+    .option("--retention-failed <duration>", "how long other finished tasks are kept (default: 7d)")
     .addOption(
-      new Option("--order <kind>", "strict: in order across all workers").choices([
-        "sharded",
-        "strict",
-        NONE,
-      ]),
+      new Option(
+        "--order <kind>",
+        "strict starts tasks in order across all workers (default: sharded)",
+      ).choices(["sharded", "strict", NONE]),
     )
-    .option("--concurrency <n>", "at most this many of its tasks at once per worker")
-    .option("--keep-count <n>", "how many ended tasks are kept, whatever their age")
-    .option("--keep-bytes <size>", "how many bytes of ended tasks are kept, as in 64MiB")
+    .option("--concurrency <n>", "maximum running tasks of this queue per worker")
+    .option("--keep-count <n>", "maximum number of finished tasks to keep")
+    .option("--keep-bytes <size>", "maximum total size of finished tasks to keep, such as 64MiB")
     .addHelpText("after", EXAMPLES)
     .action((queue: string, _options, command: Command) =>
       set(cli, queue, command.optsWithGlobals<SetArguments>()),
@@ -71,10 +68,10 @@ export function addQueuesSet(queues: Command, cli: Cli): void {
 async function set(cli: Cli, queue: string, given: SetArguments): Promise<void> {
   const options = queueOptionsOf(given);
   if (Object.keys(options).length === 0) {
-    throw new InvalidOptionsError("Nothing to set: use at least one option.");
+    throw new InvalidOptionsError("Nothing to set: pass at least one option.");
   }
   const change = await withApp(cli, given, (app) => app.queues.configure(queue, options));
-  sayChange(cli, queue, change, "has these settings");
+  sayChange(cli, queue, change, "is configured");
 }
 
 function queueOptionsOf(given: SetArguments): QueueOptions {
@@ -120,7 +117,7 @@ function retentionOf(given: SetArguments): QueueOptions["retention"] {
   };
   if (retention !== undefined && Object.keys(each).length > 0) {
     throw new InvalidOptionsError(
-      "Use either --retention or --retention-succeeded and --retention-failed.",
+      "--retention cannot be combined with --retention-succeeded or --retention-failed.",
     );
   }
   if (retention === NONE) return null;

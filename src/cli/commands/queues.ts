@@ -23,7 +23,7 @@ export function addQueues(program: Command, cli: Cli): void {
   const queues = program
     .command("queues")
     .summary("list, pause, drain, purge and configure queues")
-    .description("Shows and controls queues.")
+    .description("Manages queues.")
     .addHelpText("after", EXAMPLES);
   queues
     .command("list")
@@ -33,8 +33,8 @@ export function addQueues(program: Command, cli: Cli): void {
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ReadArguments>()));
   queues
     .command("get")
-    .description("Shows one queue with its settings.")
-    .argument("<queue>", "the queue's name")
+    .description("Shows a queue and its settings.")
+    .argument("<queue>", "queue name")
     .addOption(pastOption())
     .addHelpText("after", "\nExample:\n  $ etask queues get mail\n")
     .action((queue: string, _options, command: Command) =>
@@ -64,9 +64,9 @@ async function list(cli: Cli, options: ReadArguments): Promise<void> {
     oldestText(view, now),
     runningText(view),
     String(view.workers),
-    view.paused ? "paused" : "open",
+    view.paused ? "paused" : "active",
   ]);
-  output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "TAKING"], rows);
+  output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows);
 }
 
 async function get(cli: Cli, queue: string, options: ReadArguments): Promise<void> {
@@ -89,7 +89,7 @@ function linesOf(view: QueueView, now: number): [string, string][] {
     ["oldest", oldestText(view, now)],
     ["running", runningText(view)],
     ["workers", String(view.workers)],
-    ["taking", paused ? pausedText(paused) : "open"],
+    ["state", paused ? pausedText(paused) : "active"],
     ...Object.entries(settings).map(([name, value]): [string, string] => [
       name,
       typeof value === "object" ? JSON.stringify(value) : String(value),

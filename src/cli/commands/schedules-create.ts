@@ -34,7 +34,7 @@ interface PreviewArguments extends WhenArguments {
 }
 
 const CREATE_EXAMPLES = `
-Needs exactly one of --cron, --every and --at.
+Requires exactly one of --cron, --every or --at.
 
 Examples:
   $ etask schedules create nightly --task disk.scrub --cron '0 3 * * *' --time-zone Europe/Berlin
@@ -52,24 +52,23 @@ Examples:
 export function addSchedulesCreate(schedules: Command, cli: Cli): void {
   const create = schedules
     .command("create")
-    .description(
-      "Creates a schedule, or with --replace replaces the definition of an existing one.",
-    )
-    .argument("<name>", "the schedule's name; the ids of its tasks begin with it")
+    .description("Creates a cron, interval or one-time schedule.")
+    .argument("<name>", "schedule name, also the prefix of its tasks' ids")
     .requiredOption("--task <name>", "the task to run")
-    .option("--input <json>", "JSON, @FILE, or - for stdin (default: no input)")
-    .option("--app <file>", "module that exports the task, to check name and input first");
+    .option("--input <json>", "task input: JSON, @FILE, or - for stdin (default: none)")
+    .option("--app <file>", "app module, to validate the task name and input");
   addWhen(create)
-    .option(
-      "--jitter <duration>",
-      "start each run at random within this time after it is due (default: 0)",
-    )
+    .option("--jitter <duration>", "delay each run by a random time up to this (default: 0)")
     .addOption(
-      new Option("--overlap <policy>", "when an earlier run has not ended (default: skip)").choices(
-        OVERLAPS,
-      ),
+      new Option(
+        "--overlap <policy>",
+        "what to do if the previous run has not finished (default: skip)",
+      ).choices(OVERLAPS),
     )
-    .option("--catch-up <which>", "missed runs: none, last, all within a duration (default: last)");
+    .option(
+      "--catch-up <which>",
+      "missed runs to catch up: none, last, or all within a duration (default: last)",
+    );
   addTaskOptions(create)
     .option("--replace", "replace the definition of an existing schedule")
     .addHelpText("after", CREATE_EXAMPLES)
@@ -79,10 +78,10 @@ export function addSchedulesCreate(schedules: Command, cli: Cli): void {
   addWhen(
     schedules
       .command("preview")
-      .description("Shows the next runs of an existing schedule or of a draft.")
-      .argument("[name]", "the schedule's name"),
+      .description("Shows the next runs of a schedule, or of --cron, --every or --at.")
+      .argument("[name]", "schedule name"),
   )
-    .option("--count <n>", "how many runs, 1 to 1000 (default: 10)")
+    .option("--count <n>", "number of runs, 1 to 1000 (default: 10)")
     .addHelpText("after", PREVIEW_EXAMPLES)
     .action((name: string | undefined, _options, command: Command) =>
       preview(cli, name, command.optsWithGlobals<PreviewArguments>()),
@@ -91,24 +90,27 @@ export function addSchedulesCreate(schedules: Command, cli: Cli): void {
 
 function addWhen(command: Command): Command {
   return command
-    .option("--cron <expression>", "5 fields, 6 with seconds first, or @daily and the like")
-    .option("--every <duration>", "an interval, from 1 s")
-    .option("--at <time>", "a single run, as in 2030-01-31T09:00:00Z")
-    .option("--time-zone <zone>", "of --cron, as in Europe/Berlin (default: UTC)")
+    .option(
+      "--cron <expression>",
+      "cron expression: 5 fields, 6 with seconds first, or an alias like @daily",
+    )
+    .option("--every <duration>", "run at this interval, at least 1s")
+    .option("--at <time>", "run once at this time, such as 2030-01-31T09:00:00Z")
+    .option("--time-zone <zone>", "time zone of --cron, such as Europe/Berlin (default: UTC)")
     .addOption(
       new Option(
         "--dst-missing <policy>",
-        "for times that a clock change skips (default: shift)",
+        "how to handle times skipped by daylight saving (default: shift)",
       ).choices(["shift", "skip"]),
     )
     .addOption(
       new Option(
         "--dst-repeated <policy>",
-        "for times that a clock change repeats (default: first)",
+        "how to handle times repeated by daylight saving (default: first)",
       ).choices(["first", "both"]),
     )
-    .option("--start <time>", "no run before this time")
-    .option("--end <time>", "no run after this time");
+    .option("--start <time>", "no runs before this time")
+    .option("--end <time>", "no runs after this time");
 }
 
 async function createSchedule(cli: Cli, name: string, options: CreateArguments): Promise<void> {
@@ -162,9 +164,7 @@ async function preview(
 ): Promise<void> {
   const when = whenOf(options);
   if ((name === undefined) === (Object.keys(when).length === 0)) {
-    throw new InvalidOptionsError(
-      "preview takes either a schedule's name or --cron, --every, --at.",
-    );
+    throw new InvalidOptionsError("Pass either a schedule name or one of --cron, --every or --at.");
   }
   const { runs, zone } = await withApp(cli, options, async ({ schedules }) => ({
     runs: await schedules.preview(name ?? when, wholeNumber("--count", count)),

@@ -25,8 +25,8 @@ interface PauseArguments extends GlobalOptions {
 }
 
 const EXAMPLES = `
-Schedules are stored, and the leading Beat runs them, so at least one worker or etask beat has to
-be running.
+Schedules are kept in the store and run by the Beat leader, so at least one worker or etask beat
+must be running.
 
 Examples:
   $ etask schedules create nightly --task disk.scrub --cron '0 3 * * *' --time-zone Europe/Berlin
@@ -38,22 +38,20 @@ export function addSchedules(program: Command, cli: Cli): void {
   const schedules = program
     .command("schedules")
     .summary("create, show, pause, trigger and remove schedules")
-    .description(
-      "Creates, shows, pauses, triggers and removes schedules, which run tasks regularly.",
-    )
+    .description("Manages cron, interval and one-time schedules.")
     .addHelpText("after", EXAMPLES);
   schedules
     .command("list")
-    .description("Lists schedules in the order of their names.")
-    .option("--limit <n>", "at most this many, 1 to 1000 (default: 100)")
+    .description("Lists schedules, sorted by name.")
+    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
     .option("--cursor <name>", "continue after this name")
     .addOption(pastOption())
     .addHelpText("after", "\nExample:\n  $ etask schedules list\n")
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   schedules
     .command("get")
-    .description("Shows one schedule, with its next run and its last ones.")
-    .argument("<name>", "the schedule's name")
+    .description("Shows a schedule with its next run and recent runs.")
+    .argument("<name>", "schedule name")
     .addOption(pastOption())
     .addHelpText("after", "\nExample:\n  $ etask schedules get nightly\n")
     .action((name: string, _options, command: Command) =>
@@ -67,27 +65,25 @@ function addChanges(schedules: Command, cli: Cli): void {
   schedules
     .command("pause")
     .description("Pauses a schedule; its existing tasks continue.")
-    .argument("<name>", "the schedule's name")
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
+    .argument("<name>", "schedule name")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
     .addHelpText("after", "\nExample:\n  $ etask schedules pause nightly --reason 'new disks'\n")
     .action((name: string, _options, command: Command) =>
       pause(cli, name, command.optsWithGlobals<PauseArguments>()),
     );
   schedules
     .command("resume")
-    .description("Resumes a paused schedule, with the first run after now.")
-    .argument("<name>", "the schedule's name")
+    .description("Resumes a paused schedule from its next future run.")
+    .argument("<name>", "schedule name")
     .addHelpText("after", "\nExample:\n  $ etask schedules resume nightly\n")
     .action((name: string, _options, command: Command) =>
       resume(cli, name, command.optsWithGlobals<GlobalOptions>()),
     );
   schedules
     .command("trigger")
-    .description(
-      "Runs a schedule once, now, and prints the task's id; its regular runs do not change.",
-    )
-    .argument("<name>", "the schedule's name")
+    .description("Runs a schedule now and prints the task id. Regular runs are not affected.")
+    .argument("<name>", "schedule name")
     .addHelpText("after", "\nExample:\n  $ etask schedules trigger nightly\n")
     .action((name: string, _options, command: Command) =>
       trigger(cli, name, command.optsWithGlobals<GlobalOptions>()),
@@ -95,7 +91,7 @@ function addChanges(schedules: Command, cli: Cli): void {
   schedules
     .command("remove")
     .description("Removes schedules; their existing tasks continue.")
-    .argument("<names...>", "the schedules' names")
+    .argument("<names...>", "schedule names")
     .addHelpText("after", "\nExample:\n  $ etask schedules remove nightly\n")
     .action((names: readonly string[], _options, command: Command) =>
       remove(cli, names, command.optsWithGlobals<GlobalOptions>()),
@@ -116,12 +112,12 @@ async function list(cli: Cli, given: ListArguments): Promise<void> {
   if (dropped.length > 0) output.note(droppedText(dropped), { dropped });
   if (page.cursor === undefined) return;
   const { cursor: next, revision } = page;
-  output.note(`There are more: add --cursor ${next}`, { cursor: next, revision });
+  output.note(`More results: add --cursor ${next}`, { cursor: next, revision });
 }
 
 function droppedText(names: readonly string[]): string {
-  const text = "Their app's code no longer has these, but they still run";
-  return `${text}: ${firstFew(names)}. Remove them: etask schedules remove ${names[0]}`;
+  const text = "These schedules were removed from the code but are still running";
+  return `${text}: ${firstFew(names)}. To remove one: etask schedules remove ${names[0]}`;
 }
 
 const TITLES = ["NAME", "TASK", "WHEN", "NEXT RUN", "LAST RUN", "STATE", "FIRED"];

@@ -31,9 +31,9 @@ interface EditArguments extends WithTasks, Omit<ManyArguments, "queue"> {
 }
 
 const CANCEL_EXAMPLES = `
-A waiting task ends at once. For a running task the request is stored and its worker tells
-the handler; after the grace period the task ends, whatever the handler does. If the handler
-finishes first, its outcome counts. Cancelling again, or after the end, is not an error.
+A waiting task is cancelled immediately. For a running task, the request is stored and its worker
+signals the handler; after the grace period the task is cancelled regardless. If the handler
+finishes first, its outcome stands. Cancelling a cancelled or finished task is not an error.
 
 Example:
   $ etask tasks cancel node-7/sdb --reason 'disk was replaced' --by anna --grace 30s
@@ -41,10 +41,10 @@ Example:
 `;
 
 const EDIT_EXAMPLES = `
-Edits a waiting or scheduled task; one that runs or has ended cannot be edited.
+Running and finished tasks cannot be edited.
 
-With filters instead of an id, it changes all such tasks that match; then --from-queue filters by
-queue.
+With filters instead of an id, edits every matching task. --from-queue filters by queue;
+--queue sets the new queue.
 
 Examples:
   $ etask tasks edit node-7/sdb --input '{"device":"/dev/sdc"}' --priority 9
@@ -57,11 +57,11 @@ Examples:
 export function addTasksAct(tasks: Command, cli: Cli): void {
   const cancelling = tasks
     .command("cancel")
-    .description("Cancels tasks that have not ended.")
-    .argument("[ids...]", "the tasks' ids; or use filters");
+    .description("Cancels unfinished tasks.")
+    .argument("[ids...]", "task ids; omit to select by filters");
   addManyOptions(cancelling)
-    .option("--reason <text>", "the reason, shown to others")
-    .option("--by <text>", "your name, shown to others")
+    .option("--reason <text>", "the reason to record")
+    .option("--by <text>", "the name to record as the author")
     .option("--grace <duration>", "how long a running handler has to stop (default: 10s)")
     .addOption(ifRevisionOption())
     .addHelpText("after", CANCEL_EXAMPLES)
@@ -70,14 +70,14 @@ export function addTasksAct(tasks: Command, cli: Cli): void {
     );
   const editing = tasks
     .command("edit")
-    .description("Changes the input, queue, priority or start time of waiting tasks.")
-    .argument("[id]", "the task's id; or use filters");
+    .description("Changes the input, queue, priority or start time of waiting or scheduled tasks.")
+    .argument("[id]", "task id; omit to select by filters");
   addManyOptions(editing, "--from-queue")
-    .option("--input <json>", "its new input: JSON, @FILE, or - for stdin")
-    .option("--app <file>", "module that exports the task, to check the input first")
-    .option("--queue <name>", "the queue to wait in")
-    .option("--priority <n>", "0 to 9, 9 runs first")
-    .option("--in <duration>", "ready after this delay; 0: now")
+    .option("--input <json>", "new input: JSON, @FILE, or - for stdin")
+    .option("--app <file>", "app module, to validate the new input")
+    .option("--queue <name>", "move to this queue")
+    .option("--priority <n>", "new priority, 0 to 9; 9 runs first")
+    .option("--in <duration>", "run after this delay; 0 means now")
     .addOption(atOption())
     .addOption(ifRevisionOption())
     .addHelpText("after", EDIT_EXAMPLES)
@@ -115,11 +115,11 @@ function outcomeText({ outcome, state }: CancelReceipt): string {
     case "cancelled":
       return "cancelled";
     case "requested":
-      return "runs; its worker was told to stop";
+      return "is running; cancellation requested";
     case "already-requested":
-      return "runs; its worker had already been told to stop, nothing changed";
+      return "is running; cancellation was already requested, nothing changed";
     case "ended":
-      return `had already ended as ${state}, nothing changed`;
+      return `has already finished (${state}); nothing changed`;
   }
 }
 
@@ -135,7 +135,9 @@ async function edit(cli: Cli, id: string | undefined, options: EditArguments): P
   };
   const filter = filterUnlessIds(id === undefined ? [] : [id], options, options.fromQueue);
   if (Object.keys(change).length === 0) {
-    throw new InvalidOptionsError("Nothing to change: use at least one of the options.");
+    throw new InvalidOptionsError(
+      "Nothing to change: pass --input, --queue, --priority, --in or --at.",
+    );
   }
   const seen = ifRevisionOf(options);
   const loaded = await loadTasksIn(options);

@@ -65,10 +65,10 @@ Examples:
 `;
 
 const RETRY_EXAMPLES = `
-With ids, retries these tasks, however they ended. Without ids, retries the failed tasks that match
-all filters, or with --all every failed task; --state selects other end states. Steps are retried
-with the task that they belong to. A retry is a new generation of the same task: its attempts and
-timeouts start again, its history stays.
+With ids, retries those tasks, whatever their final state. Without ids, retries the failed tasks
+that match all filters, or every failed task with --all; --state selects other final states. Steps
+are retried with their parent task. A retry is a new generation of the same task: its attempts and
+timeouts are reset, and its history is kept.
 
 Examples:
   $ etask tasks retry node-7/sdb --input '{"device":"/dev/sdc"}'
@@ -80,10 +80,10 @@ Examples:
 export function addTasksFailed(tasks: Command, cli: Cli): void {
   const failed = tasks
     .command("failed")
-    .description("Lists failed tasks with reasons, by queue, the oldest failure first.");
+    .description("Lists failed tasks (dead letters) with their reasons, by queue, oldest first.");
   addFilters(failed)
-    .option("--limit <n>", "at most this many, 1 to 1000 (default: 100)")
-    .option("--cursor <key>", "continue after the page that printed this cursor")
+    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
+    .option("--cursor <key>", "cursor printed by the previous page")
     .addOption(pastOption())
     .addHelpText("after", FAILED_EXAMPLES)
     .action((_options, command: Command) =>
@@ -91,23 +91,23 @@ export function addTasksFailed(tasks: Command, cli: Cli): void {
     );
   const retry = tasks
     .command("retry")
-    .description("Retries tasks that have ended.")
-    .argument("[ids...]", "the tasks' ids; or use filters to select failed tasks");
+    .description("Retries failed or other finished tasks.")
+    .argument("[ids...]", "task ids; omit to select failed tasks by filters");
   addFilters(retry)
     .addOption(
-      new Option("--state <state...>", "tasks in these end states instead of failed ones").choices(
+      new Option("--state <state...>", "select these final states (default: failed)").choices(
         FINAL_STATES,
       ),
     )
-    .option("--all", "without ids and filters: all failed tasks")
-    .option("--limit <n>", "at most this many (default: all)")
-    .option("--cursor <cursor>", "continue where this was interrupted")
-    .option("--dry-run", "only show which tasks would be retried")
-    .option("--input <json>", "a new input: JSON, @FILE, or - for stdin")
-    .option("--app <file>", "module that exports the tasks, to check the input first")
-    .option("--to-queue <name>", "the queue to move them to")
-    .option("--priority <n>", "0 to 9, 9 runs first")
-    .option("--in <duration>", "ready after this delay")
+    .option("--all", "select all failed tasks")
+    .option("--limit <n>", "maximum number of tasks (default: all)")
+    .option("--cursor <cursor>", "continue from the cursor that an earlier run printed")
+    .option("--dry-run", "list the matching tasks without retrying them")
+    .option("--input <json>", "new input: JSON, @FILE, or - for stdin")
+    .option("--app <file>", "app module, to validate the new input")
+    .option("--to-queue <name>", "move to this queue")
+    .option("--priority <n>", "new priority, 0 to 9; 9 runs first")
+    .option("--in <duration>", "run after this delay")
     .addOption(atOption())
     .addOption(ifRevisionOption())
     .addHelpText("after", RETRY_EXAMPLES)
@@ -118,13 +118,20 @@ export function addTasksFailed(tasks: Command, cli: Cli): void {
 
 function addFilters(command: Command): Command {
   return command
-    .option("--queue <name>", "only tasks of this queue")
-    .addOption(new Option("--reason <reason>", "only those with this reason").choices(FAIL_REASONS))
-    .option("--error <name>", "only those whose error has this name or code")
-    .option("--name <task>", "only tasks of this name")
-    .option("--prefix <prefix>", "only ids that begin with this")
-    .option("--since <time>", "only those that failed since this time: 10m, 2030-01-31T09:00Z")
-    .option("--until <time>", "only those that failed until this time");
+    .option("--queue <name>", "only tasks in this queue")
+    .addOption(
+      new Option("--reason <reason>", "only tasks that failed for this reason").choices(
+        FAIL_REASONS,
+      ),
+    )
+    .option("--error <name>", "only tasks whose error has this name or code")
+    .option("--name <task>", "only tasks with this name")
+    .option("--prefix <prefix>", "only ids with this prefix")
+    .option(
+      "--since <time>",
+      "only tasks that failed since this time, such as 10m or 2030-01-31T09:00Z",
+    )
+    .option("--until <time>", "only tasks that failed up to this time");
 }
 
 /** Makes relative times absolute, so that they do not shift while the command runs. */
@@ -166,7 +173,7 @@ async function listFailed(cli: Cli, options: FailedArguments): Promise<void> {
   }
   if (page.cursor === undefined) return;
   const { cursor: next, revision } = page;
-  output.note(`There are more: add --cursor ${next}`, { cursor: next, revision });
+  output.note(`More results: add --cursor ${next}`, { cursor: next, revision });
 }
 
 function tableOf(letters: readonly DeadLetter[], now: number): [string[], string[][]] {
@@ -198,7 +205,7 @@ async function retryTasks(cli: Cli, ids: readonly string[], options: RetryArgume
       await actOnEach(cli, ids, async (id) => {
         const receipt = await broker.retry(id, change);
         if (output.json) output.record(receipt);
-        else output.line(`${receipt.id} runs again, generation ${receipt.generation}`);
+        else output.line(`${receipt.id} will run again as generation ${receipt.generation}`);
       });
       return;
     }
@@ -247,10 +254,14 @@ function requireOneWay(ids: readonly string[], filter: object, options: RetryArg
   const { all, dryRun, limit, cursor } = options;
   const filtered = Object.keys(filter).length > 0;
   if (ids.length > 0 && (filtered || all || dryRun || limit !== undefined || cursor)) {
-    throw new InvalidOptionsError("Use either ids, or filters with --limit and --dry-run.");
+    throw new InvalidOptionsError(
+      "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
+    );
   }
   if (ids.length === 0 && !filtered && !all) {
-    throw new InvalidOptionsError("Which tasks? Name ids, a filter such as --queue, or --all.");
+    throw new InvalidOptionsError(
+      "No tasks selected. Pass task ids, a filter such as --queue, or --all.",
+    );
   }
   for (const id of ids) requireId(id);
 }
@@ -274,8 +285,10 @@ function sayReport({ output }: Cli, report: RetryManyReport, dryRun: boolean): v
     return;
   }
   const would = dryRun ? "would be retried" : "retried";
-  const rest = skipped > 0 ? `; ${skipped} already run again, or are not unique` : "";
-  const others =
-    cursor === undefined ? "" : `; there may be more, continue with --cursor ${cursor}`;
+  const rest =
+    skipped > 0
+      ? `; ${skipped} skipped (already retried or removed, unique key in use, or steps still running)`
+      : "";
+  const others = cursor === undefined ? "" : `; more may match: continue with --cursor ${cursor}`;
   output.note(`${retried} ${would}${rest}${others}.`);
 }

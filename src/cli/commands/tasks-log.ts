@@ -23,10 +23,10 @@ Examples:
 export function addTasksLog(tasks: Command, cli: Cli): void {
   tasks
     .command("log")
-    .description("Shows the log of a task.")
-    .argument("<id>", "the task's id")
-    .option("--after <line>", "only the lines after this line number")
-    .option("--follow", "keep showing lines as they come, until the task has ended")
+    .description("Shows a task's log.")
+    .argument("<id>", "task id")
+    .option("--after <line>", "start after this line number")
+    .option("--follow", "stream new lines until the task finishes")
     .addHelpText("after", EXAMPLES)
     .action((id: string, _options, command: Command) =>
       showLog(cli, id, command.optsWithGlobals<LogArguments>()),
@@ -52,7 +52,7 @@ async function showLog(
     if (!follow) {
       const { lines } = await backend.log(id, options);
       lines.forEach(say);
-      if (lines.length === 0) output.note("No lines.");
+      if (lines.length === 0) output.note("No log lines.");
       return;
     }
     using stop = catchStopSignals(cli.clock);

@@ -20,29 +20,29 @@ interface SignalArguments extends GlobalOptions {
 }
 
 const TREE_EXAMPLES = `
-Shows a task with its steps, in the order in which they started. Of a step with many tasks
-it shows the failed ones first, then those that have not ended.
+Steps are listed in the order they started. For a step with many tasks, failed tasks come first,
+then unfinished ones.
 
 Example:
   $ etask tasks tree order-7
 `;
 
 const SIGNAL_EXAMPLES = `
-An early signal is kept until the task waits for it.
+A signal that arrives early is kept until the task waits for it.
 
 Example:
   $ etask tasks signal order-7 approved --value '{"by":"anna"}'
 `;
 
 const LOSER_CONTINUES =
-  "a loser of ctx.race([…]) was not stopped; name the branches: ctx.race({ one: () => … })";
+  "a losing branch of ctx.race([…]) was not stopped; use named branches: ctx.race({ one: () => … })";
 
 /** Adds `etask tasks tree` and `signal`. */
 export function addTasksTree(tasks: Command, cli: Cli): void {
   tasks
     .command("tree")
-    .description("Shows a task with all of its steps.")
-    .argument("<id>", "the task's id")
+    .description("Shows a workflow's steps and child tasks as a tree.")
+    .argument("<id>", "task id")
     .addOption(pastOption())
     .addHelpText("after", TREE_EXAMPLES)
     .action((id: string, _options, command: Command) =>
@@ -50,11 +50,11 @@ export function addTasksTree(tasks: Command, cli: Cli): void {
     );
   tasks
     .command("signal")
-    .description("Sends a signal to a task, which may wait for it now or later.")
-    .argument("<id>", "the task's id")
-    .argument("<signal>", "the name of the signal")
-    .option("--value <json>", "its value: JSON, @FILE, or - for stdin")
-    .option("--id <text>", "accept it only once with this id, however often it is sent")
+    .description("Sends a signal to a workflow.")
+    .argument("<id>", "task id")
+    .argument("<signal>", "signal name")
+    .option("--value <json>", "signal value: JSON, @FILE, or - for stdin")
+    .option("--id <text>", "idempotency key: a signal with this id is accepted only once")
     .addHelpText("after", SIGNAL_EXAMPLES)
     .action((id: string, signal: string, _options, command: Command) =>
       sendSignal(cli, id, signal, command.optsWithGlobals<SignalArguments>()),
@@ -71,7 +71,7 @@ async function sendSignal(
   const once = given.id === undefined ? {} : { id: given.id };
   const revision = await withApp(cli, given, ({ tasks }) => tasks.signal(id, signal, value, once));
   if (cli.output.json) cli.output.record({ id, signal, revision });
-  else cli.output.line(`${id} got the signal ${signal}`);
+  else cli.output.line(`Sent signal ${signal} to ${id}`);
 }
 
 async function sayTree(cli: Cli, id: string, given: TreeArguments): Promise<void> {
@@ -83,7 +83,7 @@ async function sayTree(cli: Cli, id: string, given: TreeArguments): Promise<void
   if (output.json) return output.record(tree);
   output.paintedLine(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
   for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
-  if (tree.partial) output.note("There are too many tasks to show, and some are missing.");
+  if (tree.partial) output.note("The tree is too large: some tasks are not shown.");
 }
 
 /** One line per step and task, drawn as a tree. */
@@ -92,7 +92,7 @@ function stepLines(output: Output, tree: TaskTree, now: number): string[] {
   const left = unread.length === 0 ? [] : [[`unread signals: ${printable(firstFew(unread, 5))}`]];
   return branches([
     ...steps.map((step) => {
-      const passed = step.instead === undefined ? "" : `; ${step.instead} is in its place now`;
+      const passed = step.instead === undefined ? "" : `; replaced by ${step.instead}`;
       const own = `${printable(step.name)}  ${stepText(output, step, now)}${printable(passed)}`;
       const [only] = step.tasks;
       // A single task shares the line of its step.
@@ -160,7 +160,7 @@ function stepText(output: Output, step: StepView, now: number): string {
   const some = TASK_STATES.flatMap((each) => (counts?.[each] ? [`${counts[each]} ${each}`] : []));
   const why = error ? failureText(error) : "";
   const text = [took, some.join(", "), left, why].filter((each) => each !== "").join(": ");
-  const open = kind === "tasks" ? state : "waits";
+  const open = kind === "tasks" ? state : "waiting";
   const word = isLost ? "lost its race" : state === "open" ? open : state;
   return `${coloured(output, word)}${text && ` ${printable(text)}`}`;
 }

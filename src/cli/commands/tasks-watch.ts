@@ -14,8 +14,8 @@ interface WatchArguments extends GlobalOptions {
 const LOOK_MS = 300;
 
 const EXAMPLES = `
-Prints one line per change, in order and without gaps, until SIGINT or SIGTERM; then the revision
-from which another watch can continue. Several changes may share a revision.
+Prints one line per change, in order and without gaps, until SIGINT or SIGTERM. It then prints
+the revision to continue from with --after. Several changes may share a revision.
 
 Examples:
   $ etask tasks watch --prefix node-7/
@@ -26,9 +26,9 @@ Examples:
 export function addTasksWatch(tasks: Command, cli: Cli): void {
   tasks
     .command("watch")
-    .description("Shows changes of tasks as they happen.")
-    .option("--prefix <prefix>", "only ids that begin with this")
-    .option("--after <revision>", "changes after this revision (default: from now on)")
+    .description("Streams task changes as they happen.")
+    .option("--prefix <prefix>", "only ids with this prefix")
+    .option("--after <revision>", "start after this revision (default: now)")
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => watch(cli, command.optsWithGlobals<WatchArguments>()));
 }
@@ -62,7 +62,7 @@ async function watch(cli: Cli, { prefix, after, ...global }: WatchArguments): Pr
 async function untilThere(cli: Cli, global: GlobalOptions, stop: AbortSignal): Promise<void> {
   const url = storeUrlOf(cli, global);
   if (!isMissing(url)) return;
-  cli.output.note(`There is no ${redactStoreUrl(url)} yet. Waiting for it.`);
+  cli.output.note(`The store ${redactStoreUrl(url)} does not exist yet. Waiting for it.`);
   while (!stop.aborted && isMissing(url)) await cli.clock.sleep(LOOK_MS, stop).catch(() => {});
 }
 

@@ -4,8 +4,8 @@ import { requireId } from "../../task/names.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
 
 const EXAMPLES = `
-Also says how a task ended, which worker runs it, and what happened to one that was removed a few
-minutes ago. Each reason comes with the command that changes it.
+Also shows which worker is running a task, and what happened to a task that was removed in the
+last few minutes. Each reason comes with the command that fixes it.
 
 Example:
   $ etask tasks why node-7/sdb
@@ -15,8 +15,8 @@ Example:
 export function addTasksWhy(tasks: Command, cli: Cli): void {
   tasks
     .command("why")
-    .description("Explains why a task does not run, or how it ended.")
-    .argument("<id>", "the task's id")
+    .description("Explains why a task is not running, or how it ended.")
+    .argument("<id>", "task id")
     .addHelpText("after", EXAMPLES)
     .action((id: string, _options, command: Command) =>
       sayWhy(cli, requireId(id), command.optsWithGlobals<GlobalOptions>()),

@@ -45,7 +45,7 @@ interface GetArguments extends GlobalOptions {
 
 const LIST_EXAMPLES = `
 --queue, --name and --state take several values. --since and --until take an age, such as 10m,
-or a time with its zone.
+or a timestamp with a time zone.
 
 Examples:
   $ etask tasks list --latest
@@ -58,8 +58,8 @@ Examples:
 /** Longest search when few tasks match. */
 const LOOK_MS_MAX = 10_000;
 const PARTIAL_TEXT =
-  "Only recently created tasks were searched: too many have ids that do not contain the time of " +
-  "their creation. Add --prefix, or omit --latest.";
+  "Only recently created tasks were searched: too many tasks have ids without a creation " +
+  "timestamp. Add --prefix, or omit --latest.";
 
 const GET_EXAMPLES = `
 Example:
@@ -67,7 +67,7 @@ Example:
 `;
 
 const REMOVE_EXAMPLES = `
-Removes tasks that are not running.
+Running tasks cannot be removed.
 
 Examples:
   $ etask tasks remove node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N
@@ -78,34 +78,32 @@ Examples:
 export function addTasks(program: Command, cli: Cli): void {
   const tasks = program
     .command("tasks")
-    .summary(
-      "list, show, explain, watch, signal, cancel, edit, retry and remove tasks, read their logs",
-    )
-    .description("Shows, cancels, edits, retries and removes tasks.")
+    .summary("inspect, signal, cancel, edit, retry and remove tasks")
+    .description("Inspects and manages tasks.")
     .addHelpText("after", "\nExample:\n  $ etask tasks list --state failed\n");
   tasks
     .command("list")
-    .description("Lists tasks, in the order of their ids or newest first.")
+    .description("Lists tasks, sorted by id or newest first.")
     .option("--latest", "newest first")
-    .option("--prefix <prefix>", "only ids that begin with this")
-    .option("--queue <queue...>", "only tasks of these queues")
-    .option("--name <task...>", "only tasks of these names")
+    .option("--prefix <prefix>", "only ids with this prefix")
+    .option("--queue <queue...>", "only tasks in these queues")
+    .option("--name <task...>", "only tasks with these names")
     .addOption(new Option("--state <state...>", "only tasks in these states").choices(TASK_STATES))
-    .option("--error <name>", "only those whose last error has this name or code")
+    .option("--error <name>", "only tasks whose last error has this name or code")
     .option(
       "--since <time>",
-      "only those created or changed since this time: 10m, 2030-01-31T09:00Z",
+      "only tasks created or changed since this time, such as 10m or 2030-01-31T09:00Z",
     )
-    .option("--until <time>", "only those created until this time")
-    .option("--limit <n>", "at most this many, 1 to 1000 (default: 100)")
-    .option("--cursor <cursor>", "continue after the page that printed this cursor")
+    .option("--until <time>", "only tasks created up to this time")
+    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
+    .option("--cursor <cursor>", "cursor printed by the previous page")
     .addOption(pastOption())
     .addHelpText("after", LIST_EXAMPLES)
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   tasks
     .command("get")
-    .description("Shows all details of one task.")
-    .argument("<id>", "the task's id")
+    .description("Shows all details of a task.")
+    .argument("<id>", "task id")
     .addOption(pastOption())
     .addHelpText("after", GET_EXAMPLES)
     .action((id: string, _options, command: Command) =>
@@ -120,7 +118,7 @@ export function addTasks(program: Command, cli: Cli): void {
   const removing = tasks
     .command("remove")
     .description("Removes tasks with their results, logs and history.")
-    .argument("[ids...]", "the tasks' ids; or use filters");
+    .argument("[ids...]", "task ids; omit to select by filters");
   addManyOptions(removing)
     .addOption(ifRevisionOption())
     .addHelpText("after", REMOVE_EXAMPLES)
@@ -151,7 +149,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   }
   if (page.partial) output.note(PARTIAL_TEXT, { partial: true });
   if (page.cursor === undefined) return;
-  const what = page.tasks.length < limit ? "Not all tasks were searched" : "There are more";
+  const what = page.tasks.length < limit ? "Not all tasks were searched" : "More results";
   output.note(`${what}: add --cursor ${page.cursor}`, {
     cursor: page.cursor,
     revision: page.revision,
@@ -171,7 +169,8 @@ async function untilFull(
   const endsAt = cli.clock.monotonic() + LOOK_MS_MAX;
   let page = await read({ limit, ...(cursor !== undefined && { cursor }) });
   const isShort = page.cursor !== undefined && page.tasks.length < limit;
-  if (isShort && cli.output.terminal) cli.output.note("Few tasks match. Searching all of them.");
+  if (isShort && cli.output.terminal)
+    cli.output.note("Few matches so far. Searching the remaining tasks.");
   while (page.cursor !== undefined && page.tasks.length < limit && cli.clock.monotonic() < endsAt) {
     const left = { limit: limit - page.tasks.length, cursor: page.cursor };
     const next = await read(at !== undefined ? { ...left, at: page.revision } : left);

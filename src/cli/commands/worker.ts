@@ -30,12 +30,12 @@ interface Options extends GlobalOptions {
 }
 
 const EXAMPLES = `
-The app module is an ES module, JavaScript or TypeScript, that exports tasks: one by one (by name
-or as the default) or in lists. It may also export schedules, which are stored, and telemetry and
-middleware, as for createApp.
+The app module is an ES module (JavaScript or TypeScript) that exports tasks, individually (as
+named or default exports) or in arrays. It may also export schedules, which are saved to the
+store, and the telemetry and middleware options of createApp.
 
-SIGTERM, SIGINT and SIGHUP stop the worker: it takes no more tasks, waits for those that it
-runs, returns the rest to their queues and exits with 0. A second signal ends it at once.
+SIGTERM, SIGINT and SIGHUP stop the worker: it takes no new tasks, waits for running ones,
+returns the rest to their queues and exits with code 0. A second signal forces an exit.
 
 Examples:
   $ etask worker --app tasks.ts
@@ -49,30 +49,30 @@ Examples:
 export function addWorker(program: Command, cli: Cli): void {
   program
     .command("worker")
-    .summary("run tasks until a signal stops it")
-    .description("Takes tasks from queues and runs them until SIGTERM or SIGINT.")
+    .summary("run a worker")
+    .description("Runs tasks from queues until it receives SIGTERM or SIGINT.")
     .requiredOption("--app <file>", "module that exports the tasks")
-    .option("--name <name>", "how people know this worker (default: its host)")
-    .option("--concurrency <n>", "tasks run at once, 1 to 10000, or 2..16 to scale (default: 3)")
-    .option("--queue <name...>", 'queues to take from (default: "default")')
+    .option("--name <name>", "display name of the worker (default: host name)")
+    .option(
+      "--concurrency <n>",
+      "tasks to run at once: 1 to 10000, or a range like 2..16 to autoscale (default: 3)",
+    )
+    .option("--queue <name...>", 'queues to take tasks from (default: "default")')
     .option(
       "--lease-ttl <duration>",
-      "how long after its death its tasks return to their queues (default: 15s)",
+      "time until a crashed worker's tasks are requeued (default: 15s)",
     )
     .option(
       "--awake <duration>",
-      "how long handlers that wait for steps stay in memory (default: 5s)",
+      "how long a workflow stays in memory while it waits for steps (default: 5s)",
     )
-    .option("--drain <duration>", "how long to wait for running tasks when it stops (default: 20s)")
-    .option("--no-idle", "leave idle tasks to other workers")
-    .option("--no-statistics", "write no statistics once a minute")
-    .option("--no-beat", "never run the Beat")
-    .option(
-      "--http <address>",
-      "serve health checks and metrics, at 9464 or 0.0.0.0:9464, for example",
-    )
-    .option("--env-file <file...>", "set the environment variables in it that are not set yet")
-    .option("--watch", "start again when a loaded file changes; running tasks begin anew")
+    .option("--drain <duration>", "how long to wait for running tasks on shutdown (default: 20s)")
+    .option("--no-idle", "do not run idle tasks")
+    .option("--no-statistics", "do not write per-minute statistics")
+    .option("--no-beat", "do not run the Beat (scheduler) in this worker")
+    .option("--http <address>", "serve health checks and metrics on PORT (localhost) or HOST:PORT")
+    .option("--env-file <file...>", "load environment variables; those already set take precedence")
+    .option("--watch", "restart when a loaded file changes; running tasks start over")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => runWorker(cli, command.optsWithGlobals<Options>()));

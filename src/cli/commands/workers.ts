@@ -12,8 +12,8 @@ interface ListArguments extends GlobalOptions {
 const TASKS_SHOWN = 3;
 const HOW = {
   vanished: "vanished",
-  crashed: "an error ended it",
-  stopping: "killed while it stopped",
+  crashed: "crashed",
+  stopping: "killed during shutdown",
 };
 
 const EXAMPLES = `
@@ -27,17 +27,17 @@ export function addWorkers(program: Command, cli: Cli): void {
   const workers = program
     .command("workers")
     .summary("list live and lost workers")
-    .description("Shows the live workers, and those that died with tasks.")
+    .description("Shows live workers and workers that died while running tasks.")
     .addHelpText("after", EXAMPLES);
   workers
     .command("list")
-    .description("Lists live workers in the order in which they registered.")
+    .description("Lists live workers in order of registration.")
     .addOption(pastOption())
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
   workers
     .command("lost")
-    .description("Lists workers that died while they ran tasks, newest first; kept for a week.")
+    .description("Lists workers that died while running tasks in the past week, newest first.")
     .addOption(pastOption())
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => lost(cli, command.optsWithGlobals<ListArguments>()));
@@ -53,7 +53,7 @@ async function lost(cli: Cli, options: ListArguments): Promise<void> {
     return;
   }
   if (items.length === 0) {
-    output.note("No worker was lost with tasks.");
+    output.note("No workers died while running tasks.");
     return;
   }
   const now = cli.clock.now();
@@ -63,7 +63,7 @@ async function lost(cli: Cli, options: ListArguments): Promise<void> {
     const text = [named.join(", "), ...others].join(" ");
     return [id, host, String(pid), ageText(now - at.getTime()), HOW[how ?? "vanished"], text];
   });
-  output.table(["ID", "HOST", "PID", "SINCE", "HOW", "TASKS"], rows);
+  output.table(["ID", "HOST", "PID", "SINCE", "CAUSE", "TASKS"], rows);
 }
 
 async function list(cli: Cli, options: ListArguments): Promise<void> {
@@ -91,7 +91,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
     ageText(now - worker.startedAt.getTime()),
     roomText(worker),
   ]);
-  const titles = ["ID", "HOST", "PID", "QUEUES", "KINDS", "CONCURRENCY", "RUNNING", "SINCE"];
+  const titles = ["ID", "HOST", "PID", "QUEUES", "TASK TYPES", "CONCURRENCY", "RUNNING", "SINCE"];
   output.table([...titles, "IDLE WORK"], rows);
   for (const { id, obstacle } of workers) {
     if (!obstacle) continue;
@@ -115,7 +115,7 @@ function roomText({ room, concurrency, scale }: WorkerView): string {
     `memory ${percent(room.memoryFree)} free`,
     // Missing from older workers, and on systems without this figure.
     ...(room.diskWait === undefined ? [] : [`disk wait ${percent(room.diskWait)}`]),
-    `event loop ${room.eventLoopDelayMs} ms late`,
+    `event loop delay ${room.eventLoopDelayMs} ms`,
   ];
   return `yes${only}: ${said.join(", ")}`;
 }

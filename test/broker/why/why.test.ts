@@ -279,7 +279,7 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   const workers = await readWorkers(world.store);
   expect(queueFindings(workers, [])[0]).toMatchObject({
     level: "warning",
-    advice: "Restart them.",
+    advice: "Restart these workers.",
   });
   for (const end of ends) end();
   await world.until(() => ends.length === 3);
