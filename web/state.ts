@@ -141,7 +141,7 @@ export async function readSession(): Promise<void> {
     if (asked !== client.value) return;
     if (isRefusal(error)) refusal.value = error;
     else if (await isSentToLogin()) {
-      const message = "Your login has ended. After a new one, you are back on this page.";
+      const message = "Your session has expired. Sign in again to return to this page.";
       refusal.value = new DashboardError(401, { code: SIGNED_OUT, message });
     } else retry = setTimeout(readSession, SESSION_RETRY_MS);
   }

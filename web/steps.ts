@@ -44,7 +44,7 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id): Par
 function stepOf(step: TreeStep, parent: TreeBranch["task"]): Part {
   const part = ownPartOf(step, parent);
   const { instead } = step;
-  return instead === undefined ? part : { ...part, error: `${instead} is in its place now` };
+  return instead === undefined ? part : { ...part, error: `replaced by ${instead}` };
 }
 
 function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
@@ -73,7 +73,7 @@ function howIs(
   if (state === "failed") return { state: "failed", word: "failed" };
   if (lost) return { state: "cancelled", word: "lost its race" };
   if (isLeft) return { state: "cancelled", word: "dropped" };
-  if (kind !== "tasks") return { state: "scheduled", word: "waits" };
+  if (kind !== "tasks") return { state: "scheduled", word: "waiting" };
   return counts.running || !counts.pending
     ? { state: "running", word: "running" }
     : { state: "pending", word: "waiting" };

@@ -151,8 +151,9 @@ function whatBlocks(
   const by = able.map(({ id }) => stuck.get(id));
   if (by.includes(undefined)) return undefined;
   return (
-    `all slots of the workers that could run it are taken by ${by.join(", ")}. If one of these ` +
-    "waits for it, neither can go on: raise concurrency, or let another worker take such tasks"
+    `all slots of the workers that could run it are held by ${by.join(", ")}. If one of ` +
+    "those tasks waits for this one, they deadlock: raise concurrency, or start another " +
+    "worker for this task type"
   );
 }
 
@@ -167,13 +168,13 @@ function whatIsMissing(
   const on = store === undefined ? "" : ` --store ${shellWord(store)}`;
   const start = `npx etask worker --app FILE${of}${on}`;
   if (workers.length === 0)
-    return `no worker runs on ${store ?? "this store"}. Start one: ${start}`;
+    return `no worker is running on ${store ?? "this store"}. Start one: ${start}`;
   const taking = workers.filter(({ queues }) => queues.includes(queue));
   if (taking.length === 0) {
-    return `no living worker takes from the queue "${queue}". Start one: ${start}`;
+    return `no live worker serves queue "${queue}". Start one: ${start}`;
   }
   return (
-    `no living worker of the queue "${queue}" knows the task "${kindOf(name)}". ` +
-    "List it in createApp({ tasks }), or export it from the worker's --app module"
+    `no live worker on queue "${queue}" knows the task "${kindOf(name)}". List it in ` +
+    "createApp({ tasks }), or export it from the worker's --app module"
   );
 }

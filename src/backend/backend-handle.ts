@@ -97,7 +97,7 @@ export class BackendHandle implements TaskHandle {
     if (ms === undefined) return this.#settled(signal);
     const { clock } = this.#backend;
     const late = () =>
-      `Task ${this.id} had not ended after ${ms} ms; it goes on, only the wait has ended.`;
+      `Timed out after ${ms} ms waiting for task ${this.id}. The task itself continues.`;
     using limit = limitWait({ clock, ms, signal, late });
     return await this.#settled(limit.signal);
   }
@@ -170,6 +170,9 @@ function settlementOf({ state, result, error }: StateRecord): Settlement {
     case "expired":
       return { state };
     default:
-      return { state: "failed", error: error ?? { name: "Error", message: "No reason is known." } };
+      return {
+        state: "failed",
+        error: error ?? { name: "Error", message: "No error was recorded." },
+      };
   }
 }

@@ -216,8 +216,8 @@ export class Backend {
   handle(receipt: HandleFacts): BackendHandle {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
-        `backend.handle takes what broker.enqueue returned; got ${shown(receipt)}. For the handle ` +
-          "of an id call app.handle(id).",
+        "backend.handle expects the receipt that broker.enqueue returned; got " +
+          `${shown(receipt)}. To get a handle by id, call app.handle(id).`,
       );
     }
     const parts = {

@@ -291,6 +291,6 @@ function placeAfter({ cursor, untilMs }: ListRequest): Place {
   const [, ms, id = ""] = /^(\d{1,15})\/(.*)$/.exec(cursor) ?? [];
   if (ms !== undefined) return { ms: Number(ms), id };
   throw new InvalidOptionsError(
-    `cursor must be one that a listing with latest gave; got ${shown(cursor)}.`,
+    `cursor must come from a previous listing with latest; got ${shown(cursor)}.`,
   );
 }

@@ -104,7 +104,9 @@ export function requireFilter(filter: TaskFilter): TaskFilter {
   requireKnownKeys("filter", filter, FILTERS);
   const given = Object.entries(filter).filter(([, value]) => value !== undefined);
   if (given.length > 0) return Object.fromEntries(given);
-  throw new InvalidOptionsError(`Select tasks by ${FILTERS.join(", ")}; prefix: "" means all.`);
+  throw new InvalidOptionsError(
+    `filter needs at least one of ${FILTERS.join(", ")}. Use prefix: "" to select all tasks.`,
+  );
 }
 
 function isError(failure: TaskFailure | undefined, wanted: string): boolean {
@@ -124,7 +126,7 @@ function listOf<T>(
   if (given === undefined) return undefined;
   if (!Array.isArray(given)) return [requireOne(given)];
   if (given.length > 0) return given.map((each) => requireOne(each));
-  throw new InvalidOptionsError(`${option} must name at least one; leave it out to select all.`);
+  throw new InvalidOptionsError(`${option} must not be empty; omit it to select all.`);
 }
 
 /** Time of the last write about a task, by the writer's clock. */

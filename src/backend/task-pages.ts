@@ -262,6 +262,6 @@ function requireWithin(cursor: string, start: string, end: string): string {
 
 function wrongCursor(cursor: string): InvalidOptionsError {
   return new InvalidOptionsError(
-    `cursor must be one that this list gave; got ${cursor.slice(0, 60)}.`,
+    `cursor must come from a previous page of this list; got ${cursor.slice(0, 60)}.`,
   );
 }

@@ -29,5 +29,5 @@ export type ArrivesSo<In> = [Arrived<In>] extends [In] ? true : false;
 
 /** What the compiler says of a handler that wants an input which does not arrive so. */
 export interface InputMistake {
-  readonly "a Date in an input arrives as text: let run take a string, or give a schema such as z.coerce.date()": never;
+  readonly "a Date in the input arrives as a string: type it as string in run, or use a schema such as z.coerce.date()": never;
 }

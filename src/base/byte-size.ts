@@ -40,7 +40,7 @@ function parseSize(text: string): number | undefined {
 function adviceFor(text: string): string {
   const [, number, prefix] = AMBIGUOUS.exec(text) ?? [];
   if (prefix === undefined) return "";
-  return ` That unit can count in steps of 1000 or 1024: write "${number}${unitOf(prefix)}".`;
+  return ` That unit is ambiguous (1000 or 1024): write "${number}${unitOf(prefix)}".`;
 }
 
 function unitOf(prefix: string): keyof typeof UNIT_BYTES {

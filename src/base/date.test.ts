@@ -10,9 +10,7 @@ test("date: an instant is read in its own zone", () => {
 test.each(["2030-02-31T09:00Z", "2030-02-29T00:00+14:00", "2030-04-31T09:00:00.5-01:00"])(
   "date: %s is on a day that does not exist, and is refused",
   (text) => {
-    expect(() => instantMs("at", text)).toThrow(
-      `at is on a day that does not exist; got "${text}"`,
-    );
+    expect(() => instantMs("at", text)).toThrow(`at is not a valid calendar date; got "${text}"`);
   },
 );
 
@@ -30,8 +28,8 @@ test.each([
 test.each([
   ["2030-01-31", 'Add a time and a zone, as in "2030-01-31T00:00Z".'],
   ["2030-01-31 09:00", "Add a zone"],
-  ["2030-01-31 09:00 CST", "with a zone"],
-  ["2030-01-31 09:00 PM", "with a zone"],
+  ["2030-01-31 09:00 CST", "with a time zone"],
+  ["2030-01-31 09:00 PM", "with a time zone"],
   ["2030-01-31 25:00Z", "ISO 8601"],
   ["01/02/2030 09:00Z", "ISO 8601"],
 ])("date: %j is no single instant, and is refused", (text, advice) => {

@@ -27,8 +27,8 @@ export function instantMs(option: string, given: Instant): number {
   const ms = given instanceof Date ? given.getTime() : parseInstant(text);
   if (!(ms >= 0 && ms <= INSTANT_MS_MAX)) {
     throw new InvalidOptionsError(
-      `${option} must be a Date or text in ISO 8601 with a zone, such as "2030-01-31T09:00:00Z", ` +
-        `from 1970 to 2286; got ${shown(given)}.${adviceFor(text)}`,
+      `${option} must be a Date or an ISO 8601 string with a time zone, such as ` +
+        `"2030-01-31T09:00:00Z", from 1970 to 2286; got ${shown(given)}.${adviceFor(text)}`,
     );
   }
   if (text !== "") requireDay(option, text);
@@ -58,5 +58,5 @@ function adviceFor(text: string): string {
 function requireDay(option: string, text: string): void {
   const day = text.slice(0, 10);
   if (new Date(`${day}T00:00:00Z`).toISOString().startsWith(day)) return;
-  throw new InvalidOptionsError(`${option} is on a day that does not exist; got ${shown(text)}.`);
+  throw new InvalidOptionsError(`${option} is not a valid calendar date; got ${shown(text)}.`);
 }

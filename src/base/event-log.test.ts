@@ -34,7 +34,7 @@ test("event log: a failed attempt is logged with its error, stack and cause", ()
   publish("etask:task:finished", { ...FINISHED, state: "failed", failure: FAILURE });
   expect(said.map((text) => text.split("  ")[0])).toEqual([
     "info attempt finished",
-    "warn attempt failed, the task will be tried again",
+    "warn attempt failed, the task will be retried",
     "error task failed",
   ]);
   const [first, ...places] = said[2]?.split("\n") ?? [];
@@ -51,10 +51,12 @@ test("event log: a failed attempt is logged with its error, stack and cause", ()
 test("event log: details that the message contains are not repeated", () => {
   const { said, logger } = noteLog("warn");
   const stop = logEvents(logger);
-  const why = "no worker runs on this store. Start one: npx etask worker";
+  const why = "no worker is running on this store. Start one: npx etask worker";
   publish("etask:task:unattended", { id: "t1", name: "mail", queue: "q", why });
   stop();
-  expect(said).toEqual([`warn nobody works on the task yet: ${why}  id=t1 name=mail queue=q`]);
+  expect(said).toEqual([
+    `warn no worker has started the task yet: ${why}  id=t1 name=mail queue=q`,
+  ]);
 });
 
 test("event log: advised commands can be copied unchanged", () => {
@@ -64,8 +66,8 @@ test("event log: advised commands can be copied unchanged", () => {
   publish("etask:limit:superseded", { ...numbers, kindInForce: "starts" });
   publish("etask:limit:superseded", { ...numbers, kindInForce: "running" });
   stop();
-  expect(said[0]).toContain("to go back: etask limits set stripe --starts 50/1m  ");
-  expect(said[1]).toContain("to go back: etask limits remove stripe, and start again  ");
+  expect(said[0]).toContain("to restore it: etask limits set stripe --starts 50/1m  ");
+  expect(said[1]).toContain("to restore it: etask limits remove stripe, then restart  ");
 });
 
 test("event log: a store that was replaced is reported once", async () => {
@@ -128,7 +130,7 @@ test("event log: a logger that has log() for info, as that of Nest, gets it ther
   stop();
   expect(said.map((text) => text.split("  ")[0])).toEqual([
     "log attempt finished",
-    "warn attempt failed, the task will be tried again",
+    "warn attempt failed, the task will be retried",
   ]);
   const both = noteLog("log", "info");
   const stopBoth = logEvents(both.logger);

@@ -32,155 +32,165 @@ type Said = readonly [LogLevel, string];
 
 const FINISHED: Readonly<Record<string, Said>> = {
   failed: ["error", "task failed"],
-  retry: ["warn", "attempt failed, the task will be tried again"],
+  retry: ["warn", "attempt failed, the task will be retried"],
 };
 
 const SAID: {
   readonly [Name in keyof Events]: Said | ((event: Events[Name]) => Said) | undefined;
 } = {
   // Most releases have some, and none harms a task: `etask doctor` tells what to do about them.
-  "etask:store:hazard": ["info", "the store's server has a known hazard"],
-  "etask:store:away": ["warn", "the store does not answer; work goes on when it does"],
-  "etask:store:back": ["warn", "the store answers again"],
+  "etask:store:hazard": ["info", "the store's server has a known issue"],
+  "etask:store:away": ["warn", "the store is unavailable; work resumes when it is back"],
+  "etask:store:back": ["warn", "the store is available again"],
   "etask:store:reconnecting": ({ alone }) => [
     // If no server answers at all, "away" has reported it already.
     alone ? "debug" : "warn",
-    "connecting to another server of the store",
+    "connecting to another store server",
   ],
-  "etask:store:resolving": ["warn", "an answer was lost, sending the write again"],
-  "etask:record:malformed": ["warn", "met a record that is damaged or not ours"],
-  "etask:watch:relisted": ["info", "history was lost, listed again"],
+  "etask:store:resolving": ["warn", "no response to a write, sending it again"],
+  "etask:record:malformed": ["warn", "found a corrupt or foreign record"],
+  "etask:watch:relisted": ["info", "watch history was lost, listed the keys again"],
   "etask:worker:started": ["info", "worker started"],
   "etask:worker:no-init": [
     "warn",
-    "the worker is process 1, so what its programs leave behind stays as zombies; start the " +
-      "container with an init process, as by docker run --init",
+    "the worker is PID 1, so orphaned child processes become zombies; start the container " +
+      "with an init process: docker run --init",
   ],
   "etask:worker:lease-lost": ["error", "the worker lost its lease, registering again"],
-  "etask:worker:refused": ["error", "the worker ended, because its store cannot be used any more"],
+  "etask:worker:refused": ["error", "the worker stopped because its store is no longer usable"],
   "etask:worker:queue-left": ({ queue, queues }) => [
     "warn",
-    `no worker takes from the queue "${queue}", whose tasks this one knows; let it: ` +
+    `this worker knows tasks of queue "${queue}", but no worker serves that queue; add it: ` +
       `--queue ${queues.join(" ")}, or createWorker({ queues: ${JSON.stringify(queues)} })`,
   ],
   // Whoever pressed Ctrl-C looks at the terminal and wants to know what keeps the process.
   "etask:worker:stopping": ({ signal, running }) => [
     signal === "SIGINT" && running > 0 ? "warn" : "info",
-    "stopping; a second signal ends at once",
+    "stopping; send the signal again to exit immediately",
   ],
   "etask:worker:stopped": ["info", "worker stopped"],
   // Changes often on a busy host, and matters to nobody without idle tasks.
-  "etask:worker:room": ["debug", "room for idle tasks changed"],
+  "etask:worker:room": ["debug", "capacity for idle tasks changed"],
   "etask:worker:resized": ["info", "the number of slots changed"],
   "etask:task:enqueued": ["debug", "task enqueued"],
   // Too frequent for a log; these events are for metrics.
   "etask:store:called": undefined,
   "etask:task:taken": ["debug", "task taken"],
   "etask:task:finished": ({ state }) => FINISHED[state] ?? ["info", "attempt finished"],
-  "etask:task:unattended": ({ why }) => ["warn", `nobody works on the task yet: ${why}`],
+  "etask:task:unattended": ({ why }) => ["warn", `no worker has started the task yet: ${why}`],
   "etask:task:stray": ({ tasks }) => {
     const named = tasks.map(({ id, name }) => `${id} (${name})`);
     const source = named.length === 1 ? "task" : "one of the tasks";
-    const where = `${source} ${firstFew(named, 10)}, or from what it shares with others`;
-    return ["error", `an error that nobody handles came from ${where}; is an await missing?`];
+    const where = `${source} ${firstFew(named, 10)}, or from code shared with other tasks`;
+    return ["error", `an unhandled error came from ${where}; is an await missing?`];
   },
-  "etask:task:stale": ["warn", "a write of an attempt that lost its task was refused"],
-  "etask:task:rescued": ["warn", "put back the task of a worker that vanished"],
+  "etask:task:stale": ["warn", "rejected a write from an attempt that no longer holds its task"],
+  "etask:task:rescued": ["warn", "recovered a task from a lost worker"],
   // Another worker may know it; "unattended" reports tasks that none knows.
-  "etask:task:kind-unknown": ["debug", "a task of a kind that this worker does not know waits"],
+  "etask:task:kind-unknown": ["debug", "a waiting task has a type that this worker does not know"],
   "etask:task:several-apps": [
     "warn",
-    "the task is in open apps of different stores, and delay() goes to the app opened last; " +
-      "app.enqueue(name, input) says which one is meant",
+    "the task is registered in open apps with different stores, and delay() uses the app " +
+      "opened last; call app.enqueue(name, input) to choose the app",
   ],
   // Where modules are loaded again after each change, this is what people want.
   "etask:task:defined-again": [
     process.env.NODE_ENV === "development" ? "info" : "warn",
-    "a task was defined twice in this process, and the open app uses the new definition; load its " +
-      "module once, or give one of the two another name",
+    "a task was defined twice in this process, and the open app uses the new definition; " +
+      "load its module only once, or rename one of the two",
   ],
   "etask:task:never-retried": [
     "warn",
-    "a task has a retry policy without attempts, so it is never retried: set retry.attempts, too",
+    "a task has a retry policy without attempts, so it is never retried: set retry.attempts",
   ],
-  "etask:beat:elected": ["info", "this process leads the Beat"],
-  "etask:beat:resigned": ["info", "this process leads the Beat no longer"],
+  "etask:beat:elected": ["info", "this process is now the Beat leader"],
+  "etask:beat:resigned": ["info", "this process is no longer the Beat leader"],
   "etask:beat:clock-ahead": ({ aheadMs }) => [
     "error",
-    `the clock of this host seems to be ahead by ${ageText(aheadMs)}, so its Beat does not ` +
-      "lead for a minute; let the host keep its time by NTP",
+    `this host's clock seems to be ahead by ${ageText(aheadMs)}, so its Beat will not lead ` +
+      "for a minute; synchronize the clock with NTP",
   ],
   "etask:beat:compacted": ["debug", "old history was compacted"],
   "etask:beat:compaction-denied": ({ overdue }) =>
     overdue
       ? [
           "warn",
-          "nobody compacts the store, so it fills up: turn on etcd's own compaction, or give the " +
-            "Beat a user with the role root",
+          "the store is not being compacted and will fill up: enable etcd's auto-compaction, or " +
+            "give the Beat a user with the root role",
         ]
       : [
           "info",
-          "the user in the store URL may not compact, so etcd has to do it by itself " +
+          "the user in the store URL is not allowed to compact, so etcd needs auto-compaction " +
             "(--auto-compaction-retention=5m)",
         ],
-  "etask:store:space": ["warn", "the store's space changed what is accepted"],
+  "etask:store:space": [
+    "warn",
+    "the store started or stopped accepting new tasks because its free space changed",
+  ],
   "etask:queue:changed": ["info", "a queue's settings changed"],
-  "etask:task:zombie": ["warn", "a handler goes on although its attempt is over"],
-  "etask:task:woken-late": ["warn", "a task was still asleep although what it waits for had come"],
+  "etask:task:zombie": ["warn", "a handler is still running after its attempt ended"],
+  "etask:task:woken-late": [
+    "warn",
+    "a task was woken late: what it was waiting for had already happened",
+  ],
   "etask:task:step-passed-by": ({ step, instead }) => [
     "warn",
-    `the finished step ${step} is no longer requested, and ${instead} is in its place: if it ` +
-      "was renamed, it is done twice; give it back its name",
+    `the finished step ${step} is no longer requested, and ${instead} took its place: a ` +
+      "renamed step runs twice, so restore its old name",
   ],
-  "etask:task:step-retry": ["warn", "a step failed and will be tried again"],
+  "etask:task:step-retry": ["warn", "a step failed and will be retried"],
   "etask:task:loser-continues": [
     "warn",
-    "a loser of ctx.race([…]) continues until the handler ends; to stop it, name the branches: " +
-      "ctx.race({ one: () => …, other: () => … })",
+    "a losing branch of ctx.race([…]) continues until the handler ends; to stop it, name " +
+      "the branches: ctx.race({ one: () => …, other: () => … })",
   ],
-  "etask:task:overdue": ["warn", "a task was ended because its time was over"],
-  "etask:runner:started": ["debug", "a runner of isolated tasks started"],
-  "etask:runner:ended": ["debug", "a runner of isolated tasks ended"],
-  "etask:schedule:ticked": ["debug", "a schedule made a task"],
-  "etask:schedule:skipped": ["info", "a schedule's tick made no task"],
+  "etask:task:overdue": ["warn", "a task was ended because it missed a deadline"],
+  "etask:runner:started": ["debug", "a runner for isolated tasks started"],
+  "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],
+  "etask:schedule:ticked": ["debug", "a schedule enqueued a task"],
+  "etask:schedule:skipped": ["info", "a schedule skipped a run"],
   "etask:limit:superseded": ({ limit, kind, declared, kindInForce }) => [
     "warn",
-    `a limit's number in code was replaced before and stays so; to go back: ${
+    `a limit's value in the code is overridden by a later change; to restore it: ${
       kind === kindInForce
         ? `etask limits set ${limit} --${kind} ${declared}`
-        : `etask limits remove ${limit}, and start again`
+        : `etask limits remove ${limit}, then restart`
     }`,
   ],
   "etask:limit:kind-changed": [
     "warn",
-    "a limit counts something else from now on; if that is not this deploy's doing, two apps use one " +
-      'name: give one of them another by "across"',
+    "a limit changed its type; if this deploy did not change it, two apps share the " +
+      `limit's name: rename one with "across"`,
   ],
   "etask:schedule:dropped": ({ schedule }) => [
     "warn",
-    "a schedule goes on although the code no longer declares it; if it was renamed or removed there: " +
-      `etask schedules remove ${schedule}`,
+    "a schedule was removed from the code but is still running; if it was renamed or is " +
+      `obsolete, run: etask schedules remove ${schedule}`,
   ],
   "etask:schedule:not-stored": ({ retrying }) => [
     "error",
     `the app could not be opened to store its schedules; ${
-      retrying ? "trying again until it can" : "fix the error, and start the program again"
+      retrying ? "retrying until it opens" : "fix the error and restart the program"
     }`,
   ],
   "etask:schedule:superseded": [
     "warn",
-    "a declared schedule was ignored, because a later one replaced it; to go back, raise its version",
+    "a declared schedule was ignored because a higher version is stored; to apply it, " +
+      "raise its version",
   ],
-  "etask:schedule:zone-unclear": ["warn", "a schedule's time zone is unclear: write its full name"],
+  "etask:schedule:zone-unclear": [
+    "warn",
+    "a schedule's time zone is ambiguous: use its full IANA name",
+  ],
   "etask:agent:registered": ["info", "agent registered"],
   "etask:agent:lease-lost": ["warn", "the agent lost its lease, registering again"],
-  "etask:agent:replaced": ["error", "another agent has this one's name, and its tasks"],
+  "etask:agent:replaced": ["error", "another agent took over this agent's name and its tasks"],
   "etask:agent:stopped": ["info", "agent stopped"],
   "etask:dashboard:acted": ({ user = "somebody", action, count }) => [
     "info",
-    `${user} did "${action}" to ${count} through the dashboard`,
+    `${user} ran "${action}" on ${count} from the dashboard`,
   ],
-  "etask:loop:failed": ["error", "a loop failed and goes on"],
+  "etask:loop:failed": ["error", "a background loop failed and will continue"],
 };
 
 const PLACES_MAX = 4;

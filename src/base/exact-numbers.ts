@@ -12,8 +12,8 @@ export function requireExactNumbers(what: string, json: string): void {
     // JavaScript prints this number with the same digits, so it is read back unchanged.
     if (String(Number(digits)) === digits) return digits;
     throw new InvalidOptionsError(
-      `${what} has a number that would be changed at ${lineAndColumn(json, offset)}: ` +
-        `${digits.slice(0, 40)} is beyond what JavaScript can hold; write it as text: ` +
+      `${what} has a number that would lose precision at ${lineAndColumn(json, offset)}: ` +
+        `JavaScript cannot represent ${digits.slice(0, 40)} exactly. Pass it as a string: ` +
         `"${digits.slice(0, 40)}".`,
     );
   });

@@ -62,7 +62,7 @@ function rejectProto(record: unknown): void {
   for (let value = left.pop(); value !== undefined; value = left.pop()) {
     if (value === null || typeof value !== "object") continue;
     if (Object.hasOwn(value, "__proto__")) {
-      throw new RecordMalformedError('The record has a member named "__proto__".');
+      throw new RecordMalformedError('The record has a field named "__proto__".');
     }
     for (const member of Object.values(value)) left.push(member);
   }

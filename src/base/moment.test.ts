@@ -14,10 +14,10 @@ test.each([
 });
 
 test.each([
-  ["2026-02-30", "since is on a day that does not exist"],
+  ["2026-02-30", "since is not a valid calendar date"],
   ["2026-12-25 09:00", "Add a zone"],
-  ["01/02/2026", "since must be how long ago"],
-  ["", "since must be how long ago"],
+  ["01/02/2026", "since must be a duration before now"],
+  ["", "since must be a duration before now"],
 ])("moment: %j is refused with the reason", (given, reason) => {
   expect(() => momentMs("since", given, NOW)).toThrow(reason);
 });

@@ -19,8 +19,8 @@ export function momentMs(option: string, given: Instant | Duration, now: number)
     return now - durationMs(option, text ? text.replace(/\sago$/i, "") : given, 0, TEN_YEARS_MS);
   } catch {
     throw new InvalidOptionsError(
-      `${option} must be how long ago, such as "10m" or "2h", a day in UTC, such as "2030-01-31", ` +
-        `or a time with a zone, such as "2030-01-31T09:00Z"; got ${shown(given)}.`,
+      `${option} must be a duration before now, such as "10m" or "2h", a UTC date, such as ` +
+        `"2030-01-31", or a time with a zone, such as "2030-01-31T09:00Z"; got ${shown(given)}.`,
     );
   }
 }

@@ -50,7 +50,7 @@ export function requireText(option: string, value: unknown, lengthMax: number): 
   if (typeof value === "string" && value.length >= 1 && value.length <= lengthMax) return value;
   const got = typeof value === "string" ? `${value.length} characters` : shown(value);
   throw new InvalidOptionsError(
-    `${option} must be a text of 1 to ${lengthMax} characters; got ${got}.`,
+    `${option} must be a string of 1 to ${lengthMax} characters; got ${got}.`,
   );
 }
 

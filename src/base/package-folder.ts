@@ -68,10 +68,10 @@ function installed(): URL {
     const found = place === undefined ? undefined : installedFor(place);
     if (found === undefined) continue;
     if (found.version === VERSION) return new URL("dist/", found.manifest);
-    const versions = `version ${found.version} is installed there, and ${VERSION} in the bundle`;
-    throw bundled(`needs the installed package, too, but ${versions}.`);
+    const versions = `version ${found.version} is installed and the bundle has ${VERSION}`;
+    throw bundled(`also needs the installed package, but ${versions}.`);
   }
-  throw bundled("needs the installed package, too, which is not there.");
+  throw bundled("also needs the installed package, which was not found.");
 }
 
 /** The package that an import from a module at `place` would find. */
@@ -91,7 +91,7 @@ function installedFor(place: string): { manifest: URL; version: string } | undef
  */
 export function unloadable(error: unknown): unknown {
   if (error instanceof EtaskError || besideThis() !== undefined) return error;
-  return bundled(`cannot load a library there: ${String(error)}.`, error);
+  return bundled(`cannot load a library from it: ${String(error)}.`, error);
 }
 
 function bundled(what: string, cause?: unknown): PackageBundledError {

@@ -99,9 +99,12 @@ test.each([
   [{ toJSON: () => undefined }, "input cannot be stored as JSON: it is undefined"],
   [{ id: 1n }, "input.id cannot be stored as JSON: it is a BigInt; pass it as a string"],
   [[() => 1], "input[0] cannot be stored as JSON: it is a function"],
-  [new Map(), "input cannot be stored as JSON: it is a value of type Map; pass Object.fromEntries"],
-  [new Set(), "input cannot be stored as JSON: it is a value of type Set; pass a list"],
-  [{ a: new Uint8Array(2) }, "it is a value of type Uint8Array; pass it as base64 text"],
+  [
+    new Map(),
+    "input cannot be stored as JSON: it is a value of type Map; convert it with Object.fromEntries",
+  ],
+  [new Set(), "input cannot be stored as JSON: it is a value of type Set; pass an array"],
+  [{ a: new Uint8Array(2) }, "it is a value of type Uint8Array; pass it as a base64 string"],
   [{ toJSON: () => Symbol("x") }, "input cannot be stored as JSON: it is a symbol"],
   [JSON.parse('{"__proto__": 1}'), "input.__proto__ cannot be stored as JSON"],
 ])("payload: %o is refused by its path", (value, message) => {
@@ -113,7 +116,7 @@ test("payload: the same object may appear twice, but not within itself", () => {
   taken([shared, shared]);
   const cycle: { self?: unknown } = {};
   cycle.self = [cycle];
-  expect(() => taken({ of: cycle })).toThrow(/^input\.of\.self\[0\] .*a cycle/);
+  expect(() => taken({ of: cycle })).toThrow(/^input\.of\.self\[0\] .*a circular reference/);
 });
 
 test("payload: nesting is bounded", () => {
@@ -135,7 +138,7 @@ test("payload: a value that is far too large is refused before it is read comple
     },
   };
   const rows = Array.from({ length: 100_000 }, () => row);
-  expect(() => taken({ rows })).toThrow(tooLarge(/^The input has more than 1048576 bytes/));
+  expect(() => taken({ rows })).toThrow(tooLarge(/^The input is more than 1048576 bytes/));
   expect(read).toBeLessThan(11_000);
   expect(() => taken(new Array(2 ** 32 - 1))).toThrow(tooLarge(/more than/));
   expect(() => taken(Buffer.alloc(50_000_000))).toThrow(tooLarge(/more than/));

@@ -75,7 +75,7 @@ function tooLarge(rules: PayloadRules, bytes: string): PayloadTooLargeError {
   const whose = of === undefined ? "" : ` of ${of}`;
   const or = setting === undefined ? "" : `, or raise ${setting}`;
   return new PayloadTooLargeError(
-    `The ${what}${at}${whose} has ${bytes} bytes as JSON; at most ${bytesMax} are allowed. ` +
+    `The ${what}${at}${whose} is ${bytes} bytes as JSON; at most ${bytesMax} are allowed. ` +
       `Store it elsewhere and pass a reference${or}.`,
   );
 }
@@ -163,7 +163,7 @@ class Copier {
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
       this.#members.push(key);
-      if (key === "__proto__") throw this.notJson("a member of that name", "rename it");
+      if (key === "__proto__") throw this.notJson("a field with a reserved name", "rename it");
       const member = this.copy(value[key]);
       if (member !== undefined) {
         this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);
@@ -192,7 +192,7 @@ class Copier {
       return this.notJson("too deeply nested", `at most ${JSON_DEPTH_MAX} levels are allowed`);
     }
     this.#members.length = again;
-    return this.notJson("a cycle", "an object must not contain itself");
+    return this.notJson("a circular reference", "an object must not contain itself");
   }
 
   #count(atLeast: number, atMost: number): void {
@@ -226,10 +226,10 @@ export function isPlain(value: object): boolean {
 }
 
 function adviceFor(value: object): string {
-  if (value instanceof Map) return "pass Object.fromEntries(…) of it";
-  if (value instanceof Set) return "pass a list";
-  if ("toArray" in value) return "pass the list that its toArray() resolves to";
-  return ArrayBuffer.isView(value) ? "pass it as base64 text" : "pass a plain object";
+  if (value instanceof Map) return "convert it with Object.fromEntries(…)";
+  if (value instanceof Set) return "pass an array";
+  if ("toArray" in value) return "pass the array that its toArray() resolves to";
+  return ArrayBuffer.isView(value) ? "pass it as a base64 string" : "pass a plain object";
 }
 
 function memberPath(member: string | number): string {

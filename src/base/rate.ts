@@ -28,15 +28,15 @@ export function parseRate(option: string, given: unknown, bounds: RateBounds): R
   const [, count, rest] = PATTERN.exec(typeof given === "string" ? given.trim() : "") ?? [];
   if (count === undefined || rest === undefined) {
     throw new InvalidOptionsError(
-      `${option} must be a number and a time, such as "100/1m" or "10/1s"; got ${shown(given)}.`,
+      `${option} must be a count per duration, such as "100/1m" or "10/1s"; got ${shown(given)}.`,
     );
   }
-  const number = `The number of ${option}`;
+  const number = `The count of ${option}`;
   const per = rest.trim();
   const period = /^[a-z]+$/i.test(per) ? `1${per}` : per;
   return {
     count: requireInteger(number, wholeNumber(number, count), 1, bounds.countMax),
-    perMs: durationMs(`The time of ${option}`, period, bounds.perMsMin, bounds.perMsMax),
+    perMs: durationMs(`The period of ${option}`, period, bounds.perMsMin, bounds.perMsMax),
   };
 }
 

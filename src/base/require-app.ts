@@ -10,10 +10,12 @@ import { shown } from "./options.ts";
 export function requireApp(what: string, app: unknown): void {
   if (typeof Object(app).registry?.find === "function") return;
   if (isPromise(app)) {
-    throw new InvalidOptionsError(`Give ${what} the open app: await what createApp returns.`);
+    throw new InvalidOptionsError(
+      `${what} needs an open app, not a promise: await createApp() first.`,
+    );
   }
   throw new InvalidOptionsError(
-    `Give ${what} the app first, which createApp returns; got ${shown(app)}.`,
+    `${what} needs the app from createApp() as its first argument; got ${shown(app)}.`,
   );
 }
 

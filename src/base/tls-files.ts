@@ -72,7 +72,7 @@ function readMaterial(
   try {
     createSecureContext(material);
   } catch (error) {
-    throw new InvalidOptionsError(`The files of tls do not fit together: ${messageOf(error)}.`, {
+    throw new InvalidOptionsError(`The tls files do not match: ${messageOf(error)}.`, {
       cause: error,
     });
   }
@@ -86,7 +86,7 @@ function readAuthorities(option: string, file: string): Buffer {
     new X509Certificate(pem);
     return pem;
   } catch (error) {
-    throw new InvalidOptionsError(`${option} holds no certificate in PEM: ${file}.`, {
+    throw new InvalidOptionsError(`${option} contains no PEM certificate: ${file}.`, {
       cause: error,
     });
   }

@@ -122,5 +122,5 @@ function decodeCompaction(bytes: Uint8Array): CompactionRecord {
   if (known && typeof at === "number" && Number.isSafeInteger(revision) && Number(revision) > 0) {
     return { revision: Number(revision), at, by };
   }
-  throw new RecordMalformedError("The record does not say who compacts.");
+  throw new RecordMalformedError("The compaction record is malformed.");
 }

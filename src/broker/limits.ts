@@ -194,22 +194,22 @@ function requireName(limit: string): string {
 
 function notFound(limit: string): LimitNotFoundError {
   return new LimitNotFoundError(
-    `There is no limit ${limit}. An app stores its limits when it opens; etask limits list shows ` +
-      "those that there are.",
+    `There is no limit ${limit}. An app stores its limits when it opens. To see them, run: ` +
+      "etask limits list",
   );
 }
 
 function requireKeyed(limit: string, key: string, { keyed }: LimitSettings): void {
   if (keyed) return;
   throw new InvalidOptionsError(
-    `The limit ${limit} counts all tasks together, so it has no key ${keyText(key)}; leave key out.`,
+    `The limit ${limit} counts all tasks together, so it has no key ${keyText(key)}; omit key.`,
   );
 }
 
 function bounded<T>(members: Readonly<Record<string, T>>): Readonly<Record<string, T>> {
   if (Object.keys(members).length <= KEYS_MAX) return members;
   throw new InvalidOptionsError(
-    `At most ${KEYS_MAX} keys of a limit may have a number or a pause of their own. ` +
-      "Nothing was changed.",
+    `At most ${KEYS_MAX} keys of a limit can have their own value or pause. Nothing was ` +
+      "changed.",
   );
 }

@@ -140,8 +140,8 @@ export async function drainNode(
     options.wait === undefined ? undefined : durationMs("wait", options.wait, 0, WAIT_MS_MAX);
   if (!(await requireNode(store, name)).recordsCalls) {
     throw new InvalidOptionsError(
-      `Agent ${name} cannot be drained: its etask is too old, or its role in the store lacks the ` +
-        "keys for that. Upgrade it, or stop it instead.",
+      `Agent ${name} cannot be drained: its etask version is too old, or its store role ` +
+        "lacks access to the required keys. Upgrade it, or stop it instead.",
     );
   }
   const key = drainKey(name);
@@ -155,7 +155,7 @@ export async function drainNode(
     !(await untilAgent(store, clock, name, waitMs, ({ drained }) => drained))
   ) {
     throw new WaitTimeoutError(
-      `Node ${name} still has calls after ${waitMs} ms; it stays drained.`,
+      `Node ${name} still has running calls after ${waitMs} ms; it stays drained.`,
     );
   }
   return result?.applied === true;
@@ -190,7 +190,7 @@ export async function forgetNode(store: Store, name: string): Promise<void> {
   const writes = [nodeKey(name), awayKey(name), drainKey(name)].map(del);
   const [result] = await store.commit([{ guards: [keyAbsent(agentKey(name))], writes }]);
   if (result?.applied) return;
-  throw new InvalidOptionsError(`Node ${name} has a live agent. Stop that first.`);
+  throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
 }
 
 async function requireNode(store: Store, name: string): Promise<NodeView> {
@@ -199,6 +199,8 @@ async function requireNode(store: Store, name: string): Promise<NodeView> {
   const node = nodes.find((each) => each.name === name);
   if (node) return node;
   const known =
-    nodes.length === 0 ? "none has" : `${firstFew(nodes.map((each) => each.name))} have`;
+    nodes.length === 0
+      ? "there are no agents"
+      : `known agents: ${firstFew(nodes.map((each) => each.name))}`;
   throw new InvalidOptionsError(`No agent named ${name} has registered; ${known}.`);
 }

@@ -134,7 +134,7 @@ export class Queues {
     const ms = waitMs(timeout);
     signal?.throwIfAborted();
     const change = await this.pause(queue, pause);
-    const late = () => `Tasks of queue ${queue} still ran after ${ms} ms; it stays paused.`;
+    const late = () => `Queue ${queue} still had running tasks after ${ms} ms; it stays paused.`;
     using limit = limitWait({ clock: this.#world.clock, ms, signal, late });
     await untilDrained(this.#store, this.#world, queue, limit.signal);
     return change;
@@ -205,7 +205,7 @@ export class Queues {
       const read = await readQueueSettings(this.#store, queue);
       const now = read.record.paused
         ? "it has been paused"
-        : "it has been open, with these settings,";
+        : "it has been active, with its current settings,";
       requireUnchanged(seen, `Queue ${queue}`, read.revision, now);
       const next = change(read.record);
       if (JSON.stringify(next) === JSON.stringify(read.record)) {

@@ -92,7 +92,8 @@ export function checkRetryMany(options: RetryManyOptions, now: number): void {
   resolveFilter(options, now);
   if (options.change?.ifRevision === undefined) return;
   throw new InvalidOptionsError(
-    "ifRevision goes with one task; what is no longer failed is skipped.",
+    "ifRevision applies to a single task only. Omit it: tasks that are no longer failed " +
+      "are skipped.",
   );
 }
 
@@ -145,7 +146,7 @@ async function beginningOf(
   const isOurs = key === "" || inRange(range, key);
   if (begin !== undefined && isOurs) return { begin: Number(begin), key };
   throw new InvalidOptionsError(
-    `cursor must be one that a call with the same filter gave; got ${shown(cursor)}.`,
+    `cursor must come from a previous call with the same filter; got ${shown(cursor)}.`,
   );
 }
 

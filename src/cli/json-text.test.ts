@@ -54,7 +54,7 @@ test("JSON: a large number that comes out as it was typed is one", () => {
 test("JSON: a number that would be rounded is refused with its place, and what to write", () => {
   const text = '{\n  "text": "3544790567247868102",\n  "account": 3544790567247868102\n}';
   expect(() => parseJson("--input", text)).toThrow(
-    "--input has a number that would be changed at line 3, column 14: 3544790567247868102 is " +
-      'beyond what JavaScript can hold; write it as text: "3544790567247868102".',
+    "--input has a number that would lose precision at line 3, column 14: JavaScript cannot " +
+      'represent 3544790567247868102 exactly. Pass it as a string: "3544790567247868102".',
   );
 });

@@ -214,8 +214,8 @@ export class DashboardClient {
     if (response.ok && isOurs) return response;
     const refused = (await response.json().catch(() => undefined)) as Refused | undefined;
     const message = response.ok
-      ? `${response.url} answered with a page instead of data. Is it a login? Then sign in again.`
-      : `The server answered with status ${response.status}.`;
+      ? `${response.url} returned a web page instead of data. If it is a login page, sign in again.`
+      : `The server responded with status ${response.status}.`;
     throw new DashboardError(response.status, refused ?? { code: "HTTP", message });
   }
 }

@@ -43,15 +43,15 @@ export function visitorOf(granted: Granted | false): Visitor {
   const known = Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
   if (known) return { rights: new Set(rights), user };
   const got = Array.isArray(rights)
-    ? `the unknown right ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
+    ? `the unknown permission ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
     : shown(granted);
   throw new InvalidOptionsError(
-    `authorize must return "all", a list of rights (${RIGHTS.join(", ")}), ` +
-      `{ rights, user }, false or a Response; got ${got}.`,
+    `authorize must return "all", a list of permissions (${RIGHTS.join(", ")}), { rights, ` +
+      `user }, false or a Response; got ${got}.`,
   );
 }
 
 /** @throws Forbidden unless the visitor has this permission. */
 export function requireRight({ rights }: Visitor, right: Right): void {
-  if (!rights.has(right)) throw new Forbidden(`You need the right "${right}" for this.`);
+  if (!rights.has(right)) throw new Forbidden(`You need the "${right}" permission for this.`);
 }

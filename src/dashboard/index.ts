@@ -78,8 +78,8 @@ export function createDashboard<Own = OwnRequest>(
   const { authorize, redact } = options;
   if (typeof authorize !== "function" && authorize !== "local") {
     throw new InvalidOptionsError(
-      "authorize must be a function that returns the permissions of a request, or " +
-        `"local", which grants everything to everybody at this machine; got ${shown(authorize)}.`,
+      'authorize must be a function that returns the permissions of a request, or "local", ' +
+        `which grants full access to everyone on this machine; got ${shown(authorize)}.`,
     );
   }
   if (redact !== undefined && typeof redact !== "function") {
@@ -111,10 +111,10 @@ function localRights(_request: Request, own: unknown): "all" | Response {
     Object(own).socket || Object(own).raw ? innerMessage(own as NodeRequest) : undefined;
   if (message && isLocal(message)) return "all";
   const why = message
-    ? "only people at the machine itself have access."
-    : "this server does not tell where a request comes from, so nobody has access. Give " +
-      "createDashboard a function, such as authorize: () => " +
-      '(process.env.NODE_ENV === "development" ? "all" : false).';
+    ? "only requests from this machine are allowed."
+    : "this server does not expose the client's address, so all requests are denied. Pass " +
+      "createDashboard a function, such as authorize: () => (process.env.NODE_ENV === " +
+      '"development" ? "all" : false).';
   const body = { code: "FORBIDDEN", message: `authorize is "local": ${why}` };
   return Response.json(body, { status: 403 });
 }

@@ -90,7 +90,8 @@ function webRequestOf(message: Message & Additions, parsed: unknown, signal: Abo
   if (method === "GET" || method === "HEAD") return new Request(new URL(target, address), init);
   if (message.readableDidRead && parsed === undefined) {
     throw new Error(
-      "The server has read the body already: pass it to dashboard.node as the third argument.",
+      "The server has already read the request body: pass it to dashboard.node as the third " +
+        "argument.",
     );
   }
   const body = message.readableDidRead

@@ -36,5 +36,5 @@ export function refusedWith(error: unknown): { readonly status: number; readonly
   if (isEtaskError(error)) {
     return refused(STATUSES[error.code] ?? 409, error.code, error.message);
   }
-  return refused(500, "INTERNAL", "Something went wrong in the server; its log says what.");
+  return refused(500, "INTERNAL", "Internal server error. See the server's log for details.");
 }

@@ -118,7 +118,7 @@ export class Responder {
 
   async #act(request: Request, visitor: Visitor): Promise<Acted> {
     requireOwnPage(request);
-    if (visitor.rights.size === 0) throw new Forbidden("You may not do anything here.");
+    if (visitor.rights.size === 0) throw new Forbidden("You have read-only access.");
     const given = await readAct(request);
     const deed = DEEDS[given.action];
     requireRight(visitor, deed.right);
@@ -153,7 +153,7 @@ function lookOf(name: string, query: URLSearchParams, visitor: Visitor): Look {
 
 const TOO_MANY = JSON.stringify({
   code: "TOO_MANY",
-  message: "Too many people follow this dashboard. Close some of its tabs, or reload later.",
+  message: "This dashboard has too many live connections. Close some of its tabs, or reload later.",
 });
 
 /** Other sites cannot set these headers, and browsers report the origin of a request. */
@@ -163,14 +163,14 @@ function requireOwnPage({ method, headers, url }: Request): void {
   const isOwn = site
     ? site === "same-origin" || site === "none"
     : sameHost(origin, url, headers) || hasOwnCookie(headers);
-  if (method !== "POST") throw new Forbidden("Changes are made by POST.");
+  if (method !== "POST") throw new Forbidden("Use POST to make changes.");
   if (!headers.get("content-type")?.startsWith("application/json") || !headers.has("x-etask")) {
-    throw new Forbidden("Send application/json, and the header X-Etask: 1.");
+    throw new Forbidden("Send the headers Content-Type: application/json and X-Etask: 1.");
   }
   if (isOwn) return;
   throw new Forbidden(
-    "Another site has sent this request. If it was this page, behind a proxy: allow its cookie, " +
-      "or let the proxy pass the Host header on.",
+    "Cross-site request refused. If the dashboard is behind a proxy, allow its cookie or " +
+      "make the proxy forward the Host header.",
   );
 }
 

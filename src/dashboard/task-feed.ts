@@ -89,7 +89,7 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
     const refusal = others.length === 0 && (await refusalOf(appOf, grant, clock));
     if (refusal) return refused(refusal);
     if (streams >= STREAMS_MAX) {
-      return refused({ status: 503, message: "Too many follow their tasks. Try again later." });
+      return refused({ status: 503, message: "Too many task streams are open. Try again later." });
     }
     streams += 1;
     const ended = () => {
@@ -137,7 +137,7 @@ async function refusalOf(
   }
   const app = await appOf();
   if (await app.tasks.get(grant.id)) return undefined;
-  return { status: 404, message: "The task is no longer there." };
+  return { status: 404, message: "The task no longer exists." };
 }
 
 /** One of several tasks in a stream: its states, and at the end why there are no more. */

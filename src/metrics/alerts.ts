@@ -38,18 +38,18 @@ export const ALERTS: readonly Alert[] = [
     when: `absent(${LEADING} == 1)`,
     lasting: "2m",
     severity: "critical",
-    summary: "No process that Prometheus sees leads the Beat.",
+    summary: "No process scraped by Prometheus is the Beat leader.",
     remedy:
-      "Delayed tasks, schedules and retries stand still, and there are no metrics of queues. Look at " +
-      "the processes, then start one: etask beat --http 0.0.0.0:9464",
+      "Delayed tasks, schedules and retries will not start, and queue metrics are missing. " +
+      "Check the processes, then start a Beat: etask beat --http 0.0.0.0:9464",
   },
   {
     name: "EtaskStoreAway",
     when: `sum(increase(${SLOW}_count{ok="false"}[2m])) > 5`,
     lasting: "1m",
     severity: "critical",
-    summary: "Calls of the store fail.",
-    remedy: "Nothing is lost, but nothing goes on. Look at the store: etask doctor",
+    summary: "Store calls are failing.",
+    remedy: "No data is lost, but tasks make no progress. Check the store: etask doctor",
   },
   {
     name: "EtaskQueueWithoutWorker",
@@ -58,7 +58,7 @@ export const ALERTS: readonly Alert[] = [
       `unless ${ofQueue("etask_queue_paused_seconds")} > 0`,
     lasting: "2m",
     severity: "critical",
-    summary: "Tasks wait in queue {{ $labels.queue }}, and no worker takes from it.",
+    summary: "Tasks are waiting in queue {{ $labels.queue }}, but no worker serves it.",
     remedy: "Start one: etask worker --app FILE --queue {{ $labels.queue }}",
   },
   {
@@ -69,7 +69,7 @@ export const ALERTS: readonly Alert[] = [
     lasting: "1m",
     severity: "critical",
     summary: "The store is nearly full; it refuses new tasks, or soon will.",
-    remedy: "See what fills it: etask doctor",
+    remedy: "See what uses the space: etask doctor",
   },
   {
     name: "EtaskQueueBehind",
@@ -79,33 +79,35 @@ export const ALERTS: readonly Alert[] = [
     lasting: "5m",
     severity: "warning",
     summary:
-      "The oldest task of queue {{ $labels.queue }} waits for {{ humanizeDuration $value }}.",
-    remedy: "Ask why: etask tasks list --queue {{ $labels.queue }}, then etask tasks why ID",
+      "The oldest task in queue {{ $labels.queue }} has been waiting for {{ humanizeDuration " +
+      "$value }}.",
+    remedy: "Find the cause: etask tasks list --queue {{ $labels.queue }}, then etask tasks why ID",
   },
   {
     name: "EtaskFailing",
     when: `${FAILED} > 10 and ${FAILED} / ${ENDED} > 0.05`,
     lasting: "5m",
     severity: "warning",
-    summary: "{{ $labels.task }} fails for good: {{ humanize $value }} tasks in 10 minutes.",
-    remedy: "Read why: etask tasks failed --name {{ $labels.task }}",
+    summary:
+      "{{ $labels.task }} is failing permanently: {{ humanize $value }} tasks in 10 minutes.",
+    remedy: "See the errors: etask tasks failed --name {{ $labels.task }}",
   },
   {
     name: "EtaskWorkersLost",
     when: `sum(${lately("etask_lease_lost_total")}) + sum(${lately("etask_tasks_rescued_total")}) > 0`,
     lasting: "0m",
     severity: "warning",
-    summary: "Workers or agents died or were cut off.",
+    summary: "Workers or agents died or lost their connection to the store.",
     remedy:
-      "Their tasks go on elsewhere. Look for processes that were killed, and at their memory.",
+      "Their tasks continue on other workers. Check for killed processes and their memory usage.",
   },
   {
     name: "EtaskStoreSlow",
     when: `histogram_quantile(0.95, sum by (le) (rate(${SLOW}_bucket{call="commit"}[5m]))) > 1`,
     lasting: "10m",
     severity: "warning",
-    summary: "One commit of twenty takes longer than {{ humanizeDuration $value }}.",
-    remedy: "Look at the disk and the network of the store: etask doctor",
+    summary: "The 95th percentile of commit latency is {{ humanizeDuration $value }}.",
+    remedy: "Check the store's disk and network: etask doctor",
   },
   {
     name: "EtaskPausedLong",
@@ -113,7 +115,7 @@ export const ALERTS: readonly Alert[] = [
     lasting: "0m",
     severity: "warning",
     summary: "Queue {{ $labels.queue }} has been paused for more than a day.",
-    remedy: "See by whom and why, and let it go on: etask queues resume {{ $labels.queue }}",
+    remedy: "Check who paused it and why, then resume it: etask queues resume {{ $labels.queue }}",
   },
 ];
 
@@ -129,7 +131,7 @@ const MATCHERS = new RegExp(`^${MATCHER}(?:,${MATCHER})*$`);
 export function alertRules(match?: string): string {
   if (match !== undefined && !MATCHERS.test(match)) {
     throw new InvalidOptionsError(
-      `match must be labels as PromQL has them, such as namespace="shop"; got ${shown(match)}.`,
+      `match must be PromQL label matchers, such as namespace="shop"; got ${shown(match)}.`,
     );
   }
   const matched = (expression: string) =>

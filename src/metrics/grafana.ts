@@ -41,14 +41,14 @@ const CALL: MetricName = "etask_store_call_seconds";
 const PANELS: readonly Panel[] = [
   {
     title: "Attempts by outcome",
-    help: "retry and timeout are followed by another attempt, failed is for good.",
+    help: "retry and timeout are followed by another attempt; failed is permanent.",
     unit: "reqps",
     stacked: true,
     lines: [[rate("etask_attempts_total", "outcome", CHOSEN), "{{outcome}}"]],
   },
   {
-    title: "Share of tasks that fail for good",
-    help: "By task; 0 is good.",
+    title: "Permanent failure rate",
+    help: "By task type; 0 is good.",
     unit: "percentunit",
     lines: [
       [
@@ -59,27 +59,29 @@ const PANELS: readonly Panel[] = [
     ],
   },
   {
-    title: "How long tasks wait",
-    help: "Those that began, and the oldest one that still waits. Work that stands still shows in the last alone.",
+    title: "Wait time",
+    help:
+      "Wait of the tasks that started, and of the oldest task still waiting. A stalled queue " +
+      "shows only in the latter.",
     unit: "s",
     logarithmic: true,
     lines: [
       ...[0.5, 0.95, 0.99].map(
-        (share): Line => [quantile(share, WAIT, "le", CHOSEN), `${share * 100} % of those begun`],
+        (share): Line => [quantile(share, WAIT, "le", CHOSEN), `p${share * 100} of started tasks`],
       ),
       [`max(${store("etask_queue_oldest_seconds", "queue")})`, "oldest waiting"],
     ],
   },
   {
-    title: "How long attempts run (95 %)",
-    help: "By task.",
+    title: "Attempt duration (p95)",
+    help: "By task type.",
     unit: "s",
     logarithmic: true,
     lines: [[quantile(0.95, RUN, "le, task", CHOSEN), "{{task}}"]],
   },
   {
-    title: "Tasks that wait",
-    help: "By queue. Those that wait for a time are scheduled.",
+    title: "Waiting tasks",
+    help: "By queue. Tasks that are due later count as scheduled.",
     unit: "short",
     lines: [
       [store("etask_queue_waiting", "queue"), "{{queue}}"],
@@ -87,8 +89,8 @@ const PANELS: readonly Panel[] = [
     ],
   },
   {
-    title: "Places of workers",
-    help: "When all are taken and tasks wait, more workers help.",
+    title: "Worker slots",
+    help: "If all slots are busy and tasks are waiting, add workers.",
     unit: "short",
     lines: [
       [store("etask_queue_slots", "queue"), "{{queue}}: slots"],
@@ -97,7 +99,9 @@ const PANELS: readonly Panel[] = [
   },
   {
     title: "Limits",
-    help: "Tasks that have a limit and wait, and permits that are in use. Where few are in use, something else is short.",
+    help:
+      "Waiting tasks that have a limit, and permits in use. If few permits are in use, the " +
+      "bottleneck is elsewhere.",
     unit: "short",
     lines: [
       [perLimit("etask_limit_waiting"), "{{limit}}: waiting"],
@@ -106,19 +110,21 @@ const PANELS: readonly Panel[] = [
   },
   {
     title: "Tasks enqueued",
-    help: "joined: there was one of that id or key already.",
+    help: "joined: a task with that id or key already existed.",
     unit: "reqps",
     lines: [[rate("etask_tasks_enqueued_total", "task, how", CHOSEN), "{{task}} {{how}}"]],
   },
   {
-    title: "Workers that died or were cut off",
-    help: "Their tasks went on elsewhere. Writes are refused when a lost worker comes back.",
+    title: "Lost workers",
+    help:
+      "Their tasks continued on other workers. If a lost worker comes back, its writes are " +
+      "refused.",
     unit: "short",
     lines: [
       ["etask_tasks_rescued_total", "tasks rescued"] as const,
       ["etask_lease_lost_total", "leases lost"] as const,
       ["etask_stale_writes_total", "writes refused"] as const,
-      ["etask_zombies_total", "handlers that went on"] as const,
+      ["etask_zombies_total", "zombie handlers"] as const,
     ].map(
       ([name, legend]): Line => [
         `sum(increase(${name satisfies MetricName}{job=~"$job"}[$__rate_interval]))`,
@@ -127,13 +133,13 @@ const PANELS: readonly Panel[] = [
     ),
   },
   {
-    title: "Calls of the store (95 %)",
-    help: "A commit is on disk when it is answered.",
+    title: "Store latency (p95)",
+    help: "A commit is on disk when it is acknowledged.",
     unit: "s",
     lines: [[quantile(0.95, CALL, "le, call", ""), "{{call}}"]],
   },
   {
-    title: "Size of the store",
+    title: "Store size",
     help: "New tasks are refused before the limit is reached.",
     unit: "bytes",
     lines: [
@@ -142,14 +148,14 @@ const PANELS: readonly Panel[] = [
     ],
   },
   {
-    title: "Schedules: how late (95 %)",
-    help: "After the instant at which the task should have been enqueued.",
+    title: "Schedule lateness (p95)",
+    help: "Time from when a run was due until its task was enqueued.",
     unit: "s",
     lines: [[quantile(0.95, "etask_schedule_lateness_seconds", "le", ""), "late"]],
   },
   {
-    title: "Failed tasks that are kept",
-    help: "To be retried or removed: etask tasks failed.",
+    title: "Failed tasks (dead letters)",
+    help: "Kept until retried, removed or expired. List them: etask tasks failed",
     unit: "short",
     lines: [[store("etask_queue_failed_kept", "queue"), "{{queue}}"]],
   },

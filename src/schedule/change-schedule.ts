@@ -59,7 +59,7 @@ export async function changeSchedule(
     ]);
     return result?.applied ? { name, record, revision: result.revision } : AGAIN;
   };
-  const busy = `The schedule ${name} kept changing while it was to be changed. Try again later.`;
+  const busy = `The schedule ${name} kept changing during the update. Try again later.`;
   return untilHeld(attempt, () => new ScheduleConflictError(busy));
 }
 
@@ -67,7 +67,7 @@ export async function changeSchedule(
 async function requireSeen(store: Store, seen: IfRevision, stored: StoredSchedule): Promise<void> {
   const { name, record, revision } = stored;
   try {
-    const now = record.paused ? "it has been paused" : "it has been so";
+    const now = record.paused ? "it has been paused" : "it has had its current settings";
     requireUnchanged(seen, `The schedule ${name}`, revision, now);
   } catch (error) {
     if (!(error instanceof ChangedSinceError)) throw error;

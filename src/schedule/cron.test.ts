@@ -54,9 +54,9 @@ test.each([
   ["0 9-5 * * *", 3, 'the hour "9-5" at position 3'],
   ["0 ? * * *", 3, 'the hour "?" at position 3: "?" is not supported'],
   ["0 0 30 2 *", 5, 'the day of month "30" at position 5'],
-  ["0 0 31 4,6,9,11 *", 5, "no month that is asked for ever has such a day"],
-  ["0 3 * *", 8, "with 4 fields, wrong from position 8 on"],
-  ["0 0 3 * * * 2030", 13, "with 7 fields, wrong from position 13 on"],
+  ["0 0 31 4,6,9,11 *", 5, "none of the selected months has that day"],
+  ["0 3 * *", 8, "with 4 fields (error at position 8)"],
+  ["0 0 3 * * * 2030", 13, "with 7 fields (error at position 13)"],
   ["", 1, "with 0 fields"],
   ["@fortnightly", 13, "@yearly"],
   ["@reboot", 8, "with 1 fields"],
@@ -72,7 +72,7 @@ test.each([
 
 test("cron: what is no text, or a very long one, is refused", () => {
   expect(refusalOf("constructor").message).toContain('got "constructor"');
-  expect(refusalOf(5 as unknown as string).message).toContain("cron must be a text");
+  expect(refusalOf(5 as unknown as string).message).toContain("cron must be a string");
   expect(refusalOf("1,".repeat(200)).message).toContain("at most 200 characters");
 });
 

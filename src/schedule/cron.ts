@@ -63,7 +63,8 @@ function readPattern(expression: string): CronPattern {
   if (typeof expression !== "string" || expression.length > EXPRESSION_LENGTH_MAX) {
     throw new InvalidScheduleError(
       "cron",
-      `cron must be a text of at most ${EXPRESSION_LENGTH_MAX} characters; got ${shown(expression)}.`,
+      `cron must be a string of at most ${EXPRESSION_LENGTH_MAX} characters; got ` +
+        `${shown(expression)}.`,
     );
   }
   const fields = fieldsOf(expression);
@@ -76,7 +77,7 @@ function readPattern(expression: string): CronPattern {
   if (job instanceof Error) throw refusal(expression, fields[0], reasonOf(job));
   if (job.nextRun(new Date(0)) === null) {
     const day = fields.at(-3);
-    throw refusal(expression, day, "no month that is asked for ever has such a day");
+    throw refusal(expression, day, "none of the selected months has that day");
   }
   return patternOf(job, fields.at(-4)?.text.startsWith("*") === true);
 }
@@ -98,9 +99,9 @@ function fieldsOf(expression: string): Field[] {
     const position = (texts[6]?.index ?? expression.length) + 1;
     throw new InvalidScheduleError(
       "cron",
-      "cron must have 5 fields (minute, hour, day of month, month, day of week), 6 with seconds " +
-        `first, or be one of ${Object.keys(NICKNAMES).join(" ")}; got ${shown(expression)} with ` +
-        `${texts.length} fields, wrong from position ${position} on.`,
+      "cron must have 5 fields (minute, hour, day of month, month, day of week), 6 with " +
+        `seconds first, or be one of ${Object.keys(NICKNAMES).join(" ")}; got ` +
+        `${shown(expression)} with ${texts.length} fields (error at position ${position}).`,
       position,
     );
   }

@@ -165,22 +165,23 @@ function conflictText({ app, name, definition }: Declaration, { record }: Stored
   const wanted = `${appText(app)} declares it for the task ${definition.task}`;
   if (!declared) {
     return (
-      `The schedule ${name} was made by hand, and ${wanted}. Remove the stored one ` +
-      `(etask schedules remove ${name}), or give one of the two another name.`
+      `The schedule ${name} was created manually, but ${wanted}. Remove the stored one ` +
+      `(etask schedules remove ${name}), or rename one of the two.`
     );
   }
   const remedy =
     declared.app === NAMELESS || app === NAMELESS
-      ? "If both are one app whose code has changed, start the program first that says its name."
-      : "If both are one app, give both the same name: createApp({ name }).";
+      ? "If both are versions of the same app, first start the program that sets the app's name."
+      : "If both are the same app, give them the same name: createApp({ name }).";
   return (
-    `The schedule ${name} is declared by ${appText(declared.app)} for the task ${stored.task}, ` +
-    `and ${wanted}. Two apps need two names for their schedules. ${remedy}`
+    `The schedule ${name} is declared by ${appText(declared.app)} for the task ` +
+    `${stored.task}, and ${wanted}. Different apps must use different schedule names. ` +
+    `${remedy}`
   );
 }
 
 function appText(app: string): string {
-  return app === NAMELESS ? "an app without a name" : `the app ${app}`;
+  return app === NAMELESS ? "an unnamed app" : `the app ${app}`;
 }
 
 function isSuperseded({ hash, version }: Declaration, declared: DeclaredRecord): boolean {

@@ -43,13 +43,13 @@ export function defineSchedule<In = unknown>(
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a list of declared schedules. */
 export function requireDeclared(schedules: unknown): readonly DeclaredSchedule[] {
   if (!Array.isArray(schedules)) {
-    throw new InvalidOptionsError(`schedules must be a list; got ${shown(schedules)}.`);
+    throw new InvalidOptionsError(`schedules must be an array; got ${shown(schedules)}.`);
   }
   for (const [index, each] of schedules.entries()) {
     const { name, version, options } = (each ?? {}) as Partial<DeclaredSchedule>;
     if (typeof name === "string" && typeof version === "number" && options) continue;
     throw new InvalidOptionsError(
-      `schedules[${index}] must be what defineSchedule(...) returns; got ${shown(each)}.`,
+      `schedules[${index}] must be created with defineSchedule(...); got ${shown(each)}.`,
     );
   }
   return schedules;

@@ -61,8 +61,8 @@ export function isScheduleName(name: unknown): name is string {
 export function requireScheduleName(name: unknown): string {
   if (isScheduleName(name)) return name;
   throw new InvalidOptionsError(
-    `The name of a schedule must have 1 to ${SCHEDULE_NAME_LENGTH_MAX} characters out of letters, ` +
-      `digits and _ . - and begin with a letter or digit; got ${shown(name)}.`,
+    `The name of a schedule must have 1 to ${SCHEDULE_NAME_LENGTH_MAX} characters ` +
+      `(letters, digits and _ . -) and start with a letter or digit; got ${shown(name)}.`,
   );
 }
 
@@ -114,7 +114,7 @@ function taskOf(
   if (typeof task === "string") return find(requireTaskName(task)) ?? { name: task };
   const { name, run } = (task ?? {}) as Partial<RegisteredTask>;
   if (typeof name === "string" && typeof run === "function") return task as RegisteredTask;
-  throw new InvalidOptionsError(`task must be a task or the name of one; got ${shown(task)}.`);
+  throw new InvalidOptionsError(`task must be a task or a task name; got ${shown(task)}.`);
 }
 
 /** The schedule's own `unique`, or else the claim that the task's definition sets for all calls. */
@@ -143,7 +143,7 @@ export function resolveRhythm(given: ScheduleSettings): RhythmRecord {
     const got = kinds.length === 0 ? "none of them" : kinds.join(" and ");
     throw new InvalidScheduleError(
       kinds[1] ?? "every",
-      `A schedule has exactly one of every, cron and at; got ${got}.`,
+      `A schedule needs exactly one of every, cron and at; got ${got}.`,
     );
   }
   const [kind] = kinds;
@@ -187,18 +187,22 @@ function requireRun(rhythm: RhythmRecord): void {
   if (nextTick(rhythm, startAt - 1) !== undefined) return;
   throw new InvalidScheduleError(
     "end",
-    `The schedule would never run: it has no instant from ${isoText(startAt)} to ${isoText(endAt)}.`,
+    `The schedule would never run: no run is due between ${isoText(startAt)} and ` +
+      `${isoText(endAt)}.`,
   );
 }
 
 function refuseWithout(given: ScheduleSettings, member: "timeZone" | "dst", kind: "cron"): void {
   if (given[member] === undefined || given[kind] !== undefined) return;
-  throw new InvalidScheduleError(member, `${member} goes with ${kind} only.`);
+  throw new InvalidScheduleError(member, `${member} must be used only with ${kind}.`);
 }
 
 function refuseWith(given: ScheduleSettings, member: "start" | "end", kind: string): void {
   if (given[member] === undefined) return;
-  throw new InvalidScheduleError(member, `${member} does not go with ${kind}: it is a single run.`);
+  throw new InvalidScheduleError(
+    member,
+    `${member} cannot be combined with ${kind}, which runs only once.`,
+  );
 }
 
 function resolveCatchUp(given: ScheduleSettings["catchUp"] = "last"): DefinitionRecord["catchUp"] {

@@ -29,7 +29,7 @@ export class ScheduleExistsError extends EtaskError {
   readonly code = "SCHEDULE_EXISTS";
 
   constructor(name: string) {
-    super(`The schedule ${name} exists already; upsert replaces it.`);
+    super(`The schedule ${name} already exists; pass { replace: true } to replace it.`);
   }
 }
 

@@ -228,7 +228,7 @@ export class Schedules {
   async preview(schedule: string | ScheduleSettings, count = 10): Promise<Date[]> {
     if (typeof count === "object") {
       throw new InvalidOptionsError(
-        `preview takes the number itself, as in preview(schedule, 4); got ${shown(count)}.`,
+        `preview takes the count as a number, as in preview(schedule, 4); got ${shown(count)}.`,
       );
     }
     requireInteger("count", count, 1, PREVIEW_MAX);
@@ -298,7 +298,7 @@ export class Schedules {
     if (nextTick(definition.rhythm, now) === undefined) {
       throw new InvalidScheduleError(
         "at" in definition.rhythm ? "at" : "end",
-        `The schedule would never run: it has no instant after ${new Date(now).toISOString()}.`,
+        `The schedule would never run: no run is due after ${new Date(now).toISOString()}.`,
       );
     }
     const record = { definition, createdAt: now, updatedAt: now, fired: 0, skipped: 0 };
@@ -332,6 +332,6 @@ function keyOfCursor(cursor: unknown): string {
   const key = typeof cursor === "string" ? scheduleKey(cursor) : "";
   if (isScheduleName(cursor) && inRange(SCHEDULES_RANGE, key)) return key;
   throw new InvalidOptionsError(
-    `cursor must be one that a listing of schedules gave; got ${shown(cursor)}.`,
+    `cursor must come from a previous listing of schedules; got ${shown(cursor)}.`,
   );
 }

@@ -49,8 +49,8 @@ export function refuseAbbreviation(rhythm: RhythmRecord): void {
   if (!zones || !("timeZone" in rhythm)) return;
   throw new InvalidScheduleError(
     "timeZone",
-    `timeZone must be a name of the IANA time-zone database, and ${shown(rhythm.timeZone)} is an ` +
-      `abbreviation; write ${zones.map((zone) => `"${zone}"`).join(" or ")}.`,
+    `timeZone must be an IANA time zone name, but ${shown(rhythm.timeZone)} is an ` +
+      `abbreviation; use ${zones.map((zone) => `"${zone}"`).join(" or ")}.`,
   );
 }
 

@@ -55,7 +55,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   try {
     // Newer versions of Node also accept offsets such as "+01:00", but a schedule must mean the
     // same on all versions.
-    if (!/^[A-Za-z]/.test(timeZone)) throw new RangeError("An offset is no zone.");
+    if (!/^[A-Za-z]/.test(timeZone)) throw new RangeError("An offset is not a time zone.");
     return new Intl.DateTimeFormat("en-US", {
       timeZone,
       calendar: "gregory",
@@ -71,8 +71,8 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   } catch (error) {
     throw new InvalidScheduleError(
       "timeZone",
-      `timeZone must be a name of the IANA time-zone database, such as "Europe/Berlin" or "UTC"; ` +
-        `got ${shown(timeZone)}.`,
+      'timeZone must be an IANA time zone name, such as "Europe/Berlin" or "UTC"; got ' +
+        `${shown(timeZone)}.`,
       undefined,
       error,
     );
@@ -106,7 +106,7 @@ export function createZone(offsetAt: (instant: number) => number): Zone {
     stretchAt: (instant) => {
       const found = blockAt(Math.floor(instant / BLOCK_MS)).find(({ end }) => instant < end);
       if (found) return found;
-      throw new RangeError(`The instant ${instant} lies in no stretch.`);
+      throw new RangeError(`No time zone offset was found for ${instant}.`);
     },
   };
 }

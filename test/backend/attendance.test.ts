@@ -16,7 +16,7 @@ test("waiting: whoever waits for a task that nobody takes hears what is missing"
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ id, name: "quick", queue: "mail" });
   expect(said.seen[0]?.why).toBe(
-    "no worker runs on this store. Start one: npx etask worker --app FILE --queue mail",
+    "no worker is running on this store. Start one: npx etask worker --app FILE --queue mail",
   );
   const others = await world.app([defineQuickTask("other")]);
   await others.createWorker().start();
@@ -40,8 +40,8 @@ test("waiting: a queue that no worker takes from, and a task that none knows, ar
   const waits = wanted.map((task) => task.result({ signal: ending.signal }).catch(() => "ended"));
   await world.until(() => said.seen.length === 2);
   expect(said.seen.map(({ why }) => why)).toEqual([
-    expect.stringMatching(/^no living worker takes from the queue "mail"\. Start one: /),
-    expect.stringMatching(/^no living worker of the queue "default" knows the task "unknown"\. /),
+    expect.stringMatching(/^no live worker serves queue "mail"\. Start one: /),
+    expect.stringMatching(/^no live worker on queue "default" knows the task "unknown"\. /),
   ]);
   ending.abort();
   expect(await Promise.all(waits)).toEqual(["ended", "ended"]);
@@ -121,7 +121,7 @@ test("waiting: a handler that waits for a task of its own worker's only place he
   const { id } = await outer.delay();
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ name: "inner" });
-  expect(said.seen[0]?.why).toContain(`taken by ${id}. If one of these waits for it`);
+  expect(said.seen[0]?.why).toContain(`held by ${id}. If one of those tasks waits for this one`);
   // With one more place it is no waiting for itself.
   await app.createWorker({ concurrency: 1 }).start();
   expect(await world.drive(app.handle(id).result())).toBe(7);

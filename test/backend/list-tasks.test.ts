@@ -171,14 +171,17 @@ test("list: options that cannot be meant are named", async () => {
   const app = await world.app();
   const refused = [
     [{ queue: "a b" }, /^queue must/],
-    [{ state: [] }, /^state must name at least one/],
+    [{ state: [] }, /^state must not be empty/],
     [{ name: ["ok", ""] }, /^name must/],
-    [{ since: "yesterday" }, /^since must be how long ago, .*"2030-01-31T09:00Z"; got "yesterday"/],
-    [{ until: "2030-01-31T09:00" }, /^until must be .* with a zone/],
-    [{ since: Date.UTC(2030, 0, 1) }, /^since must be how long ago/],
+    [
+      { since: "yesterday" },
+      /^since must be a duration before now, .*"2030-01-31T09:00Z"; got "yesterday"/,
+    ],
+    [{ until: "2030-01-31T09:00" }, /^until must be .* with a time zone/],
+    [{ since: Date.UTC(2030, 0, 1) }, /^since must be a duration before now/],
     [{ since: "1m", until: "1h" }, /^since must not be later than until/],
     [{ latest: "yes" as unknown as boolean }, /^latest must be true or false/],
-    [{ latest: true, cursor: "order-7" }, /^cursor must be one that a listing with latest gave/],
+    [{ latest: true, cursor: "order-7" }, /^cursor must come from a previous listing with latest/],
     [{ cursor: "1893456000000/" }, /^id must/],
   ] as const;
   for (const [options, message] of refused) {

@@ -16,9 +16,9 @@ test("beat: one leads; at SIGTERM it ends with 0 and another one leads", async (
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(jsonLines(stdout).map(({ msg }) => msg)).toEqual([
     "standing for election",
-    "this process leads the Beat",
+    "this process is now the Beat leader",
     "stopping",
-    "this process leads the Beat no longer",
+    "this process is no longer the Beat leader",
   ]);
   expect(jsonLines(stdout).at(-1)).toMatchObject({ lost: false });
   await second.line("stdout", leads);

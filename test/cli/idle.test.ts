@@ -51,7 +51,7 @@ test("workers list: says whether idle work is taken, and between which bounds a 
     "--log-level",
     "debug",
   );
-  await scaling.line("stdout", (line) => line.includes("room for idle tasks changed"));
+  await scaling.line("stdout", (line) => line.includes("capacity for idle tasks changed"));
   const without = place.start("worker", "--app", APP, "--no-idle");
   await without.line("stdout", (line) => line.includes("worker started"));
   // Workers are listed by their ids, which are random.

@@ -50,8 +50,8 @@ test("default store: a watch waits for the store that another process makes", as
 test("enqueue --wait: says that nobody works on the task, and how to start a worker", async () => {
   await using place = await makePlace();
   const waits = place.start("enqueue", "disk.scan", "--wait");
-  const said = await waits.line("stderr", (line) => line.includes("nobody works"));
-  expect(said).toContain(`no worker runs on ${place.store}. Start one: npx etask worker`);
+  const said = await waits.line("stderr", (line) => line.includes("no worker has started"));
+  expect(said).toContain(`no worker is running on ${place.store}. Start one: npx etask worker`);
 });
 
 test("embedded store: Git ignores it, also one from before, but never files of the user", async () => {

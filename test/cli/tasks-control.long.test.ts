@@ -154,7 +154,7 @@ test("enqueue: takes times, and says what is wrong with them", async () => {
   });
   const wrong = await place.etask("enqueue", "x", "--at", "2030-01-31 09:00");
   expect(wrong.code).toBe(2);
-  expect(wrong.stderr).toMatch(/ISO 8601 with a zone/);
+  expect(wrong.stderr).toMatch(/ISO 8601 string with a time zone/);
 });
 
 test("tasks retry: --state chooses like that of tasks list, within a limit, and says the rest", async () => {

@@ -79,7 +79,7 @@ test("dashboard: a request that would not be carried out as written changes noth
   };
   const enqueue = (input: string) => `{"action":"enqueue","name":"charge","input":${input}}`;
   expect(await post("?dryRun=true", enqueue("1"))).toContain("dryRun belongs in the body");
-  expect(await post("", enqueue("12345678901234567891"))).toContain("would be changed");
+  expect(await post("", enqueue("12345678901234567891"))).toContain("would lose precision");
   expect(await post("", Buffer.from(enqueue('"Köln"'), "latin1"))).toContain("UTF-8");
   expect(await currentRevision(shop.app.store)).toBe(before);
 });

@@ -326,7 +326,7 @@ test("dashboard: no other site can change anything, and nobody else is let in un
   const proxied = await fetch(overview, { headers: { "x-forwarded-for": "203.0.113.7" } });
   expect([proxied.status, await proxied.json()]).toEqual([
     403,
-    { code: "FORBIDDEN", message: expect.stringContaining("only people at the machine itself") },
+    { code: "FORBIDDEN", message: expect.stringContaining("only requests from this machine") },
   ]);
 });
 
@@ -359,7 +359,7 @@ test("dashboard: who may retry may not change what is retried", async () => {
   const client = createClient({ url: served.url });
   const retry = { action: "retry", tasks: [{ id: "a" }] } as const;
   expect((await client.act(retry)).refused).toHaveLength(1);
-  await expect(client.act({ ...retry, change: { input: 2 } })).rejects.toThrow('right "edit"');
+  await expect(client.act({ ...retry, change: { input: 2 } })).rejects.toThrow('"edit" permission');
 });
 
 test("dashboard: a request that cannot be understood is refused, and the server goes on", async () => {

@@ -132,7 +132,7 @@ const stories = {
     const { page } = watched;
     await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
     await page.getByText("40 items").waitFor();
-    await page.getByLabel("Find in these data").fill("s-42");
+    await page.getByLabel("Find in this data").fill("s-42");
     await page.getByText('"S-42"', { exact: true }).waitFor();
     expect(await page.getByText(/^"S-\d+"$/).count()).toBe(1);
     await page.getByRole("button", { name: "Copy as text" }).click();

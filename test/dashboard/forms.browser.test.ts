@@ -26,19 +26,19 @@ const stories = {
     await using watched = await openPage(browser, `${served.url}#/queue/mail`);
     const { page } = watched;
     await page.getByText("Settings", { exact: true }).click();
-    await page.getByLabel("so many ended tasks").fill("10.000");
+    await page.getByLabel("number of ended tasks").fill("10.000");
     await page.getByLabel("Keep succeeded tasks for").fill("7");
     await press(page, "Save");
     await alerted(page, "did you mean 10000?");
     await alerted(page, "Add a unit");
-    await page.getByLabel("so many ended tasks").fill("10 000");
+    await page.getByLabel("number of ended tasks").fill("10 000");
     await page.getByLabel("Keep succeeded tasks for").fill("90min");
-    await page.getByLabel("so much of them").fill("64MiB");
+    await page.getByLabel("size of ended tasks").fill("64MiB");
     for (const text of ["10,000", "1 hour 30 minutes", "64 MiB (67,108,864 bytes)"]) {
       await page.getByText(`= ${text}`).waitFor();
     }
     await press(page, "Save");
-    await page.getByText("mail is set.").waitFor();
+    await page.getByText("mail updated.").waitFor();
     expect((await app.queues.get("mail")).settings).toMatchObject({
       timeout: { hardMs: 3_600_000 },
       retention: { succeededMs: 5_400_000 },
@@ -79,7 +79,7 @@ const stories = {
     const input = page.getByLabel("Input (JSON)");
     await input.fill('{ "order": 12345678901234567891 }');
     await press(page, "Save");
-    await alerted(page, "would be changed");
+    await alerted(page, "would lose precision");
     await input.fill("");
     await alerted(page, "Enter a value.");
     await input.fill('{ "order": 2 }');

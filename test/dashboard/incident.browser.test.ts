@@ -34,19 +34,21 @@ describe("an incident", () => {
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
     const worst = page.getByRole("region", { name: "Needs attention" }).getByRole("listitem");
-    await worst.getByText(/^order\.fulfil is late: 1 payment\.charge task waits for/).waitFor();
-    await page.getByText("waits for the limit stripe-api").last().waitFor();
+    await worst
+      .getByText(/^order\.fulfil is late: 1 payment\.charge task is waiting for/)
+      .waitFor();
+    await page.getByText("waiting for the limit stripe-api").last().waitFor();
     await page.getByRole("link", { name: "Tasks", exact: true }).click();
     await page.getByRole("link", { name: "Workflows" }).click();
     const late = page.getByRole("row", {
       name: /in progress.*payment\.charge: the limit stripe-api/,
     });
     await late.getByRole("link").click();
-    await page.getByText(/waits for its step payment\.charge: limit stripe-api lets/).waitFor();
+    await page.getByText(/is waiting for step payment\.charge: limit stripe-api allows/).waitFor();
     await page.getByRole("link", { name: "Overview" }).click();
     await worst.getByRole("button", { name: "Raise it" }).click();
     const dialog = page.getByRole("dialog");
-    expect(await dialog.getByLabel("Number and time").inputValue()).toBe("2/1h");
+    expect(await dialog.getByLabel("Rate, such as").inputValue()).toBe("2/1h");
     await dialog.getByRole("button", { name: "Raise it" }).click();
     for (const handle of orders) await handle.settle();
     await page.getByText(/is late/).waitFor({ state: "hidden" });

@@ -50,8 +50,8 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns.map(({ level, text }) => `${level}: ${text}`)).toEqual(
     [
-      "error: order.fulfil is late: 3 payment.charge tasks wait for the limit stripe-api, the first for 8m",
-      "error: 1 legacy task waits for a worker that knows such tasks, for 7m",
+      "error: order.fulfil is late: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m",
+      "error: 1 legacy task is waiting for a worker that knows the task type, for 7m",
     ].map((text) => `${text}.`),
   );
   expect(concerns[0]).toMatchObject({
@@ -85,7 +85,7 @@ test("overview: without any worker there is one line, whatever waits", async () 
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns).toMatchObject([
     {
-      text: "No worker is running: 3 tasks wait, the first for 12m.",
+      text: "No worker is running: 3 tasks are waiting, the oldest for 12m.",
       advice: "etask worker --app FILE",
     },
   ]);

@@ -29,15 +29,15 @@ describe("limits", () => {
     await expect.poll(async () => (await app.limits.get("stripe-api")).waiting).toBe(2);
     await using watched = await openPage(browser, `${served.url}#/limit/stripe-api`);
     const { page } = watched;
-    await page.getByText(/lets 1 task start in 1h; the next one may in 5\dm/).waitFor();
-    const waits = page.getByRole("region", { name: "Who waits" });
+    await page.getByText(/allows 1 task to start per 1h; the next can start in 5\dm/).waitFor();
+    const waits = page.getByRole("region", { name: "Waiting tasks" });
     await waits
       .getByRole("row", { name: /^payment\.charge 8m .*default/ })
       .first()
       .waitFor();
     await page.getByRole("button", { name: "Set stripe-api" }).click();
     const dialog = page.getByRole("dialog");
-    const count = dialog.getByLabel("Tasks that start");
+    const count = dialog.getByLabel("Task starts");
     expect(await count.inputValue()).toBe("1");
     expect(await dialog.getByLabel("in", { exact: true }).inputValue()).toBe("1h");
     await count.fill("0");
@@ -47,9 +47,7 @@ describe("limits", () => {
       .getByText(/^Must be a whole number from 1/)
       .waitFor();
     await count.fill("6");
-    await dialog
-      .getByText(/have started in 20m at the earliest, instead of 2h with 1 in/)
-      .waitFor();
+    await dialog.getByText(/takes at least 20m, instead of 2h with 1 in/).waitFor();
     await dialog.getByRole("button", { name: "Set" }).click();
     await dialog.waitFor({ state: "hidden" });
     for (const handle of orders) await handle.settle();

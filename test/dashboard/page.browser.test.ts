@@ -84,7 +84,7 @@ const stories = {
     await page.getByRole("link", { name: "Tasks", exact: true }).click();
     await page.getByRole("link", { name: "Waiting", exact: true }).click();
     await page.getByRole("link", { name: "waits" }).click();
-    await page.getByText(/All slots are taken/).waitFor();
+    await page.getByText(/All slots are busy/).waitFor();
     calls[1]?.end.resolve({ sectors: 7 });
     await page.getByText("running").first().waitFor();
     calls[2]?.ctx.progress(55);
@@ -99,7 +99,7 @@ const stories = {
     await using watched = await openPage(browser, `${served.url}#/queue/default`);
     const { page } = watched;
     await page.getByRole("button", { name: "Pause" }).click();
-    await page.getByLabel("Reason, for others").fill("the relay is away");
+    await page.getByLabel("Reason (shown to others)").fill("the relay is away");
     await page.getByRole("dialog").getByRole("button", { name: "Pause" }).click();
     await page.getByText(/the relay is away/).waitFor();
     await expect
@@ -119,22 +119,22 @@ const stories = {
     await page.getByRole("link", { name: "report" }).click();
     await page.getByRole("link", { name: "acme/0" }).waitFor();
     await page.getByRole("button", { name: "Set report for acme" }).click();
-    await page.getByLabel("Tasks that run at once").fill("nothing");
+    await page.getByLabel("Tasks running at once").fill("nothing");
     await page.getByRole("dialog").getByRole("button", { name: "Set" }).click();
     await page
       .getByRole("alert")
       .getByText(/^Must be a whole number/)
       .waitFor();
-    await page.getByLabel("Tasks that run at once").fill("5");
+    await page.getByLabel("Tasks running at once").fill("5");
     // As an answer 429 does while somebody types.
     await served.app.limits.pause("report", { key: "globex", for: "2h" });
     await page.getByRole("dialog").getByRole("button", { name: "Set" }).click();
-    await page.getByText("5 at once (its own)").waitFor();
+    await page.getByText("5 at once (override)").waitFor();
     await page.getByRole("button", { name: "Pause report", exact: true }).click();
     await page.getByLabel(/For how long/).fill("10m");
-    await page.getByLabel("Reason, for others").fill("<b>429</b>");
+    await page.getByLabel("Reason (shown to others)").fill("<b>429</b>");
     await page.getByRole("dialog").getByRole("button", { name: "Pause" }).click();
-    await page.getByText(/Paused .* ago: <b>429<\/b>\. Nothing that needs it starts/).waitFor();
+    await page.getByText(/Paused .* ago: <b>429<\/b>\. No task with this limit starts/).waitFor();
     const { paused, keys } = await served.app.limits.get("report");
     expect(keys).toEqual({ acme: { count: 5 } });
     expect(paused.find(({ key }) => key === undefined)?.until).toBeInstanceOf(Date);
@@ -168,12 +168,12 @@ const stories = {
     const { page } = watched;
     await page.getByText("40 %", { exact: true }).waitFor();
     const start = await served.stop();
-    await page.getByText(/No answer since/).waitFor();
+    await page.getByText(/No response since/).waitFor();
     await page.getByText("40 %", { exact: true }).waitFor();
     calls[0]?.end.resolve("erased");
     await start();
     await page.getByText("succeeded").first().waitFor();
-    await expect.poll(() => page.getByText(/No answer since/).count()).toBe(0);
+    await expect.poll(() => page.getByText(/No response since/).count()).toBe(0);
   },
   "a task is found by its id, its log is followed, and its past is known": async (
     browser: Browser,
@@ -185,7 +185,7 @@ const stories = {
     await page.getByRole("heading", { name: "Overview" }).waitFor();
     await page.keyboard.press("/");
     await page.keyboard.type("waits\n");
-    await page.getByText(/All slots are taken/).waitFor();
+    await page.getByText(/All slots are busy/).waitFor();
     await page.keyboard.press("/");
     await page.keyboard.type("node-7/sd0\n");
     const log = page.getByRole("log");
@@ -206,7 +206,7 @@ const stories = {
     await using watched = await openPage(browser, `${served.url}#/queue/default`);
     const { page } = watched;
     await page.getByText("Settings", { exact: true }).click();
-    const most = page.getByLabel("Tasks at once on each worker");
+    const most = page.getByLabel("Concurrency per worker");
     await most.fill("0");
     await page.getByRole("button", { name: "Save" }).click();
     await page
@@ -214,9 +214,9 @@ const stories = {
       .getByText(/^Must be a whole number/)
       .waitFor();
     await most.fill("7");
-    await page.getByLabel("Timeout of an attempt", { exact: true }).fill("5 min");
+    await page.getByLabel("Timeout per attempt", { exact: true }).fill("5 min");
     await page.getByRole("button", { name: "Save" }).click();
-    await page.getByText("default is set.").waitFor();
+    await page.getByText("default updated.").waitFor();
     expect((await served.app.queues.get("default")).settings).toEqual({
       concurrency: 7,
       timeout: { softMs: 300_000, hardMs: 310_000 },
@@ -260,7 +260,7 @@ const stories = {
     await served.app.tasks.cancel("waits");
     await using watched = await openPage(browser, `${served.url}#/tasks?tab=all&at=${revision}`);
     const { page } = watched;
-    await page.getByText(`the state of revision ${revision}`).waitFor();
+    await page.getByText(`the state as of revision ${revision}`).waitFor();
     await page.getByRole("link", { name: "waits" }).click();
     await page.getByRole("heading", { name: "disk.format" }).waitFor();
     const state = page.getByRole("complementary").locator(".subject .state");

@@ -21,5 +21,7 @@ test("dashboard: the tasks of a page are shown wherever they have gone", async (
   ]);
   expect(newer).toBe(2);
   const many = Array.from({ length: 201 }, (_, n) => `t${n}`);
-  await expect(client.get("tasks", { ids: many })).rejects.toThrow("ids may name up to 200 tasks");
+  await expect(client.get("tasks", { ids: many })).rejects.toThrow(
+    "ids can list at most 200 tasks",
+  );
 });

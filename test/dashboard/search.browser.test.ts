@@ -24,7 +24,7 @@ describe("search", () => {
     const field = page.getByRole("combobox", { name: /Find tasks/ });
     const option = (name: string) => page.getByRole("option", { name });
     await field.fill("fulfil");
-    await option("order.fulfil kind").click();
+    await option("order.fulfil task type").click();
     await page.getByRole("heading", { name: "order.fulfil" }).waitFor();
     await field.fill("order/");
     await option("order/1 task").waitFor();

@@ -170,7 +170,7 @@ test("dashboard: mounted in what speaks of requests, where nobody is at the mach
   expect(await session.json()).toMatchObject({ store: "memory" });
   const refused = await hono.request("/closed/api/session");
   expect(refused.status).toBe(403);
-  expect(await refused.text()).toContain("does not tell where a request comes from");
+  expect(await refused.text()).toContain("does not expose the client's address");
 });
 
 test("dashboard: the promise of an app is opened by the first request, or by a later one", async () => {

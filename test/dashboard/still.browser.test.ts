@@ -39,7 +39,7 @@ const stories = {
     expect(await placesOf(again, button("Cancel"), button("Remove"))).toEqual(places);
     expect(await again.getAttribute("class")).not.toBe("strong");
     await again.click();
-    await page.getByText(/It has already succeeded\. What the handler does/).waitFor();
+    await page.getByText(/It has already succeeded\. The handler's side effects/).waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
     await again.click();
     await page.getByRole("dialog").getByRole("button", { name: "Run again" }).click();
@@ -71,7 +71,7 @@ const stories = {
     await add("three", 9);
     await resume("one").click();
     await row("one").getByText("Outdated").waitFor();
-    await row("three").getByText("10 mail tasks wait").waitFor();
+    await row("three").getByText("10 mail tasks are waiting").waitFor();
     expect(await placesOf(resume("two"), resume("three"))).toEqual(places);
     expect(await resume("one").count()).toBe(0);
     await page.getByRole("button", { name: "Refresh" }).click();
@@ -100,7 +100,7 @@ const stories = {
     await using watched = await openPage(browser, `${served.url}#/schedule/bills`);
     const { page } = watched;
     await page.getByRole("button", { name: "Run now" }).click();
-    await page.getByText("It creates a task mail in queue default at once").waitFor();
+    await page.getByText("This enqueues mail in queue default now").waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Run now" }).click();
     await expect.poll(async () => (await app.tasks.list()).items.length).toBe(1);
   },
@@ -144,7 +144,7 @@ const stories = {
     await group("on fire").waitFor();
     expect(await placesOf(group("gone"), group("full"))).toEqual(places);
     await group("full").getByRole("button", { name: "Retry all" }).click();
-    await page.getByText("All of mail that failed with Error: The mailbox is full").waitFor();
+    await page.getByText("All mail tasks that failed with Error: The mailbox is full").waitFor();
     await page.getByRole("dialog").getByRole("button", { name: "Retry all" }).click();
     await expect.poll(() => group("full").getByRole("button").isDisabled()).toBe(true);
     expect(await placesOf(group("gone"), group("full"))).toEqual(places);
@@ -157,7 +157,7 @@ const stories = {
     expect(await page.getByRole("row").count()).toBe(2);
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Retry all" }).click();
-    await page.getByText(/None is left of/).waitFor();
+    await page.getByText(/None left of/).waitFor();
   },
   "whoever goes back in time reads only where he stops": async (browser: Browser) => {
     await using served = await serveDashboard([mail]);
@@ -176,7 +176,7 @@ const stories = {
       .locator(".moment")
       .getByText(/^(1m 59s|2m|2m 1s) ago/)
       .waitFor();
-    await page.getByText(/state of [12]m/).waitFor();
+    await page.getByText(/state as of [12]m/).waitFor();
     await expect.poll(() => moments.size).toBe(1);
     await page.getByRole("button", { name: "Back to now" }).click();
     await page.getByText("Live").waitFor();

@@ -68,7 +68,7 @@ async function followsIt(browser: Browser): Promise<void> {
   await page.evaluate(`${SCROLL}.scrollTop = 200`);
   await handle.signal(approved);
   await graph.getByText('No <b id="bold">money</b>').waitFor();
-  await graph.getByText("2 at the same time").waitFor();
+  await graph.getByText("2 in parallel").waitFor();
   expect(await page.evaluate(`${SCROLL}.scrollTop`)).toBe(200);
   (await vi.waitUntil(() => calls[0], { timeout: 30_000 })).end.resolve(undefined);
   await graph.getByText("30 succeeded").waitFor();
@@ -84,7 +84,7 @@ async function followsIt(browser: Browser): Promise<void> {
   await row.getByText("succeeded").waitFor();
   await page.getByText("a step of").getByRole("link", { name: "o1/ship", exact: true }).click();
   await page.getByText("a step of").getByRole("link", { name: "o1", exact: true }).click();
-  await page.getByRole("row", { name: "until feedback" }).getByText("waits").waitFor();
+  await page.getByRole("row", { name: "until feedback" }).getByText("waiting").waitFor();
   await page.getByRole("progressbar", { name: "Progress" }).waitFor();
   expect(faults).toEqual([]);
 }

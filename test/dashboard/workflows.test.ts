@@ -44,7 +44,7 @@ test("dashboard: workflows in progress are listed, the oldest first, with what t
   expect(await rows({ cursor })).toHaveLength(1);
   const [{ text, limit, remedy }] = (await app.tasks.why("late")).reasons;
   expect(text).toMatch(
-    /^It is in progress, and waits for its step ship, which waits for its step payment\.charge: limit stripe-api lets 1 task/,
+    /^It is in progress and is waiting for step ship, which is waiting for step payment\.charge: limit stripe-api allows 1 task/,
   );
   expect([limit?.name, remedy]).toEqual([
     "stripe-api",
@@ -56,7 +56,7 @@ test("dashboard: workflows in progress are listed, the oldest first, with what t
     ...[["hurry"], true, "steps"],
   ]);
   const filter = { tab: "workflows", name: "order" } as const;
-  await expect(client.act({ action: "cancel", filter })).rejects.toThrow("name their ids");
+  await expect(client.act({ action: "cancel", filter })).rejects.toThrow("pass their ids");
 });
 
 test("dashboard: kinds tell how long a workflow took from its enqueue to its end", async () => {

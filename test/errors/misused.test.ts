@@ -82,8 +82,8 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
   [
     'broker.enqueue("x", {})',
     (app) => app.broker.enqueue?.("x", {}),
-    'request must be an object { name, input, options }; got "x". The broker takes what ' +
-      "task.delay has made of a call. To enqueue a task by its name, call app.enqueue(",
+    'request must be an object { name, input, options }; got "x". The broker expects a ' +
+      "request built by task.delay. To enqueue a task by name, call app.enqueue(",
   ],
   [
     "broker.enqueue({ name })",
@@ -93,7 +93,7 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
   [
     "broker.enqueueMany([{}])",
     (app) => app.broker.enqueueMany?.([{}]),
-    "name of request[0] must be that of a task; got undefined.",
+    "name of request[0] must be a task name; got undefined.",
   ],
   ["broker.enqueueMany(5)", (app) => app.broker.enqueueMany?.(5), "call task.delayMany(inputs)."],
   ["broker.enqueueEach([])", (app) => app.broker.enqueueEach?.([]), "must be an async iterator of"],
@@ -105,13 +105,13 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
   ["broker.reschedule(id)", (app) => app.broker.reschedule?.("x"), "; got undefined."],
   ["tasks.failed(null)", (app) => app.tasks.failed?.(null), "an object of options; got null."],
   ["backend.update()", (app) => app.backend.update?.(undefined, {}), "id must have 1 to 200"],
-  ['backend.handle("x")', (app) => app.backend.handle?.("x"), 'got "x". For the handle of an id'],
-  ["createMetrics()", () => createMetrics(...NOTHING), "Give createMetrics the app first"],
-  ["createProbe()", () => createProbe(...NOTHING), "Give createProbe the app first"],
+  ['backend.handle("x")', (app) => app.backend.handle?.("x"), 'got "x". To get a handle by id'],
+  ["createMetrics()", () => createMetrics(...NOTHING), "createMetrics needs the app"],
+  ["createProbe()", () => createProbe(...NOTHING), "createProbe needs the app"],
   [
     "createDashboard({}, …)",
     () => createDashboard({} as never, { authorize: "local" }),
-    "which createApp returns; got a value of type Object.",
+    "as its first argument; got a value of type Object.",
   ],
 ];
 

@@ -171,11 +171,11 @@ describe.concurrent("TLS", () => {
     await expectRefused(
       `etcds://h?ca=${text}`,
       "INVALID_OPTIONS",
-      "tls.ca holds no certificate",
+      "tls.ca contains no PEM certificate",
       text,
     );
     const pair = `cert=${clientCert}&key=${serverKey}`;
-    await expectRefused(`etcds://h?${pair}`, "INVALID_OPTIONS", "do not fit together");
+    await expectRefused(`etcds://h?${pair}`, "INVALID_OPTIONS", "do not match");
   });
 
   test("is needed where a password travels to another machine", async () => {

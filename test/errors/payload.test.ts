@@ -50,10 +50,15 @@ const notJson: readonly (readonly [what: string, value: unknown, path: string, w
   ["a function", { a: [() => {}] }, "input.a[0]", "it is a function"],
   ["a BigInt", { a: { b: 5n } }, "input.a.b", "it is a BigInt; pass it as a string"],
   ["a symbol", [Symbol("s")], "input[0]", "it is a symbol"],
-  ["a cycle", cyclic(), "input.list[1].up", "it is a cycle"],
+  ["a cycle", cyclic(), "input.list[1].up", "it is a circular reference"],
   ["NaN", { a: Number.NaN }, "input.a", "it is NaN"],
   ["infinity", [[Number.NEGATIVE_INFINITY]], "input[0][0]", "it is -Infinity"],
-  ["a Map", { a: new Map() }, "input.a", "it is a value of type Map; pass Object.fromEntries"],
+  [
+    "a Map",
+    { a: new Map() },
+    "input.a",
+    "it is a value of type Map; convert it with Object.fromEntries",
+  ],
   ["a Set", new Set(), "input", "it is a value of type Set"],
   ["a class instance", { at: new Point() }, "input.at", "it is a value of type Point"],
   ["an error", { e: new Error(SECRET) }, "input.e", "it is a value of type Error"],
@@ -173,8 +178,8 @@ describe("input at enqueue", () => {
       ]) {
         const { code, message } = await refusal(act, app.store);
         expect(code).toBe("PAYLOAD_TOO_LARGE");
-        expect(message).toMatch(/^The input(\[1\])? of (any|other\.kind) has /);
-        expect(message).toContain(`has ${most + 1} bytes as JSON; at most ${most} are allowed`);
+        expect(message).toMatch(/^The input(\[1\])? of (any|other\.kind) is /);
+        expect(message).toContain(`is ${most + 1} bytes as JSON; at most ${most} are allowed`);
         expect(message).toContain("payloadBytesMax (up to 1 MiB)");
         expect(message.length).toBeLessThan(300);
       }
@@ -259,7 +264,7 @@ describe("input and results at the worker", () => {
       1,
     );
     expect(failure).toMatchObject({ state: "failed", attempt: 1, code: "PAYLOAD_TOO_LARGE" });
-    expect(failure.message).toContain(`The result of any has ${DEFAULT_BYTES + 1} bytes`);
+    expect(failure.message).toContain(`The result of any is ${DEFAULT_BYTES + 1} bytes`);
     expect(failure.message).toContain(`at most ${DEFAULT_BYTES} are allowed`);
   });
 

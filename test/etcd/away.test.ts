@@ -28,8 +28,8 @@ test("away: one line says that the store does not answer, and one that it is bac
     proxy.mode = "pass";
     expect(await task.result({ timeout: "1m" })).toBe(42);
     expect(said).toEqual([
-      "the store does not answer; work goes on when it does",
-      "the store answers again",
+      "the store is unavailable; work resumes when it is back",
+      "the store is available again",
     ]);
   } finally {
     await app.close();

@@ -54,7 +54,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
   ]);
   for (const error of failures) {
     expect(error).toMatchObject({ code: "STORE_UNAVAILABLE", applied: "unknown" });
-    expect(error.message).toContain(`Task ${error.id} may have been accepted, or may be yet.`);
+    expect(error.message).toContain(`Task ${error.id} may have been accepted, or may still be.`);
     expect(error.message).toContain("The store had not confirmed it after 300 ms.");
   }
   const [given, generated, prefixed, unique, named] = failures.map(({ id }) => id) as Five;
@@ -89,7 +89,7 @@ test("away: a debounced call is made again by its key, which is one task", async
     [undefined, "unknown"],
     [undefined, "no"],
   ]);
-  expect(failures[0]?.message).toContain("joins the task of its key");
+  expect(failures[0]?.message).toContain("joins the task with the same key");
   server.resume();
   await task.delay("three", debounced);
   const { items } = await app.tasks.list();

@@ -31,7 +31,7 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
   const [busy] = await app.broker.workers();
   expect(busy?.room).toMatchObject({ idle: false, why: [why], diskWait: 0.81 });
   const reasons = await app.broker.why(handle.id);
-  expect(JSON.stringify(reasons)).toContain(`no worker has room: ${why}`);
+  expect(JSON.stringify(reasons)).toContain(`no worker has spare capacity: ${why}`);
   host.sample = CALM;
   expect(await world.drive(handle.result())).toBe("done");
   await world.drive(worker.stop());

@@ -156,7 +156,7 @@ test("why: branches that have all permits and wait for one more wait for each ot
   // Their handlers have fallen asleep.
   await world.clock.advance(6_000);
   expect(await why("t1/a/last")).toMatchObject({
-    text: expect.stringContaining("waits for this task in turn"),
+    text: expect.stringContaining("are waiting for this task"),
     remedy: "etask limits set two --unfinished 3",
   });
   await world.drive(app.limits.set("two", { unfinished: 3 }));
@@ -183,9 +183,9 @@ test("why: two workflows that wait for each other's permits; one that only waits
   await wholes[0]?.delay(undefined, { id: "l" });
   await left.delay(undefined, { id: "waits" });
   await world.until(async () => (await app.tasks.list({ state: "pending" })).items.length === 1);
-  expect(await textOf("waits")).not.toContain("in turn");
+  expect(await textOf("waits")).not.toContain("Deadlock");
   await wholes[1]?.delay(undefined, { id: "r" });
   await world.until(async () => (await app.tasks.list({ state: "pending" })).items.length === 3);
   await world.clock.advance(6_000);
-  expect(await textOf("l/right-step")).toContain("waits for this task in turn");
+  expect(await textOf("l/right-step")).toContain("are waiting for this task");
 });

@@ -23,7 +23,7 @@ test("limits: a key is refused where no task has one", async () => {
   await using world = createWorld();
   const task = defineTask({ name: "call", limit: { across: "api", running: 2 }, run: () => 1 });
   const app = await world.app([task]);
-  const message = "The limit api counts all tasks together, so it has no key acme; leave key out.";
+  const message = "The limit api counts all tasks together, so it has no key acme; omit key.";
   for (const refused of [
     () => app.limits.pause("api", { key: "acme" }),
     () => app.limits.set("api", { key: "acme", running: 1 }),

@@ -27,12 +27,12 @@ test("why: who has the permits of a task's limit, and how many stand before it",
   for (const id of ["three", "four", "five"]) await task.delay({ tenant: "acme" }, { id });
   await task.delay({ tenant: "other" }, { id: "free", in: "1h" });
   expect(await whyOf(world, app, "three")).toEqual([
-    "limit: Limit order lets 2 tasks of acme run at once, and that many do: one, two " +
+    "limit: Limit order allows 2 tasks for acme to run at once, and that many are running: one, two " +
       "→ etask limits set order --key acme --running 3",
   ]);
   expect(await whyOf(world, app, "five")).toEqual([
-    "limit: Limit order lets 2 tasks of acme run at once, and that many do: one, two; 2 stand " +
-      "before it in line → etask limits set order --key acme --running 3",
+    "limit: Limit order allows 2 tasks for acme to run at once, and that many are running: one, two; 2 are " +
+      "ahead of it in line → etask limits set order --key acme --running 3",
   ]);
 });
 
@@ -50,7 +50,7 @@ test("why: a task that runs once more names the one before, and no command that 
   await world.until(() => worker.running === 1);
   const next = await world.drive(index.delay("home"));
   expect(await whyOf(world, app, next.id)).toEqual([
-    `limit: It runs once more when ${first.id} has ended: of home one does at once ` +
+    `limit: It runs once more after ${first.id} has ended: only one task with key home runs at a time ` +
       `→ etask tasks why ${first.id}`,
   ]);
   await world.drive(app.limits.pause("index.again"));
@@ -73,8 +73,8 @@ test("why: a handler that hangs after its task has failed is named with its work
   const next = await deaf.delay();
   const where = `the worker on ${hostname()} (process ${process.pid})`;
   expect(await whyOf(world, app, next.id)).toEqual([
-    `limit: Limit deaf lets 1 task run at once, and one does: ${first.id}, whose attempt is over ` +
-      `while its handler goes on in ${where} → etask limits set deaf --running 2`,
+    `limit: Limit deaf allows 1 task to run at once, and one is running: ${first.id}, whose attempt has ended ` +
+      `but whose handler is still running in ${where} → etask limits set deaf --running 2`,
   ]);
 });
 
@@ -97,7 +97,7 @@ test("why: a paused limit goes before one that is full, with who paused it", asy
   await world.until(async () => (await first.state()).state === "scheduled");
   await task.delay(undefined, { id: "next" });
   const full =
-    "limit: Limit region lets 1 task of eu be under way at once, and one is: first " +
+    "limit: Limit region allows 1 task for eu to be in progress at once, and one is in progress: first " +
     "→ etask limits set region --key eu --unfinished 2";
   expect(await whyOf(world, app, "next")).toEqual([full]);
   await world.drive(app.limits.pause("stripe", { for: "30s", by: "anna", reason: "429" }));
@@ -124,7 +124,7 @@ test("why: a limit of starts says when the next one may", async () => {
   await task.delay({ tenant: "a" }, { id: "third" });
   expect(await whyOf(world, app, "third")).toEqual([
     expect.stringMatching(
-      /^limit: Limit stripe lets 2 tasks start in 1m; the next one may in (49|50|51)s → etask limits set stripe --starts 4\/1m$/,
+      /^limit: Limit stripe allows 2 tasks to start per 1m; the next can start in (49|50|51)s → etask limits set stripe --starts 4\/1m$/,
     ),
   ]);
 });
@@ -140,7 +140,7 @@ test("why: tasks whose limit lets nothing start stand before nobody", async () =
   await task.delayMany([{ tenant: "a" }, { tenant: "a" }, { tenant: "b" }, { tenant: "b" }]);
   await other.delay(undefined, { id: "last" });
   expect(await whyOf(world, app, "last")).toEqual([
-    "places-taken: All slots are taken: 1 slot of 1 worker; it stands behind 2 tasks " +
+    "places-taken: All slots are busy: 1 slot on 1 worker; it is behind 2 tasks " +
       "→ etask worker --app FILE --queue default",
   ]);
 });
@@ -157,8 +157,8 @@ test("why: workers of an etask without limits leave a task with some to others",
   const register = put(workerKey("old"), encodeRecord(old));
   await world.store.commit([{ guards: [], writes: [register] }]);
   expect(await whyOf(world, app, "waits")).toEqual([
-    "workers-outdated: It has limits, and all workers of queue default that know it run an etask " +
-      "without limits (version 0.0.9) → etask worker --app FILE --queue default",
+    "workers-outdated: It has limits, but all workers on queue default that know it run an etask " +
+      "version without support for limits (version 0.0.9) → etask worker --app FILE --queue default",
   ]);
 });
 
@@ -174,10 +174,10 @@ test("why: a Beat of an etask without limits keeps no time for a task with some"
   await world.store.commit([{ guards: [], writes: [leads] }]);
   await world.clock.advance(120_000);
   expect(await whyOf(world, app, "limited")).toEqual([
-    "beat-outdated: The Beat that leads runs an etask without limits, so no time comes for this " +
-      "task → etask beat",
+    "beat-outdated: The Beat leader runs an etask version without support for limits, so this " +
+      "task will not become due → etask beat",
   ]);
   expect(await whyOf(world, app, "plain")).toEqual([
-    expect.stringMatching(/^due: It was due .* ago, and is made ready within seconds/),
+    expect.stringMatching(/^due: It was due .* ago, and will be queued within seconds/),
   ]);
 });

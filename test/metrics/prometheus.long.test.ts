@@ -136,7 +136,7 @@ test("alerts: one of several installations can be meant", async () => {
   const expressions = alertRules(match).match(/expr: .*/g) ?? [];
   for (const each of expressions)
     expect(each.match(/etask_/g)).toHaveLength(each.split("shop").length - 1);
-  expect(() => alertRules("shop")).toThrow("match must be labels as PromQL has them");
+  expect(() => alertRules("shop")).toThrow("match must be PromQL label matchers");
 });
 
 test("grafana: every expression can be asked, and every metric in it exists", async () => {

@@ -98,7 +98,7 @@ test.each(["stop", "kill"] as const)(
     await until(async () => (await first.state()).worker !== worker);
     await hogging.cancel();
     await cluster.reason(second.id, "limit");
-    expect((await cluster.reason(first.id, "at-node")).text).toContain("running at agent a");
+    expect((await cluster.reason(first.id, "at-node")).text).toContain("running on agent a");
     end.resolve("done");
     await watching;
     expect([...states]).toEqual(["running", "succeeded"]);

@@ -44,7 +44,7 @@ test("serveProbe: a port that is taken, and an address that is none, are said", 
       "another one.",
   );
   await expect(serveProbe(app, { port: 70_000 })).rejects.toThrow("port must be a whole number");
-  await expect(serveProbe(app, { host: "", port: 0 })).rejects.toThrow("host must be a text");
+  await expect(serveProbe(app, { host: "", port: 0 })).rejects.toThrow("host must be a string");
 });
 
 test("createProbe: it answers under any path of a server that there is", async () => {

@@ -254,7 +254,7 @@ test.each<[string, object, RegExp]>([
   ["method", { method: "toString" }, /^method "toString" is not .* Format, Wipe, Upload\.$/],
   ["method with a stream of requests", { method: "Upload" }, /takes a stream of requests/],
   ["description twice", { descriptor: "x" }, /proto or descriptor, one of the two/],
-  ["address", { address: "" }, /^address must be a text/],
+  ["address", { address: "" }, /^address must be a string/],
   ["onMessage of no stream", { onMessage: () => {} }, /onMessage is for streams/],
   ["status", { statuses: { LOST: "retry" } }, /a name in statuses must be one of CANCELLED/],
   ["verdict", { statuses: { ABORTED: "never" } }, /statuses\.ABORTED must be one of retry/],

@@ -138,7 +138,7 @@ test("routing: what a function of the input returns is checked", async () => {
     failed("INVALID_OPTIONS", /^agent must be a name, or \{ labels \}, .* got 7\.$/),
   );
   expect(await labels?.settle(WAIT)).toEqual(
-    failed("INVALID_OPTIONS", /^agent\.labels\.zone must be a text of 1 to 100/),
+    failed("INVALID_OPTIONS", /^agent\.labels\.zone must be a string of 1 to 100/),
   );
 });
 

@@ -30,7 +30,7 @@ test("whereabouts: a task tells which agent has it, and had each attempt", async
   const running = await handle.state();
   expect(running).toMatchObject({ agent: "node-7", progress: undefined });
   const [why] = (await fleet.app.tasks.why(handle.id)).reasons;
-  expect(why.text).toMatch(/^Attempt 2 runs .*, at agent node-7$/);
+  expect(why.text).toMatch(/^Attempt 2 has been running .*, on agent node-7$/);
   expect(JSON.stringify(reader.redact(running))).not.toContain("node-7");
   gate.resolve();
   await handle.result(WAIT);
@@ -55,7 +55,9 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   const { reasons } = await fleet.app.tasks.why(handle.id);
   expect(reasons).toMatchObject([{ code: "agent-away", remedy: "etask agents list" }]);
   const [, since = ""] =
-    /^It waits for agent node-7, which is away since (\S+) \(/.exec(reasons[0].text) ?? [];
+    /^It is waiting for agent node-7, which has been offline since (\S+) \(/.exec(
+      reasons[0].text,
+    ) ?? [];
   expect(Math.abs(Date.parse(since) - leftAt)).toBeLessThan(5_000);
   await fleet.agent({ name: "node-7", methods: { format: () => "done" } });
   await handle.result(WAIT);
@@ -78,7 +80,7 @@ test("whereabouts: a task that waits for an agent that is full says so", async (
   );
   const [why] = (await fleet.app.tasks.why(waiting.id)).reasons;
   expect(why.code).toBe("agent-busy");
-  expect(why.text).toBe("It waits for agent node-7, which has as many calls as it takes");
+  expect(why.text).toBe("It is waiting for agent node-7, which is at its concurrency limit");
   gate.resolve();
   await Promise.all(both.map((handle) => handle.result(WAIT)));
 });

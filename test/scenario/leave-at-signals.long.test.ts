@@ -33,7 +33,9 @@ test("a program that started a worker lets its task end, then the signal ends it
   expect(await Promise.all(ends)).toEqual(["SIGTERM", "SIGINT"]);
   for (const { lines } of [waits, serves]) expect(lines).toContain("copied");
   // Who pressed Ctrl-C reads what it waits for.
-  expect(serves.text).toMatch(/stopping; a second signal ends at once +worker=\w+ signal=SIGINT/);
+  expect(serves.text).toMatch(
+    /stopping; send the signal again to exit immediately +worker=\w+ signal=SIGINT/,
+  );
   expect(waits.text).not.toContain("stopping");
 });
 

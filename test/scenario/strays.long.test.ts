@@ -41,7 +41,7 @@ test("strays: a branch that fails before it is waited for ends no process, and i
   expect(await (await world.app.enqueue("rows", undefined)).result()).toEqual([1, 3]);
   worker.signal("SIGTERM");
   await worker.ended;
-  expect(worker.text).not.toMatch(/nobody handles|Warning/);
+  expect(worker.text).not.toMatch(/unhandled error|Warning/);
 }, 30_000);
 
 test.each([

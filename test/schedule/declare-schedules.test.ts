@@ -119,7 +119,7 @@ test("declared: a name of another app, or one made by hand, is not taken over", 
     ...conflict,
     message:
       "The schedule s is declared by the app shop for the task t, and the app other declares it for " +
-      "the task t. Two apps need two names for their schedules. If both are one app, give both the " +
+      "the task t. Different apps must use different schedule names. If both are the same app, give them the " +
       "same name: createApp({ name }).",
   });
   await s.app.schedules.create("hand", { task: "t", every: "1h" });
@@ -127,7 +127,7 @@ test("declared: a name of another app, or one made by hand, is not taken over", 
   const good = defineSchedule({ name: "good", task: "t", every: "1m" });
   await expect(s.declare("shop", good, hand)).rejects.toMatchObject({
     ...conflict,
-    message: expect.stringContaining("was made by hand"),
+    message: expect.stringContaining("was created manually"),
   });
   expect(await s.app.schedules.get("good")).toBeUndefined();
   const twice = s.declare("shop", every(60_000), every(30_000));
@@ -158,7 +158,7 @@ test("declared: programs without a name take part in the app that has one", asyn
   const other = defineSchedule({ name: "s", task: "backup", every: "1h" });
   await expect(s.declare("default", other)).rejects.toMatchObject({
     code: "SCHEDULE_CONFLICT",
-    message: expect.stringMatching(/app shop for the task t, and an app without a name.*backup/),
+    message: expect.stringMatching(/app shop for the task t, and an unnamed app.*backup/),
   });
 });
 
@@ -198,7 +198,7 @@ test("declared: an abbreviation of a zone goes on where it is in use, with a war
   await s.declare("shop", defineSchedule({ name: "s", ...cron }));
   expect(await s.app.schedules.get("s")).toMatchObject({ timeZone: "IST" });
   expect(unclear.seen).toMatchObject([{ schedule: "s", timeZone: "IST", taken: "Asia/Kolkata" }]);
-  // As one that was made by hand in an older version.
+  // As one that was created manually in an older version.
   const entry = await s.world.store.get("schedule/s");
   const { declared: _, ...record } = JSON.parse(Buffer.from(entry?.value ?? []).toString());
   const writes = [put("schedule/hand", Buffer.from(JSON.stringify(record)))];

@@ -36,7 +36,7 @@ test("if revision: what has changed since it was looked at is left alone, and sa
     code: "INVALID_OPTIONS",
   });
   const change = { ifRevision: 1 };
-  await expect(app.tasks.retryMany({ change })).rejects.toThrow("goes with one task");
+  await expect(app.tasks.retryMany({ change })).rejects.toThrow("applies to a single task");
 });
 
 test("if revision: the settings of a queue and the pause of a schedule", async () => {

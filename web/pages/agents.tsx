@@ -44,7 +44,7 @@ function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
         type="button"
         aria-label={`Drain ${agent}`}
         disabled={Boolean(drain)}
-        onClick={() => act({ action: "drainAgent", agent }, "gets no new calls")}
+        onClick={() => act({ action: "drainAgent", agent }, "drained")}
       >
         Drain
       </button>
@@ -52,7 +52,7 @@ function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
         type="button"
         aria-label={`Resume ${agent}`}
         disabled={!drain}
-        onClick={() => act({ action: "resumeAgent", agent }, "gets calls again")}
+        onClick={() => act({ action: "resumeAgent", agent }, "resumed")}
       >
         Resume
       </button>

@@ -29,7 +29,7 @@ export function Edit({
     { name: "priority", label: "Priority (0 to 9)", type: COUNT, value: task.priority },
   ];
   const save = async (_: Values, { changed, revision = task.revision }: Draft) => {
-    if (waits && Object.keys(changed).length === 0) return "Nothing has been changed.";
+    if (waits && Object.keys(changed).length === 0) return "Nothing was changed.";
     if (!(await mayRepeat(task))) return "It was not run again.";
     const deed = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
     return actOrSay({ action: waits ? "edit" : "retry", ...deed }, waits ? "changed" : "retried");

@@ -37,7 +37,7 @@ export function ErrorsPage() {
         {({ looked, complete }) => (
           <>
             {!complete && (
-              <p class="faint">Out of the first {looked.toLocaleString("en")} failed tasks.</p>
+              <p class="faint">Based on the first {looked.toLocaleString("en")} failed tasks.</p>
             )}
             <ul class="errors">
               {standing.map((each) => (
@@ -68,7 +68,7 @@ export function ErrorPage({ group }: { readonly group: string }) {
             <div class="errors">
               <p class="bad">{found.message}</p>
               <p>
-                {isGone ? "None is left" : found.count.toLocaleString("en")} of <Where of={found} />
+                {isGone ? "None left" : found.count.toLocaleString("en")} of <Where of={found} />
               </p>
               <Trend of={found} />
             </div>
@@ -94,7 +94,7 @@ function Where({ of: { name, queues, first, last } }: { readonly of: ErrorGroup 
 function Trend({ of: { count, times } }: { readonly of: ErrorGroup }) {
   const most = Math.max(...times);
   return (
-    <span class="spark" role="img" aria-label={`${count} in all, ${times.at(-1)} lately`}>
+    <span class="spark" role="img" aria-label={`${count} in total, ${times.at(-1)} recently`}>
       {times.map((value, index) => (
         <i key={String(index)} style={{ height: `${(value / most) * 100}%` }} />
       ))}
@@ -112,7 +112,7 @@ function RetryGroup({
   if (!may("retry") || past.value !== undefined) return null;
   const retry = async () => {
     const title = `Retry ${count.toLocaleString("en")} failed tasks?`;
-    const text = `All of ${name} that failed with ${error}: ${message}`;
+    const text = `All ${name} tasks that failed with ${error}: ${message}`;
     if ((await confirm({ title, text, yes: "Retry all" })) === undefined) return;
     await actOnAll({ action: "retryGroup", group: key }, "retried");
   };

@@ -13,17 +13,17 @@ export function KindsPage() {
   const kinds = useAnswer("kinds", {});
   return (
     <>
-      <Heading>Kinds of tasks</Heading>
+      <Heading>Task types</Heading>
       <Answer
         of={kinds}
         isEmpty={({ rows }) => rows.length === 0}
-        empty="No worker has any tasks, and none has run in the last hour."
+        empty="No worker has registered any task types, and no task has run in the last hour."
       >
         {({ rows }) => (
           <>
             <p class="faint">The last hour. Times are given as median / 95th percentile.</p>
             <Table
-              label="Kinds of tasks, in the last hour"
+              label="Task types, in the last hour"
               head={[
                 "Task",
                 "Succeeded",
@@ -31,7 +31,7 @@ export function KindsPage() {
                 "Retried",
                 "Wait time",
                 "Run time",
-                "Enqueue to end",
+                "Total time",
                 "Workers",
               ]}
             >

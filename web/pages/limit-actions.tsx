@@ -33,7 +33,7 @@ export function LimitActions(subject: Subject) {
   const pause = async () => {
     const given = await confirmWith({
       title: `Pause ${what}?`,
-      text: "No task that needs it starts meanwhile. What runs goes on.",
+      text: "Tasks with this limit will not start while it is paused. Running tasks continue.",
       yes: "Pause",
       fields: [
         { name: "for", label: "For how long", type: DURATION, empty: "until it is resumed" },
@@ -87,10 +87,10 @@ export function LimitActions(subject: Subject) {
 }
 
 const LABELS = {
-  running: "Tasks that run at once",
-  unfinished: "Tasks that are under way at once",
-  starts: "Tasks that start",
-  ready: "Tasks of a key in a row",
+  running: "Tasks running at once",
+  unfinished: "Tasks in progress at once",
+  starts: "Task starts",
+  ready: "Tasks per key in a row",
 };
 
 /** The number of a limit, and what a new one would mean for those that wait. */
@@ -101,7 +101,7 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
   const fields: readonly Field[] = [
     {
       ...{ name: kind, label: LABELS[kind], type: COUNT, value: count },
-      ...(key !== undefined && { empty: `as all others: ${of.count}` }),
+      ...(key !== undefined && { empty: `default: ${of.count}` }),
     },
     ...(kind === "starts" ? [{ name: "per", label: "in", type: DURATION, value: perMs }] : []),
   ];
@@ -111,7 +111,7 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
     const rate = { count: Number(number), perMs: Number(per) };
     const given = kind === "starts" ? rateText(rate) : rate.count;
     const set = { [kind]: number === undefined ? null : given };
-    const refusal = await actOrSay({ action: "setLimit", limit, key, number: set }, "is set");
+    const refusal = await actOrSay({ action: "setLimit", limit, key, number: set }, "updated");
     if (refusal === undefined) close();
     return refusal;
   };
@@ -122,11 +122,11 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
         const next = { kind, count: Number(number), perMs: Number(per), waiting, runMs };
         const takes = timeText(next);
         if (!takes) return "Running tasks are not affected.";
-        const whose = of.keyed && !row ? " of the key with most" : "";
+        const whose = of.keyed && !row ? " of the busiest key" : "";
         const now = timeText({ kind, count, perMs, waiting, runMs });
         const before =
           now === takes ? "" : `, instead of ${now} with ${allowsText({ ...of, count, perMs })}`;
-        return `The ${tasksText(waiting)}${whose} that wait have started in ${takes} at the earliest${before}.`;
+        return `Starting the ${tasksText(waiting)}${whose} now waiting takes at least ${takes}${before}.`;
       }}
     </FieldForm>
   );

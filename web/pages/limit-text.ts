@@ -21,7 +21,7 @@ export function allowsText({ kind, count, perMs = 0 }: Allowed): string {
   const number = count.toLocaleString("en");
   const texts = {
     running: `${number} at once`,
-    unfinished: `${number} under way`,
+    unfinished: `${number} in progress`,
     starts: `${number} in ${durationText(perMs)}`,
     ready: `${number} in a row`,
   };

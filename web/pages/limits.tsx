@@ -25,8 +25,8 @@ export function LimitsPage() {
         isEmpty={({ rows }) => rows.length === 0}
         empty={
           <>
-            No task has a limit. <code>{"limit: { running: 2 }"}</code> in its definition lets two
-            of them run at once.
+            No task has a limit. <code>{"limit: { running: 2 }"}</code> in a task's definition lets
+            two run at once.
           </>
         }
       >
@@ -50,7 +50,7 @@ export function LimitsPage() {
                 </tr>
               ))}
             </Table>
-            {more && <p class="faint">There are more: etask limits list shows all.</p>}
+            {more && <p class="faint">There are more. To list all, run: etask limits list</p>}
           </>
         )}
       </Answer>
@@ -123,7 +123,7 @@ function LimitFacts({
       <Numbers
         of={[
           ["In use", usedText(of), !of.keyed && of.kind !== "ready" && `of ${of.count}`],
-          ["Waiting", waiting, oldest && <>the first for {<Since at={oldest.since} />}</>],
+          ["Waiting", waiting, oldest && <>the oldest for {<Since at={oldest.since} />}</>],
           ...(takes ? ([["Time to clear", takes, "at the earliest"]] as const) : []),
         ]}
       />
@@ -131,13 +131,13 @@ function LimitFacts({
         <p class="note warn">
           Paused <Ago at={paused.at} />
           {paused.by ? ` by ${paused.by}` : ""}
-          {paused.reason ? `: ${paused.reason}` : ""}. Nothing that needs it starts
+          {paused.reason ? `: ${paused.reason}` : ""}. No task with this limit starts
           {paused.until ? (
             <>
-              ; this ends <Ago at={paused.until} />
+              ; the pause ends <Ago at={paused.until} />
             </>
           ) : (
-            " until somebody resumes it"
+            " until it is resumed"
           )}
           .
         </p>
@@ -168,7 +168,7 @@ function LimitFacts({
         </>
       )}
       {of.keyed && moreKeys && (
-        <p class="faint">There are more keys. Those with most to do come first.</p>
+        <p class="faint">There are more keys. The busiest are shown first.</p>
       )}
     </>
   );
@@ -185,9 +185,9 @@ function Waiters({
   const isKeyed = of.some(({ key }) => key !== undefined);
   return (
     <>
-      <h2>{total > of.length ? `The first ${of.length} that wait` : "Who waits"}</h2>
+      <h2>{total > of.length ? `First ${of.length} waiting tasks` : "Waiting tasks"}</h2>
       <Table
-        label="Who waits"
+        label="Waiting tasks"
         head={["Task", "Waiting for", ...(isKeyed ? ["Key"] : []), "Queue", "Id"]}
       >
         {of.map(({ id, name, queue, key, since }) => (
@@ -216,9 +216,9 @@ function letsText({ kind, count, perMs = 0 }: Allowed): string {
   const tasks = `Lets ${tasksText(count)}`;
   const texts = {
     running: `${tasks} run at once`,
-    unfinished: `${tasks} be under way at once, from the first start to the end`,
+    unfinished: `${tasks} be in progress at once, from first start to end`,
     starts: `${tasks} start in ${durationText(perMs)}`,
-    ready: `Keys take turns: it lets ${count.toLocaleString("en")} start in a row`,
+    ready: `Keys take turns: each starts up to ${count.toLocaleString("en")} in a row`,
   };
   return texts[kind];
 }
@@ -239,7 +239,7 @@ function KeyRow({
       <th scope="row">{key}</th>
       <td>
         {allowsText({ ...row, kind: of.kind })}
-        {isOwn && <span class="faint"> (its own)</span>}
+        {isOwn && <span class="faint"> (override)</span>}
       </td>
       <td class="number">{used.toLocaleString("en")}</td>
       <td class="number">{waiting.toLocaleString("en")}</td>

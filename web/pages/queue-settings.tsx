@@ -12,26 +12,26 @@ const GRACE_MS = 10_000;
 
 /** Each setting in a field of its own; the names are those of `etask queues set`. */
 function fieldsOf({ concurrency, order, timeout, retry, retention, keep }: Settings): Field[] {
-  const kept = "as the task says, else";
+  const kept = "the task's setting, or";
   return [
     {
-      ...{ name: "concurrency", label: "Tasks at once on each worker", value: concurrency },
-      ...{ type: COUNT, empty: "as many as it has slots" },
+      ...{ name: "concurrency", label: "Concurrency per worker", value: concurrency },
+      ...{ type: COUNT, empty: "up to the worker's slots" },
     },
     {
       ...{ name: "order", label: "Order", type: TEXT, value: order ?? "sharded" },
-      choices: { sharded: "nearly by age, and quick", strict: "strictly by age" },
+      choices: { sharded: "roughly by age (faster)", strict: "strictly by age" },
     },
     {
-      ...{ name: "timeout", label: "Timeout of an attempt", value: timeout?.softMs },
+      ...{ name: "timeout", label: "Timeout per attempt", value: timeout?.softMs },
       ...{ type: DURATION, empty: `${kept} none` },
     },
     {
-      ...{ name: "retry.attempts", label: "Attempts in all", value: retry?.attempts },
+      ...{ name: "retry.attempts", label: "Maximum attempts", value: retry?.attempts },
       ...{ type: COUNT, empty: `${kept} 1` },
     },
     {
-      ...{ name: "retry.delay", label: "Pause before the first retry", value: retry?.delayMs },
+      ...{ name: "retry.delay", label: "Delay before the first retry", value: retry?.delayMs },
       ...{ type: DURATION, empty: "1 s, then doubled" },
     },
     {
@@ -43,11 +43,11 @@ function fieldsOf({ concurrency, order, timeout, retry, retention, keep }: Setti
       ...{ value: retention?.failedMs, type: DURATION, empty: `${kept} 7 d` },
     },
     {
-      ...{ name: "keep.count", label: "Keep at most so many ended tasks", value: keep?.count },
+      ...{ name: "keep.count", label: "Maximum number of ended tasks kept", value: keep?.count },
       ...{ type: COUNT, empty: "no limit" },
     },
     {
-      ...{ name: "keep.bytes", label: "Keep at most so much of them", value: keep?.bytes },
+      ...{ name: "keep.bytes", label: "Maximum size of ended tasks kept", value: keep?.bytes },
       ...{ type: SIZE, empty: "no limit" },
     },
   ];
@@ -104,7 +104,7 @@ export function QueueSettings({
   if (!may("configure") || past.value !== undefined) return null;
   const save = (values: Values, { changed, revision: seen }: Draft) => {
     const next = settingsOf(values, changed, settings);
-    return actOrSay({ action: "configure", queue, settings: next, revision: seen }, "is set");
+    return actOrSay({ action: "configure", queue, settings: next, revision: seen }, "updated");
   };
   return (
     <details class="edit">
@@ -113,7 +113,7 @@ export function QueueSettings({
         {({ concurrency }) =>
           typeof concurrency === "number" && workers > 0
             ? `With ${workers} ${workers === 1 ? "worker" : "workers"}, at most ${concurrency * workers} of its tasks run at once.`
-            : "Settings apply to tasks that set nothing else themselves."
+            : "Settings apply to tasks that do not set their own."
         }
       </FieldForm>
     </details>

@@ -86,7 +86,7 @@ function QueueState({ of: { paused, workers, waiting, held = [] } }: { readonly 
   if (worst) {
     const { reason, waitFor, idle } = worst;
     const look = reason.code === "unknown-kind" ? "failed" : idle ? "pending" : "scheduled";
-    return <span class={`state ${look}`}>waits for {waitFor}</span>;
+    return <span class={`state ${look}`}>waiting for {waitFor}</span>;
   }
   return <span class="faint">active</span>;
 }
@@ -132,7 +132,8 @@ function QueueFacts({
   readonly of: Queue | undefined;
   readonly stats: StatSeries["points"] | undefined;
 }) {
-  if (!of) return <p class="note">Nothing waits or runs in it, and no worker takes from it.</p>;
+  if (!of)
+    return <p class="note">This queue has no waiting or running tasks, and no worker serves it.</p>;
   const { paused, workers, waiting, running, slots, held = [] } = of;
   const since = waitsSince(of);
   const rate = rateOf(stats);
@@ -140,13 +141,13 @@ function QueueFacts({
     <>
       <Numbers
         of={[
-          ["Waiting", waiting, since && <>the first for {<Since at={since} />}</>],
+          ["Waiting", waiting, since && <>the oldest for {<Since at={since} />}</>],
           ["Running", running, `of ${slots} ${slots === 1 ? "slot" : "slots"}`],
           ["Workers", workers],
           ["Done per minute", rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate)],
           ...(waiting > 0 && rate > 0
             ? ([
-                ["Time to clear", durationText((waiting / rate) * MINUTE_MS), "at this pace"],
+                ["Time to clear", durationText((waiting / rate) * MINUTE_MS), "at this rate"],
               ] as const)
             : []),
         ]}
@@ -156,20 +157,21 @@ function QueueFacts({
           Paused <Ago at={paused.at} />
           {paused.by ? ` by ${paused.by}` : ""}
           {paused.reason ? `: ${paused.reason}` : ""}.{" "}
-          {running === 0 ? "Nothing of it runs." : `${running} of its tasks still run.`}
+          {running === 0 ? "None of its tasks are running." : `Tasks still running: ${running}.`}
         </p>
       )}
       {workers === 0 && waiting > 0 && !paused && (
         <p class="note bad">
-          No worker takes from it. Start one:{" "}
+          No worker serves this queue. Start one:{" "}
           <Command text={`etask worker --app FILE --queue ${name}`} />
         </p>
       )}
       {held.filter(isNews).map(({ reason, count, first, since, waitFor }) => (
         <p key={waitFor} class="note warn">
           <a href={linkTo("task", first)}>{count.toLocaleString("en")}</a>{" "}
-          {count === 1 ? "task waits" : "tasks wait"} for {waitFor}, {count > 1 && "the first "}for{" "}
-          <Since at={since} />. <ReasonText of={reason} />. <Help of={reason} queue={name} />
+          {count === 1 ? "task is waiting" : "tasks are waiting"} for {waitFor},{" "}
+          {count > 1 && "the oldest "}for <Since at={since} />. <ReasonText of={reason} />.{" "}
+          <Help of={reason} queue={name} />
         </p>
       ))}
       <SettingsFacts of={of} />
@@ -184,7 +186,7 @@ function QueueActions({ of }: { readonly of: Queue }) {
   const pause = async () => {
     const reason = await confirm({
       title: `Pause ${queue}?`,
-      text: "No more tasks are taken from it. Running ones continue, and you see here when they are done.",
+      text: "No new tasks will start. Running tasks continue, and this page shows when they are done.",
       yes: "Pause",
       field: REASON,
     });
@@ -192,9 +194,9 @@ function QueueActions({ of }: { readonly of: Queue }) {
   };
   const purge = async () => {
     const title = `Remove ${waiting.toLocaleString("en")} waiting tasks?`;
-    const text = "They are removed for good without having run.";
+    const text = "They are permanently removed and will not run.";
     const sure = await confirm({ title, text, yes: "Remove them", typed: queue });
-    if (sure !== undefined) act({ action: "purge", queue }, "is purged");
+    if (sure !== undefined) act({ action: "purge", queue }, "purged");
   };
   return (
     <div class="actions">
@@ -202,7 +204,7 @@ function QueueActions({ of }: { readonly of: Queue }) {
         <PauseButtons
           isPaused={paused !== undefined}
           pause={pause}
-          resume={() => act({ action: "resume", queue, revision }, "goes on")}
+          resume={() => act({ action: "resume", queue, revision }, "resumed")}
         />
       )}
       {may("purge") && (

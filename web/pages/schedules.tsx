@@ -54,7 +54,7 @@ export function SchedulesPage() {
                 </tr>
               ))}
             </Table>
-            {more && <p class="faint">There are more. This lists all: etask schedules list</p>}
+            {more && <p class="faint">There are more. To list all, run: etask schedules list</p>}
           </>
         )}
       </Answer>
@@ -134,7 +134,7 @@ export function SchedulePage({ name }: { readonly name: string }) {
                   ))}
                 </ol>
                 <p class="faint">
-                  {schedule.fired.toLocaleString("en")} in all,{" "}
+                  {schedule.fired.toLocaleString("en")} in total,{" "}
                   {schedule.skipped.toLocaleString("en")} skipped
                 </p>
               </section>
@@ -159,19 +159,19 @@ function ScheduleActions({
 }) {
   if (!may("schedules")) return null;
   const trigger = async () => {
-    const text = `It creates a task ${task} in queue ${queue} at once, beside its regular runs.`;
+    const text = `This enqueues ${task} in queue ${queue} now, in addition to its regular runs.`;
     const sure = await confirm({ title: `Run ${schedule} now?`, text, yes: "Run now" });
     if (sure !== undefined) act({ action: "trigger", schedule }, "created");
   };
   const pause = async () => {
-    const text = "It creates no more tasks until somebody resumes it.";
+    const text = "It creates no more tasks until it is resumed.";
     const asked = { title: `Pause ${schedule}?`, text, yes: "Pause", field: REASON };
     const reason = await confirm(asked);
     if (reason !== undefined)
       act({ action: "pauseSchedule", schedule, reason, revision }, "paused");
   };
   const remove = async () => {
-    const text = "Tasks that it has created continue.";
+    const text = "Tasks it has already created continue.";
     const sure = await confirm({
       title: `Remove ${schedule}?`,
       text,

@@ -232,7 +232,7 @@ function Payload({
       {cut > 0 && !may("payloads") && <p class="faint">Hidden from you, up to {kib} KiB</p>}
       {cut > 0 && may("payloads") && (
         <p>
-          {kib} KiB are too much to show here.{" "}
+          {kib} KiB is too large to show here.{" "}
           <button type="button" onClick={save}>
             Download
           </button>
@@ -266,7 +266,7 @@ function History({ of: { id, revision } }: { readonly of: Task }) {
       <summary>History</summary>
       {found.value && (
         <ol class="history">
-          {!found.value.complete && <li class="faint">Earlier changes are not known any more.</li>}
+          {!found.value.complete && <li class="faint">Earlier changes are no longer available.</li>}
           {found.value.rows.map(({ revision: at, at: time, changed }) => (
             <li key={at}>
               <a href={linkTo("task", id, { at: String(at) })} title={`as of revision ${at}`}>
@@ -341,13 +341,13 @@ function TaskActions({
     if (await mayRepeat({ name, state })) act({ action: "retry", tasks }, "retried");
   };
   const remove = async () => {
-    const text = "The task is deleted for good, with its log and its result.";
+    const text = "The task is permanently deleted, with its log and its result.";
     const sure = await confirm({ title: `Remove ${name} ${shortId(id)}?`, text, yes: "Remove" });
     if (sure !== undefined) act({ action: "remove", tasks }, "removed");
   };
   const cancel = async () => {
     const title = `Cancel ${name} ${shortId(id)}?`;
-    const text = state === "running" ? "Its handler is told to stop." : "It will not run.";
+    const text = state === "running" ? "Its handler is asked to stop." : "It will not run.";
     const reason = await confirm({
       ...{ title, text, field: REASON },
       ...{ yes: "Cancel task", no: "Don’t cancel" },
@@ -356,7 +356,7 @@ function TaskActions({
     if (reason !== undefined)
       act(
         { action: "cancel", tasks: [{ id }], reason },
-        state === "running" ? "told to stop" : "cancelled",
+        state === "running" ? "asked to stop" : "cancelled",
       );
   };
   const canRunNow = state === "scheduled" && !asleep && may("edit");
@@ -366,7 +366,7 @@ function TaskActions({
         <button
           type="button"
           class="strong"
-          onClick={() => act({ action: "run", tasks }, "ready to run")}
+          onClick={() => act({ action: "run", tasks }, "queued")}
         >
           Run now
         </button>

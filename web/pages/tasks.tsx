@@ -78,7 +78,7 @@ export function Tasks({
         isEmpty={({ rows, complete }) => rows.length === 0 && complete}
         empty={
           group ? (
-            "None of its tasks is left."
+            "No tasks are left in this group."
           ) : isFiltered ? (
             <>
               No task matches. <PerhapsGone text={text("text")} />{" "}

@@ -26,7 +26,7 @@ export function WorkersPage() {
             ) : (
               <>
                 <WorkerTable rows={rows} />
-                <p class="faint">Rates, times and failures are those of the last 15 minutes.</p>
+                <p class="faint">Rates, times and failures cover the last 15 minutes.</p>
               </>
             )}
             {rows.map((row) => (
@@ -34,7 +34,7 @@ export function WorkersPage() {
             ))}
             {versions.size > 1 && (
               <p class="note warn">
-                They run different versions of etask: {[...versions].toSorted().join(", ")}.
+                Workers run different versions of etask: {[...versions].toSorted().join(", ")}.
               </p>
             )}
             {lost.length > 0 && <LostWorkers rows={lost} />}
@@ -57,7 +57,7 @@ function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
     <Table
       label="Workers"
       name="workers"
-      head={["Worker", "Slots", "Runs now", "Per minute", "Run time", "Failed", "Started"]}
+      head={["Worker", "Slots", "Running now", "Per minute", "Run time", "Failed", "Started"]}
     >
       {byName.map(({ pace, ...worker }) => (
         <tr key={worker.id}>
@@ -126,9 +126,9 @@ function Obstacle({ of: { name, obstacle } }: { readonly of: WorkerRow }) {
 }
 
 const HOW = {
-  vanished: "It stopped answering, or was killed",
-  crashed: "An error that nobody handled ended it",
-  stopping: "It was killed while it stopped",
+  vanished: "It stopped responding or was killed",
+  crashed: "It crashed with an unhandled error",
+  stopping: "It was killed during shutdown",
 };
 
 /** What became of the tasks is what people want to know first. */
@@ -136,7 +136,7 @@ function LostWorkers({ rows }: { readonly rows: readonly LostWorkerRow[] }) {
   return (
     <>
       <h2>Lost</h2>
-      <Table label="Lost workers" head={["Worker", "Lost", "What became of its tasks"]}>
+      <Table label="Lost workers" head={["Worker", "Lost", "What happened to its tasks"]}>
         {rows.map((row) => (
           <tr key={row.id}>
             <th scope="row">
@@ -187,7 +187,7 @@ function GoneWorker({ of }: { readonly of: LostWorkerRow | undefined }) {
   if (!of) {
     return (
       <p class="note">
-        It does not run any more, and no task was lost with it. See <Others />.
+        This worker is no longer running, and no task was lost with it. See <Others />.
       </p>
     );
   }
@@ -197,7 +197,7 @@ function GoneWorker({ of }: { readonly of: LostWorkerRow | undefined }) {
         Lost <Ago at={of.at} /> with {of.count} {of.count === 1 ? "task" : "tasks"}.{" "}
         {HOW[of.how ?? "vanished"]}. {of.host && `It ran on ${of.host}, process ${of.pid}.`}
       </p>
-      <h2>What became of its tasks</h2>
+      <h2>What happened to its tasks</h2>
       <p>
         <Became of={of} />
       </p>
@@ -206,7 +206,7 @@ function GoneWorker({ of }: { readonly of: LostWorkerRow | undefined }) {
 }
 
 function Others() {
-  return <a href={linkTo("workers")}>the others</a>;
+  return <a href={linkTo("workers")}>the other workers</a>;
 }
 
 function LiveWorker({ of }: { readonly of: WorkerRow }) {
@@ -215,7 +215,7 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
     Slots: `${slotsInUse(of)} of ${concurrency} in use`,
     Host: `${host}, process ${pid}`,
     Started: <Ago at={startedAt} />,
-    "Tasks a minute": rateText(pace?.perMinute),
+    "Tasks per minute": rateText(pace?.perMinute),
     Queues: queues.map((queue) => (
       <a key={queue} href={linkTo("queue", queue)}>
         {queue}{" "}
@@ -237,8 +237,8 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
       </dl>
       {tasks.length > 0 && (
         <>
-          <h2>Runs now</h2>
-          <Table label="Runs now" head={["Task", "For", "Id"]}>
+          <h2>Running now</h2>
+          <Table label="Running now" head={["Task", "For", "Id"]}>
             {tasks.map(({ id, name, since }) => (
               <tr key={id}>
                 <th scope="row">
@@ -252,7 +252,7 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
             ))}
           </Table>
           {running > tasks.length && (
-            <p class="faint">and {running - tasks.length} that began later</p>
+            <p class="faint">and {running - tasks.length} that started later</p>
           )}
         </>
       )}
@@ -260,7 +260,7 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
       {pace && pace.count > 0 ? (
         <KindsDone of={pace} />
       ) : (
-        <p class="note">No task has ended here.</p>
+        <p class="note">No task has ended on this worker.</p>
       )}
     </>
   );
@@ -268,7 +268,10 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
 
 function KindsDone({ of: { kinds } }: { readonly of: Required<WorkerRow>["pace"] }) {
   return (
-    <Table label="Done" head={["Kind", "Tasks", "Run time", "On others", "Failed", "Retried"]}>
+    <Table
+      label="Done"
+      head={["Task type", "Tasks", "Run time", "On other workers", "Failed", "Retried"]}
+    >
       {kinds.map(({ name, count, runMs, othersMs, failed, retried }) => (
         <tr key={name}>
           <th scope="row">

@@ -24,7 +24,7 @@ const RETRY: Deed = {
 const DEEDS: readonly Deed[] = [
   RETRY,
   {
-    ...{ action: "run", label: "Run now", done: "ready to run", right: "edit" },
+    ...{ action: "run", label: "Run now", done: "queued", right: "edit" },
     tabs: ["scheduled"],
   },
   {
@@ -66,12 +66,12 @@ async function actOnMatching(filter: object, deed: Deed): Promise<void> {
   const would = await tryOut(asked);
   if (!would) return;
   if (would.done === 0) {
-    notice.value = { text: "This is possible for none of the matching tasks." };
+    notice.value = { text: "This action applies to none of the matching tasks." };
     return;
   }
   const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
   const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
-  const text = `All that match, such as ${would.ids.slice(0, 3).map(shortId).join(", ")}.`;
+  const text = `All matching tasks, such as ${would.ids.slice(0, 3).map(shortId).join(", ")}.`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
   const words = { ...wordsFor(deed), yes: action === "cancel" ? "Cancel tasks" : `${label} all` };
   if ((await confirm({ title, text, ...words, typed })) === undefined) return;

@@ -20,7 +20,7 @@ const question = signal<Question | undefined>(undefined);
 /** The field for the reason of a pause or a cancel. */
 export const REASON: Field = {
   name: "reason",
-  label: "Reason, for others",
+  label: "Reason (shown to others)",
   type: TEXT,
   empty: "optional",
 };
@@ -50,7 +50,7 @@ export async function confirm({
 function typedField(wanted: string): Field {
   const read = (text: string) => {
     if (text === wanted) return text;
-    throw new Error(`This is not ${wanted}.`);
+    throw new Error(`This does not match ${wanted}.`);
   };
   return { name: "typed", label: `Type ${wanted} to confirm`, type: { ...TEXT, read } };
 }

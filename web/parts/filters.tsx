@@ -26,7 +26,7 @@ export function Filters({
     ...(searches
       ? [
           ["text", "Contains"],
-          ["prefix", "Id begins with"],
+          ["prefix", "Id starts with"],
           ["error", "Error"],
         ]
       : []),
@@ -147,7 +147,7 @@ export function PerhapsGone({ text }: { readonly text: string | undefined }) {
   if (text === undefined || !/^[a-z\d][\w.:@/-]*$/i.test(text)) return null;
   return (
     <>
-      If it is an id, <a href={linkTo("task", text)}>see what became of the task</a>.
+      If it is an id, <a href={linkTo("task", text)}>see what happened to the task</a>.
     </>
   );
 }

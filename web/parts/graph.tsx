@@ -24,7 +24,7 @@ function Stages({ of: parts }: { readonly of: readonly Part[] }) {
         if (others.length === 0) return <Step key={keyOf(first)} of={first} />;
         return (
           <li key={keyOf(first)} class="abreast">
-            <p class="faint">{lanes.length} at the same time</p>
+            <p class="faint">{lanes.length} in parallel</p>
             <ul>
               {lanes.map((lane) => (
                 <li key={lane[0] && keyOf(lane[0])}>

@@ -62,7 +62,7 @@ async function raise({ text, limit }: Reason): Promise<void> {
   const [[kind = "", number = ""] = []] = Object.entries(more);
   const isRate = kind === "starts";
   const type: FieldType = isRate ? RATE : COUNT;
-  const label = isRate ? "Number and time, as in 100/min" : "Number";
+  const label = isRate ? "Rate, such as 100/min" : "Number";
   const given = await confirmWith({
     title: `Raise ${name}${key === undefined ? "" : ` for ${key}`}`,
     text: `${text}.`,
@@ -71,5 +71,5 @@ async function raise({ text, limit }: Reason): Promise<void> {
   });
   if (given === undefined) return;
   const value = isRate ? type.write(given.number) : Number(given.number);
-  act({ action: "setLimit", limit: name, key, number: { [kind]: value } }, "is set");
+  act({ action: "setLimit", limit: name, key, number: { [kind]: value } }, "updated");
 }

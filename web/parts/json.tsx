@@ -22,7 +22,7 @@ export function Json({ value }: { readonly value: unknown }) {
           <input
             type="search"
             placeholder="Find"
-            aria-label="Find in these data"
+            aria-label="Find in this data"
             value={wanted.value}
             onInput={({ currentTarget }) => {
               wanted.value = currentTarget.value;

@@ -6,7 +6,10 @@ export function repeatText(states: readonly (TaskRow["state"] | "removed")[]): s
   const done = states.filter((state) => state === "succeeded").length;
   if (done === 0) return "";
   const which = states.length === 1 ? "It has" : `${done} of them ${done === 1 ? "has" : "have"}`;
-  return `${which} already succeeded. What the handler does, such as a payment, happens a second time.`;
+  return (
+    `${which} already succeeded. The handler's side effects, such as a payment, will ` +
+    "happen again."
+  );
 }
 
 /** Asks before a task that has succeeded runs again. Resolves to whether it may. */

@@ -8,8 +8,8 @@ export type Paused =
 /** Ends a pause. */
 export function resume(paused: Paused): Promise<void> {
   return "queue" in paused
-    ? act({ action: "resume", ...paused }, "goes on")
-    : act({ action: "resumeLimit", ...paused }, "goes on");
+    ? act({ action: "resume", ...paused }, "resumed")
+    : act({ action: "resumeLimit", ...paused }, "resumed");
 }
 
 /** Asks first. For a button that live content can move, so that a click may hit its neighbour. */

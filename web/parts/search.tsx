@@ -82,7 +82,7 @@ export function Search() {
           role="combobox"
           list={undefined}
           placeholder="Find an order, a customer, a queue…"
-          aria-label="Find tasks by id or input, and all else by name"
+          aria-label="Find tasks by id or input, and everything else by name"
           aria-expanded={choices.length > 0}
           aria-controls="choices"
           aria-activedescendant={chosen.value < 0 ? undefined : `choice${chosen.value}`}
@@ -119,7 +119,11 @@ function choicesFor(text: string, ids: readonly string[]): readonly Choice[] {
   const named = SORTS.flatMap(([sort, is]) =>
     namesWith(names.value?.[sort] ?? [], text)
       .slice(0, OFFERED)
-      .map((name) => ({ text: name, is, link: linkTo(is, name) })),
+      .map((name) => ({
+        text: name,
+        is: is === "kind" ? "task type" : is,
+        link: linkTo(is, name),
+      })),
   );
   const tasks = ids.map((id) => ({ text: id, is: "task", link: linkTo("task", id) }));
   const inErrors = linkTo("errors", undefined, { text });
@@ -127,7 +131,7 @@ function choicesFor(text: string, ids: readonly string[]): readonly Choice[] {
     ...named,
     ...tasks,
     { text: `“${text}”`, is: "in inputs and errors of tasks", link: linkToText(text) },
-    { text: `“${text}”`, is: "in groups of errors", link: inErrors },
+    { text: `“${text}”`, is: "in error groups", link: inErrors },
   ];
 }
 

@@ -33,7 +33,7 @@ const PAGES: readonly (readonly [
   ["limits", "Limits", "l", ["limit"]],
   ["schedules", "Schedules", "s", ["schedule"]],
   ["workers", "Workers", "w", ["worker"]],
-  ["kinds", "Kinds", "k", ["kind"]],
+  ["kinds", "Task types", "k", ["kind"]],
   ["health", "Health", "h", []],
 ];
 
@@ -79,12 +79,12 @@ export function Shell({ children }: { readonly children: ComponentChildren }) {
       <main>
         {lost.value && (
           <p class="note bad away" role="alert">
-            No answer since {dateText(lost.value.since)}. The page shows the state of that time.
+            No response since {dateText(lost.value.since)}. The page shows the state at that time.
           </p>
         )}
         {past.value !== undefined && (
           <p class="note warn">
-            You are viewing the state of {momentText()}.{" "}
+            You are viewing the state as of {momentText()}.{" "}
             <button type="button" onClick={backToNow}>
               Back to now
             </button>

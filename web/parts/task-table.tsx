@@ -86,7 +86,7 @@ export function TaskTable({
               ]
             : []),
           ...["State", "Task", "Id", "Queue", tab === "scheduled" ? "Due" : "When"],
-          tab === "workflows" ? "Waits for" : "Input or error",
+          tab === "workflows" ? "Waiting for" : "Input or error",
         ]}
       >
         {rows.map((row) => (

@@ -115,7 +115,7 @@ function Line({
         <Took of={part} />
       </td>
       <td class="axis">
-        <span class="hidden">began after {durationText(Math.max(0, from - axis.from))}</span>
+        <span class="hidden">started after {durationText(Math.max(0, from - axis.from))}</span>
         <div class="track" aria-hidden="true">
           <Span of={part} axis={axis} />
         </div>

@@ -110,7 +110,7 @@ export function Plots({
         ]}
       />
       <Chart
-        title="Wait before the start"
+        title="Wait time"
         unit="s"
         times={times}
         open={open}

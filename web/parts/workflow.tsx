@@ -51,17 +51,17 @@ export function Workflow({
         {(tree) => (
           <>
             {tree.unread.length > 0 && (
-              <p class="faint">Signals not read yet: {tree.unread.join(", ")}</p>
+              <p class="faint">Unread signals: {tree.unread.join(", ")}</p>
             )}
             {tree.loserContinues && (
               <p class="faint">
-                A loser of <code>ctx.race([…])</code> was not stopped. Name the branches:{" "}
+                A losing branch of <code>ctx.race([…])</code> was not stopped. Name the branches:{" "}
                 <code>{"ctx.race({ one: () => … })"}</code>
               </p>
             )}
             {view === "timeline" ? <Timeline of={partOf(tree)} /> : <Graph of={partOf(tree)} />}
             {tree.partial && (
-              <p class="faint">Not all steps are shown. The page of each step has its own.</p>
+              <p class="faint">Not all steps are shown. Open a step to see its own steps.</p>
             )}
           </>
         )}

@@ -88,16 +88,16 @@ export function requireSameName({ id, name }: Pick<SpecRecord, "id" | "name">, t
   const other = readOr(there, decodeSpec)?.name;
   if (other === undefined || other === name) return;
   throw new IdTakenError(
-    `The id ${id} belongs to a task ${other}, so there is none of ${name}. Give each its own id, ` +
-      `such as ${name}/${id}.`,
+    `ID ${id} is already used by task ${other}; ${name} was not enqueued. Use a distinct ` +
+      `id, such as ${name}/${id}.`,
   );
 }
 
 /** The error for a task that was refused although neither its id nor its claim was taken. */
 export function nearlyFull(id: string): StoreNearlyFullError {
   return new StoreNearlyFullError(
-    `The store is nearly full, so task ${id} was not accepted. Running tasks can finish; free ` +
-      "space or raise the quota (etask doctor says how full it is), then try again.",
+    `The store is nearly full, so task ${id} was not accepted. Running tasks can finish. ` +
+      "Free space or raise the quota (etask doctor shows the usage), then try again.",
   );
 }
 
@@ -111,12 +111,12 @@ export function unconfirmed(error: unknown, { claim }: EnqueueRequest, id: strin
   const { applied, code, cause } = error;
   const joins = claim?.kind === "debounce";
   const again = joins
-    ? "The same call again joins the task of its key while that waits."
-    : "Enqueue it again with this id: that makes no second one.";
+    ? "Repeating the call is safe: it joins the task with the same key if that has not started."
+    : "Enqueue it again with the same id: that creates no duplicate.";
   const known =
     applied === "no"
       ? "was not accepted by this call."
-      : `may have been accepted, or may be yet. ${again}`;
+      : `may have been accepted, or may still be. ${again}`;
   const text = `Task ${id} ${known} ${error.message}`;
   const same = {
     STORE_CLOSED: () => new StoreClosedError(text, applied),

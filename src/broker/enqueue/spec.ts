@@ -51,8 +51,8 @@ function requireRequest(given: unknown, at = ""): void {
   const { name, options } = Object(given) as Partial<EnqueueRequest>;
   if (typeof name === "string" && typeof options?.settings?.queue === "string") return;
   throw new InvalidOptionsError(
-    `${wrongIn(given, `request${at}`)}. The broker takes what task.delay has made of a call. To ` +
-      "enqueue a task by its name, call app.enqueue(name, input, options).",
+    `${wrongIn(given, `request${at}`)}. The broker expects a request built by task.delay. ` +
+      "To enqueue a task by name, call app.enqueue(name, input, options).",
   );
 }
 
@@ -61,7 +61,7 @@ function wrongIn(given: unknown, what: string): string {
     return `${what} must be an object { name, input, options }; got ${shown(given)}`;
   }
   const { name, options } = given as Partial<EnqueueRequest>;
-  if (typeof name !== "string") return `name of ${what} must be that of a task; got ${shown(name)}`;
+  if (typeof name !== "string") return `name of ${what} must be a task name; got ${shown(name)}`;
   const got = shown(options);
   return `options of ${what} must be complete, with settings such as queue; got ${got}`;
 }
@@ -69,9 +69,9 @@ function wrongIn(given: unknown, what: string): string {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `given` cannot be iterated. */
 export function requireSource(given: unknown, by: typeof Symbol.iterator | "next"): void {
   if (typeof Object(given)[by] === "function") return;
-  const what = by === "next" ? "an async iterator" : "a list or another iterable";
+  const what = by === "next" ? "an async iterator" : "an array or another iterable";
   throw new InvalidOptionsError(
-    `requests must be ${what} of what task.delay has made of calls; got ${shown(given)}. To ` +
+    `requests must be ${what} of requests built by task.delay; got ${shown(given)}. To ` +
       "enqueue many tasks, call task.delayMany(inputs).",
   );
 }
@@ -186,9 +186,9 @@ function timesOf(request: EnqueueRequest, now: number): Times {
   // A workflow cannot know when it will get to a step, so a late step just expires.
   if (expiresAt !== undefined && expiresAt <= readyAt && !request.parent) {
     throw new InvalidOptionsError(
-      `The task would expire at ${new Date(expiresAt).toISOString()}, before it may start at ` +
-        `${new Date(readyAt).toISOString()}; give a later expiry. ` +
-        "expiresIn counts from now, not from the end of a delay.",
+      `The task would expire at ${new Date(expiresAt).toISOString()}, before it is due at ` +
+        `${new Date(readyAt).toISOString()}. Set a later expiry: expiresIn counts from now, ` +
+        "not from the end of the delay.",
     );
   }
   return { dueAt, expiresAt, deadlineAt: totalMs === undefined ? undefined : readyAt + totalMs };

@@ -88,8 +88,8 @@ function requireSame(
   const text = (limit: DeclaredLimit) => `${limit.kind} ${numberText(limit)}`;
   if (text(one) === text(other)) return;
   throw new LimitConflictError(
-    `The tasks ${one.task} and ${other.task} give limit ${one.name} different numbers: ` +
-      `${text(one)}, and ${text(other)}. Say the same in both, or give one another name by ` +
+    `Tasks ${one.task} and ${other.task} declare limit ${one.name} with different values: ` +
+      `${text(one)} and ${text(other)}. Use the same value in both, or rename one limit with ` +
       '"across".',
   );
 }

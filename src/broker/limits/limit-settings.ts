@@ -59,7 +59,7 @@ export function changeLimit(
   const key = limitKey(name);
   const attempt = async () => {
     const { settings, revision } = await readLimit(store, name);
-    requireUnchanged(seen, `Limit ${name}`, revision, "it has been so");
+    requireUnchanged(seen, `Limit ${name}`, revision, "it has had its current settings");
     const changed = change(settings);
     const next = changed && withoutEmpty(changed);
     if (JSON.stringify(next) === JSON.stringify(settings)) {
@@ -84,7 +84,7 @@ function withoutEmpty({ keys, paused, ...settings }: LimitSettings): LimitSettin
 export function requireKind(name: string, kind: LimitKind, stored: LimitSettings): void {
   if (stored.kind === kind) return;
   throw new LimitConflictError(
-    `The limit ${name} counts by "${stored.kind}", not by "${kind}", and only the code of its tasks ` +
-      "can change that. Nothing was written.",
+    `The limit ${name} is of type "${stored.kind}", not "${kind}". Change the type in the ` +
+      "task definitions. Nothing was written.",
   );
 }

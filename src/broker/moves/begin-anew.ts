@@ -36,8 +36,8 @@ export async function forgetRun(store: Store, clock: Clock, task: StoredTask): P
     if (state?.modRevision !== stateRevision) return;
     if (clock.monotonic() >= until) {
       throw new TaskNotEndedError(
-        `Steps of task ${id} still go on with its old input, so it cannot begin anew with another ` +
-          "one. Retry it when they have ended; nothing was changed.",
+        `Steps of task ${id} are still running with its old input, so it cannot restart with a ` +
+          "new one. Retry it after they have ended; nothing was changed.",
       );
     }
     await clock.sleep(LOOK_MS);

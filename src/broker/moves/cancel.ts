@@ -124,7 +124,7 @@ export async function cancelOrphan(
 
 /** The reason stored with a step that is cancelled because its parent has ended. */
 export function orphaned(parent: string, at: number): CancelFacts {
-  return { reason: `Task ${parent}, of which it is a step, has ended`, at };
+  return { reason: `Its parent task ${parent} has ended`, at };
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */

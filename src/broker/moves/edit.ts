@@ -72,8 +72,8 @@ export function editPart(task: StoredTask, edit: Edit, at: number): Part {
   const current = requireWaiting(task);
   if (edit.input !== undefined && current.steps === 1) {
     throw new TaskRunningError(
-      `Task ${task.id} has done some of its steps with the input that it has, so that must stay. ` +
-        "Cancel it and enqueue another one; nothing was changed.",
+      `Task ${task.id} has already run steps with its current input, so the input cannot be ` +
+        "changed. Cancel it and enqueue a new task; nothing was changed.",
     );
   }
   const spec = editedSpec(task.spec, edit);
@@ -140,7 +140,7 @@ export function resolveReschedule(
   if ((delay === undefined) === (at === undefined)) {
     const both = delay === undefined ? shown(given) : "both";
     throw new InvalidOptionsError(
-      `When it becomes ready must be { in: "5m" }, { at: date } or "now"; got ${both}.`,
+      `The start time must be { in: "5m" }, { at: date } or "now"; got ${both}.`,
     );
   }
   if (delay !== undefined) {
@@ -172,7 +172,7 @@ function requireInTime(
   const limit = Math.min(...limits.filter((time) => time !== undefined));
   if (dueAt === undefined || dueAt < limit) return dueAt;
   throw new InvalidOptionsError(
-    `Task ${id} would become ready at ${new Date(dueAt).toISOString()}, but its time is over at ` +
-      `${new Date(limit).toISOString()}. Give an earlier time; nothing was changed.`,
+    `Task ${id} would be due at ${new Date(dueAt).toISOString()}, but its deadline is ` +
+      `${new Date(limit).toISOString()}. Choose an earlier time; nothing was changed.`,
   );
 }

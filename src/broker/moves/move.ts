@@ -67,7 +67,7 @@ export function movePart(
  */
 function required(parent: ParentSeen | undefined): ParentSeen {
   if (parent) return parent;
-  throw new Error("Whoever ends a step must have read its parent.");
+  throw new Error("A step's parent must be read before the step is ended.");
 }
 
 /** Moves a task of which all records were read. */

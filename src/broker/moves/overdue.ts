@@ -50,7 +50,7 @@ export function overdueState(task: StoredTask, now: number): Overdue | undefined
     case "running":
       if (cancel && passed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };
-        return { to: "cancelled", why: "its handler did not obey a cancel", facts };
+        return { to: "cancelled", why: "its handler did not stop after a cancel", facts };
       }
       return passed(spec.deadlineAt && spec.deadlineAt + FORCE_MS) ? tooLong(task) : undefined;
     default:
@@ -67,7 +67,11 @@ export function forceAt({ spec, cancel }: StoredTask, now: number): number | und
 }
 
 function tooLong({ spec }: StoredTask): Overdue {
-  return { to: "failed", why: "it took too long in all", facts: totalTimeout(spec.totalMs ?? 0) };
+  return {
+    to: "failed",
+    why: "it exceeded its total timeout",
+    facts: totalTimeout(spec.totalMs ?? 0),
+  };
 }
 
 /** The error and reason of a task that exceeded its total timeout. */

@@ -78,7 +78,7 @@ export async function freePermits(
       const state = found && readOr(found, decodeState);
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
-        throw new StoreUnavailableError(`A read showed task ${id} as it was before.`, "no");
+        throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
       const guards = [
         keyUnchanged(key, entry.modRevision),

@@ -136,8 +136,8 @@ function workerLost(workers: readonly string[], lost: number): TaskFailure {
     name: "WorkerLostError",
     code: "WORKER_LOST",
     message:
-      `${lost} workers vanished while they ran this task, the last ones: ${workers.join(", ")}. ` +
-      "It is not tried again, because it may be what ends them.",
+      `${lost} workers were lost while running this task, most recently: ` +
+      `${workers.join(", ")}. It will not be retried, because it may be crashing them.`,
   };
 }
 

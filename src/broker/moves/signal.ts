@@ -61,8 +61,9 @@ export function signalOf(
   const { id } = options;
   if (id !== undefined && (typeof id !== "string" || id === "" || id.length > ID_LENGTH_MAX)) {
     throw new InvalidOptionsError(
-      `The id of the signal ${name} must be text of 1 to ${ID_LENGTH_MAX} characters; got ` +
-        `${shown(id)}. Use the sender's event id, or a hash of longer text. It was not sent.`,
+      `The id of signal ${name} must be a string of 1 to ${ID_LENGTH_MAX} characters; got ` +
+        `${shown(id)}. Use the sender's event id, or a hash of a longer value. The signal was ` +
+        "not sent.",
     );
   }
   return { name, value: inputOf(value, bytesMax, `signal ${name}`), id };
@@ -93,7 +94,7 @@ export async function sendSignal(
     const at = clock.now();
     if (isFinal(state.state)) {
       throw new TaskEndedError(
-        `Task ${id} has ended as ${state.state}, so nobody hears the signal ${name}. It was not sent.`,
+        `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
     const mail: MailRecord = { ...(value !== undefined && { value }), at };

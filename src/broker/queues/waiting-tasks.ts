@@ -49,6 +49,6 @@ export async function listWaitingTasks(
 function cursorIn(range: KeyRange, cursor: unknown): string {
   if (typeof cursor === "string" && parseReadyKey(cursor) && inRange(range, cursor)) return cursor;
   throw new InvalidOptionsError(
-    `cursor must be one that a listing of the same queue gave; got ${shown(cursor)}.`,
+    `cursor must come from a previous listing of the same queue; got ${shown(cursor)}.`,
   );
 }

@@ -34,7 +34,7 @@ export async function holdersOf(
   const texts = hanging.map(({ id, worker }) => {
     const live = workers.find((each) => each.id === worker);
     const where = live ? `the worker on ${placeText(live)}` : `worker ${worker}`;
-    return `${id}, whose attempt is over while its handler goes on in ${where}`;
+    return `${id}, whose attempt has ended but whose handler is still running in ${where}`;
   });
   return [...texts, ...ids.filter((id) => !hanging.some((each) => each.id === id))];
 }

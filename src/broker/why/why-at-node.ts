@@ -30,12 +30,12 @@ export async function whyAtNode(
     return [because("at-node", `${await textOf(store, clock, call, name)}${permits}`, REMEDY)];
   }
   if (seen.lateResult) {
-    const text = `Its method returned at ${name} after the task had ended`;
+    const text = `Its method returned on ${name} after the task had ended`;
     return [because("late-result", text, `etask tasks get ${task.id}`)];
   }
   const entry = isRunning && named !== undefined ? await store.get(agentKey(named)) : undefined;
   if (!entry || agentIn(entry)?.records) return [];
-  const text = `It is at ${name}, which does not record its calls: a deploy frees its permits`;
+  const text = `It is running on ${name}, which does not record its calls: a deploy releases its permits`;
   return [because("at-node", text, REMEDY)];
 }
 
@@ -43,11 +43,12 @@ const REMEDY = "etask agents list";
 
 async function textOf(store: Store, clock: Clock, call: Acceptance, name: string): Promise<string> {
   const { agent, id, record } = call;
-  if (record.end) return `Its method has ended at ${name}, and a worker has yet to record that`;
+  if (record.end)
+    return `Its method has finished on ${name}, but no worker has recorded the outcome yet`;
   const restart = await readRestart(store, agent, id);
   if (restart?.edition !== record.edition) {
-    return `Its method has been running at ${name} for ${ageText(clock.now() - record.at)}`;
+    return `Its method has been running on ${name} for ${ageText(clock.now() - record.at)}`;
   }
   const left = ageText(Math.max(0, restart.by - clock.now()));
-  return `Its method has ended ${name}, which must be back within ${left}`;
+  return `Its method stopped ${name}, which must be back within ${left}`;
 }

@@ -31,7 +31,11 @@ export async function whyCalled(
   if (typeof calls !== "string") {
     const labels = Object.entries(calls.labels).map(([name, value]) => `${name}=${value}`);
     const which = shows && labels.length > 0 ? ` with the labels ${labels.join(", ")}` : "";
-    return because("agent-away", `It waits for an agent${which} that has room for it`, REMEDY);
+    return because(
+      "agent-away",
+      `It is waiting for an agent${which} that has free capacity`,
+      REMEDY,
+    );
   }
   const name = shows ? `agent ${calls}` : "its agent";
   const entry = await store.get(agentKey(calls));
@@ -41,37 +45,40 @@ export async function whyCalled(
     store.get(unreachableKey(calls)),
   ]);
   if (drain && (!agent || agent.records)) {
-    const text = `It waits for ${name}, which is drained${byWhom(readOr(drain, decodeDrain) ?? {})}`;
+    const text = `It is waiting for ${name}, which is drained${byWhom(readOr(drain, decodeDrain) ?? {})}`;
     return because("agent-drained", text, `etask agents resume ${shows ? calls : "NAME"}`);
   }
   const cut = report && readOr(report, decodeUnreachable);
   if (cut && cut.incarnation === agent?.incarnation) {
     const why = shows ? ` from ${cut.from}: ${cut.error}` : "";
-    const text = `It waits for ${name}, which is registered but unreachable${why}`;
+    const text = `It is waiting for ${name}, which is registered but unreachable${why}`;
     return because("agent-unreachable", text, REMEDY);
   }
-  if (agent) return because("agent-busy", `It waits for ${name}, which ${busyText(agent, seen)}`);
+  if (agent)
+    return because("agent-busy", `It is waiting for ${name}, which ${busyText(agent, seen)}`);
   const [away, restart] = await Promise.all([
     store.get(awayKey(calls)),
     store.get(restartKey(calls, seen.id)),
   ]);
   const since = away && readOr(away, decodeAway)?.since;
   const { by } = (restart && readOr(restart, decodeRestart)) ?? {};
-  const until = by === undefined ? "" : `; the task ended it, and fails in ${leftText(by, clock)}`;
+  const until =
+    by === undefined ? "" : `; the task stopped it, and fails in ${leftText(by, clock)}`;
   const where =
     since === undefined
-      ? "which does not live, and was not seen lately"
-      : `which is away since ${new Date(since).toISOString()} (${ageText(clock.now() - since)})`;
-  return because("agent-away", `It waits for ${name}, ${where}${until}`, REMEDY);
+      ? "which is offline and has not been seen recently"
+      : `which has been offline since ${new Date(since).toISOString()} ` +
+        `(${ageText(clock.now() - since)})`;
+  return because("agent-away", `It is waiting for ${name}, ${where}${until}`, REMEDY);
 }
 
 function busyText({ leaving, free, room }: AgentRecord, { when }: TaskView): string {
   if (leaving) return "is stopping";
-  if (free === 0) return "has as many calls as it takes";
+  if (free === 0) return "is at its concurrency limit";
   if (when === "idle" && room?.idle === false) {
-    return `has no room for idle tasks: ${room.why.join(", ")}`;
+    return `has no capacity for idle tasks: ${room.why.join(", ")}`;
   }
-  return "has room: it goes on within seconds";
+  return "has free capacity: the task continues within seconds";
 }
 
 function leftText(by: number, clock: Clock): string {

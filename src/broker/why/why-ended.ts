@@ -10,11 +10,11 @@ import type { TaskView } from "../../task/view.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 const FAILED: Record<FailReason, string> = {
-  error: "no attempt is left",
-  "no-retry": "its error is final",
-  invalid: "its input does not fit",
-  timeout: "its last attempt took too long",
-  "total-timeout": "its total time ran out",
+  error: "no attempts are left",
+  "no-retry": "its error is not retryable",
+  invalid: "its input is invalid",
+  timeout: "its last attempt timed out",
+  "total-timeout": "it exceeded its total timeout",
   "worker-lost": "its worker was lost each time",
 };
 
@@ -29,7 +29,7 @@ export function whyEnded(clock: Clock, { id, spec, state }: StoredTask, seen: Ta
     case "cancelled":
       return because("cancelled", `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`, again);
     case "expired":
-      return because("expired", `It expired ${ago}: nobody had started it in time`, again);
+      return because("expired", `It expired ${ago}: no worker started it in time`, again);
     default: {
       const why = FAILED[end.reason ?? "error"];
       const error = seen.error ? `: ${failureText(seen.error)}` : "";

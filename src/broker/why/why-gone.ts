@@ -25,15 +25,17 @@ export async function whyGone(
 ): Promise<WhyReason> {
   const task = await lastSeen(store, clock, id);
   if (!task) {
-    const text = `There is no task ${id}, and the store's history tells of none that was removed lately`;
+    const text = `There is no task ${id}, and the store's history shows no recent removal of it`;
     return because("unknown", text);
   }
   const { expireAt } = task.state ?? {};
   if (expireAt === undefined) {
-    return because("removed", "It was removed while it waited, by hand or with its queue");
+    return because("removed", "It was removed before it ended, manually or by a queue purge");
   }
   const how =
-    expireAt <= clock.now() ? "when its retention was over" : "by hand, or to make room for others";
+    expireAt <= clock.now()
+      ? "when its retention expired"
+      : "manually, or to make room for other tasks";
   return because(
     "removed",
     `${whyEnded(clock, task, see(viewOf(task))).text}. It was removed ${how}`,

@@ -79,21 +79,23 @@ function fullReason(
   { before, leftMs, isCircle }: FullFacts,
 ): WhyReason {
   const { count, perMs = 0 } = number;
-  const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` of ${keyText(key)}`}`;
+  const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` for ${keyText(key)}`}`;
   const have = holders.length === 0 ? "" : `: ${firstFew(holders, 3)}`;
-  const next = Number.isFinite(leftMs) ? `; the next one may in ${ageText(leftMs + 999)}` : "";
-  const [run, are] = count === 1 ? ["one does", "one is"] : ["that many do", "that many are"];
+  const next = Number.isFinite(leftMs) ? `; the next can start in ${ageText(leftMs + 999)}` : "";
+  const [run, are] =
+    count === 1
+      ? ["one is running", "one is in progress"]
+      : ["that many are running", "that many are in progress"];
   const lets = {
-    running: `run at once, and ${run}${have}`,
-    unfinished: `be under way at once, and ${are}${have}`,
-    starts: `start in ${durationText(perMs)}${next}`,
-    ready: "take turns",
+    running: `to run at once, and ${run}${have}`,
+    unfinished: `to be in progress at once, and ${are}${have}`,
+    starts: `to start per ${durationText(perMs)}${next}`,
+    ready: "per turn",
   }[kind];
-  const line =
-    before === 0 ? "" : `; ${before} ${before === 1 ? "stands" : "stand"} before it in line`;
+  const line = before === 0 ? "" : `; ${before} ${before === 1 ? "is" : "are"} ahead of it in line`;
   const circle = isCircle
-    ? ". Whoever is under way waits for this task in turn, so none of them goes on: let more be " +
-      "under way, or cancel one, and give steps another limit than the tasks above them"
+    ? ". Deadlock: the tasks holding this limit are waiting for this task. Raise the limit " +
+      "or cancel one of them, and give steps a different limit than their parent tasks"
     : "";
   const more = kind === "starts" ? count * 2 : count + 1;
   const given = numberText({ ...number, count: Math.min(more, LIMIT_COUNT_MAX) });
@@ -101,7 +103,7 @@ function fullReason(
   const isMost = count >= LIMIT_COUNT_MAX;
   return because(
     "limit",
-    `Limit ${name} lets ${tasks} ${lets}${line}${circle}`,
+    `Limit ${name} allows ${tasks} ${lets}${line}${circle}`,
     isMost ? undefined : remedy,
     { ...aboutOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
   );

@@ -18,7 +18,9 @@ export async function whyOnceMore(
   const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0 });
   if (reasons.every(({ code }) => code !== "limit")) return reasons;
   const [first] = await holdersOf(store, limit);
-  const whose = first === undefined ? "its like" : first;
-  const text = `It runs once more when ${whose} has ended: of ${keyText(limit.key ?? "")} one does at once`;
+  const whose = first === undefined ? "the current run" : first;
+  const text =
+    `It runs once more after ${whose} has ended: only one task with key ` +
+    `${keyText(limit.key ?? "")} runs at a time`;
   return [because("limit", text, first && `etask tasks why ${first}`)];
 }

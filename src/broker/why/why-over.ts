@@ -10,6 +10,6 @@ export async function whyOver(store: Store, { spec }: StoredTask): Promise<WhyRe
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];
-  const text = `Task ${ended} above it has ended, so it does not start: Beat is to cancel it`;
+  const text = `Its ancestor task ${ended} has ended, so it will not start: the Beat will cancel it`;
   return [because("parent-ended", text, `etask tasks why ${ended}`)];
 }

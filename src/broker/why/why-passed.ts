@@ -12,11 +12,11 @@ export async function whyPassed(
   if (state?.steps !== 1) return [];
   const { steps } = await readPassed(store, id);
   const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
-    instead === undefined ? [] : [`${name} (${instead} is in its place)`],
+    instead === undefined ? [] : [`${name} (replaced by ${instead})`],
   );
   if (renamed.length === 0) return [];
   const text =
-    `Its handler does not ask for these finished steps any more: ${firstFew(renamed, 5)}. What ` +
-    "was renamed is done twice";
+    `Its handler no longer requests these finished steps: ${firstFew(renamed, 5)}. A ` +
+    "renamed step runs twice";
   return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
 }

@@ -177,22 +177,22 @@ function waitsFor({ code, limit }: WhyReason, queue: string): string {
     case "paused":
       return `queue ${queue}, which is paused`;
     case "no-worker":
-      return `a worker that takes from queue ${queue}`;
+      return `a worker that serves queue ${queue}`;
     case "unknown-kind":
-      return "a worker that knows such tasks";
+      return "a worker that knows the task type";
     case "workers-outdated":
-      return "a worker with a newer etask";
+      return "a worker with a newer etask version";
     case "limit-paused":
       return `the limit ${limit?.name}, which is paused`;
     case "limit":
-      return limit ? `the limit ${limit.name}` : "others with the same key";
+      return limit ? `the limit ${limit.name}` : "other tasks with the same key";
     case "no-idle-host":
       return "an idle host";
     case "places-taken":
       return `a free slot for queue ${queue}`;
     case "queue-limit":
-      return `the limit of queue ${queue}`;
+      return `the concurrency limit of queue ${queue}`;
     default:
-      return "a worker that may start them";
+      return "a worker that is allowed to start them";
   }
 }

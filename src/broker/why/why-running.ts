@@ -25,8 +25,10 @@ export async function whyRunning(
   if (!worker) {
     const others = workers.some(({ concurrency }) => concurrency > 0);
     const verb =
-      atNode.length > 0 ? ["takes it over", "take it over"] : ["puts it back", "put it back"];
-    const next = others ? `another one ${verb[0]} within seconds` : `none is there to ${verb[1]}`;
+      atNode.length > 0 ? ["will take it over", "take it over"] : ["will requeue it", "requeue it"];
+    const next = others
+      ? `another worker ${verb[0]} within seconds`
+      : `no other worker is running to ${verb[1]}`;
     const remedy = others ? undefined : "etask worker --app FILE";
     reasons.push(
       because("worker-gone", `Its worker ${state?.worker} is gone, and ${next}`, remedy),
@@ -34,15 +36,17 @@ export async function whyRunning(
   }
   if (cancel) {
     const leftMs = cancel.at + cancel.graceMs - now;
-    const left = leftMs > 0 ? `has ${ageText(leftMs)} left for it` : "ends within seconds";
-    const text = `It was told to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ${left}`;
+    const left = leftMs > 0 ? `has ${ageText(leftMs)} left to stop` : "will end within seconds";
+    const text =
+      `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ` +
+      `${left}`;
     reasons.push(because("told-to-stop", text));
   }
   if (worker) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;
     const where = `on ${placeText(worker)}`;
-    const agent = seen.agent === undefined ? "" : `, at agent ${seen.agent}`;
-    const text = `Attempt ${state?.attempt} runs${since} ${where}${agent}`;
+    const agent = seen.agent === undefined ? "" : `, on agent ${seen.agent}`;
+    const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;
     const look = state?.steps === 1 ? `etask tasks tree ${id}` : `etask tasks log ${id} --follow`;
     reasons.push(because("running", text, look));
   }

@@ -35,22 +35,24 @@ export async function whyScheduled(
   const leftMs = dueAt - clock.now();
   if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
-  return [because("due", `It was due ${ageText(-leftMs)} ago, and is made ready within seconds`)];
+  return [because("due", `It was due ${ageText(-leftMs)} ago, and will be queued within seconds`)];
 }
 
 /** Why no Beat will make the task ready, if that is so. */
 function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): readonly WhyReason[] {
   if (!leader) {
-    const text = "No living worker or Beat keeps the time, so nothing that waits for a time starts";
+    const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
     return [because("no-beat", text, "etask beat")];
   }
   if (mayTouch(readOr(leader, decodeLeader) ?? {}, spec, state)) return [];
   const lacks = spec.limits === undefined ? "steps" : "limits";
-  const text = `The Beat that leads runs an etask without ${lacks}, so no time comes for this task`;
+  const text =
+    `The Beat leader runs an etask version without support for ${lacks}, so this task will ` +
+    "not become due";
   return [because("beat-outdated", text, "etask beat")];
 }
 
-const IN_PROGRESS = "It is in progress, and ";
+const IN_PROGRESS = "It is in progress and ";
 
 /** What a workflow waits for between two of its steps. */
 async function whyAsleep(
@@ -66,22 +68,22 @@ async function whyAsleep(
   const itsState = task
     ? currentState(task.spec, task.state).state
     : isNext
-      ? "yet to begin"
+      ? "not started yet"
       : "gone";
   const [signal] = signals;
   const wakes = [
     ...(first === undefined ? [] : [`the end of ${first}, which is ${itsState}`]),
-    ...(signal === undefined ? [] : [`the signal ${signal}`]),
-    ...(until === undefined ? [] : [`the time, in ${ageText(until - clock.now())}`]),
+    ...(signal === undefined ? [] : [`signal ${signal}`]),
+    ...(until === undefined ? [] : [`a timer in ${ageText(until - clock.now())}`]),
   ];
   const remedy =
     signal === undefined
       ? `etask tasks tree ${id}`
       : `etask tasks signal ${id} ${signal} --value JSON`;
-  const waits = `${IN_PROGRESS}waits for its step ${state?.waitsFor ?? ""}`;
+  const waits = `${IN_PROGRESS}is waiting for step ${state?.waitsFor ?? ""}`;
   const isOpen = task && !isFinal(currentState(task.spec, task.state).state);
   const why = isOpen && wakes.length === 1 ? await whyStep(task) : undefined;
-  if (!why) return because("steps", `${waits}; what wakes it is ${wakes.join(", or ")}`, remedy);
+  if (!why) return because("steps", `${waits}; it resumes on ${wakes.join(", or ")}`, remedy);
   const text = why.text.startsWith(IN_PROGRESS)
     ? `${waits}, which ${why.text.slice(IN_PROGRESS.length)}`
     : `${waits}: ${why.text.charAt(0).toLowerCase()}${why.text.slice(1)}`;
@@ -92,17 +94,19 @@ function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: stri
   const remedy = `etask tasks edit ${id} --in 0`;
   if (state?.error) {
     const error = seen.error ? `: ${failureText(seen.error)}` : "";
-    const text = `Attempt ${state.attempt + 1} begins in ${left}${error}`;
+    const text = `Attempt ${state.attempt + 1} starts in ${left}${error}`;
     return because("retry-later", text, remedy);
   }
   if (state?.snoozed) {
     const what = seen.waitsFor === undefined ? "" : `: ${seen.waitsFor}`;
-    return because("put-off", `Its handler put it off; it goes on in ${left}${what}`, remedy);
+    return because("put-off", `Its handler postponed it; it continues in ${left}${what}`, remedy);
   }
   const { debounce } = spec;
   if (debounce) {
     const until = new Date(debounce.latestAt).toISOString();
-    const text = `It is due in ${left}; further calls with its key may move it, to ${until} at most`;
+    const text =
+      `It is due in ${left}; further calls with its debounce key can postpone it until ` +
+      `${until} at the latest`;
     return because("debounced", text, remedy);
   }
   return because("due-later", `It is due in ${left}`, remedy);

@@ -65,8 +65,8 @@ export async function whyWaiting(
   const facts = { settings, workers, running };
   const reasons = await obstaclesTo(store, clock.now(), task, facts, before);
   if (reasons.length > 0) return reasons;
-  const soon = ahead.count === 0 ? ", and should start within a second" : "";
-  return [because("next", `It can be taken${soon}${text}`)];
+  const soon = ahead.count === 0 ? " and should start within a second" : "";
+  return [because("next", `It is waiting for a worker${soon}${text}`)];
 }
 
 /** What keeps a waiting task from being taken; without `before`, it is taken as the first. */
@@ -114,7 +114,7 @@ function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>,
 
 function noWorkerReason(queue: string): WhyReason {
   const remedy = `etask worker --app FILE --queue ${queue}`;
-  return because("no-worker", `No living worker takes tasks from queue ${queue}`, remedy);
+  return because("no-worker", `No live worker serves queue ${queue}`, remedy);
 }
 
 function unknownReason(queue: string, name: string, workers: number): WhyReason {
@@ -122,7 +122,7 @@ function unknownReason(queue: string, name: string, workers: number): WhyReason 
   const knows = workers === 1 ? "does not know" : "knows";
   return because(
     "unknown-kind",
-    `${whose} of queue ${queue} ${knows} the task ${name}: no app module there exports it`,
+    `${whose} on queue ${queue} ${knows} the task ${name}: no app module there exports it`,
     `etask worker --app FILE --queue ${queue}`,
   );
 }
@@ -132,19 +132,19 @@ function outdatedReason(
   workers: readonly LiveWorker[],
   isLimited: boolean,
 ): WhyReason {
-  const [has, lacks] = isLimited ? ["has limits", "limits"] : ["has steps or is one", "steps"];
+  const [has, lacks] = isLimited ? ["has limits", "limits"] : ["has steps or is a step", "steps"];
   const versions = [...new Set(workers.map(({ version }) => version))].join(", ");
   return because(
     "workers-outdated",
-    `It ${has}, and all workers of queue ${queue} that know it run an etask without ${lacks} ` +
-      `(version ${versions})`,
+    `It ${has}, but all workers on queue ${queue} that know it run an etask version ` +
+      `without support for ${lacks} (version ${versions})`,
     `etask worker --app FILE --queue ${queue}`,
   );
 }
 
 function noIdleHostReason(workers: readonly LiveWorker[]): WhyReason {
   const why = [...new Set(workers.flatMap(({ room }) => room?.why ?? []))].join(", ");
-  const text = `It waits for an idle host, and no worker has room${why && `: ${why}`}`;
+  const text = `It is waiting for an idle host, and no worker has spare capacity${why && `: ${why}`}`;
   return because("no-idle-host", text, "etask workers list");
 }
 
@@ -161,14 +161,14 @@ function busyReason(
   const free = withPlace(workers, running);
   if (free.some(({ id }) => runs(id, queue) < limit)) return undefined;
   if (free.length > 0) {
-    const text = `Each worker runs at most ${limit} of queue ${queue} at once, and they do${before}`;
+    const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
     return because("queue-limit", text, `etask queues set ${queue} --concurrency ${limit + 1}`);
   }
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
   return because(
     "places-taken",
-    `All slots are taken: ${counted(places, "slot")} of ${whose}${hangingText(workers)}${before}`,
+    `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`,
     `etask worker --app FILE --queue ${queue}`,
   );
 }
@@ -195,7 +195,7 @@ function heldBackReason(
   const free = withPlace(workers, running);
   if (free.length === 0 || !free.every(isHeld)) return undefined;
   const each = free.map(({ id, obstacle }) => `worker ${id} ${obstacle?.text}`);
-  const text = `It waits for a worker that may start it: ${firstFew(each, 3)}`;
+  const text = `It is waiting for a worker that is allowed to start it: ${firstFew(each, 3)}`;
   return because("held-back", text, "etask workers list");
 }
 
@@ -205,12 +205,12 @@ function hangingText(workers: readonly LiveWorker[]): string {
   if (stuck.length === 0) return "";
   const count = stuck.reduce((sum, { hanging = 0 }) => sum + hanging, 0);
   const where = stuck.map((worker) => `on ${placeText(worker)}`);
-  const whose = `${count} by handlers that go on although their attempts are over`;
+  const whose = `${count} held by handlers still running after their attempts ended`;
   return `, ${whose}: restart the worker ${firstFew(where, 3)}`;
 }
 
 function strictReason(queue: string, first: string): WhyReason {
-  const text = `Queue ${queue} keeps strict order, and ${first} is first`;
+  const text = `Queue ${queue} has strict order, and ${first} is first`;
   return because("strict-order", text, `etask tasks why ${first}`);
 }
 
@@ -222,14 +222,14 @@ async function beforeText(
   { count, complete }: Ahead,
 ): Promise<string> {
   if (count === 0) return "";
-  const text = `; it stands behind ${complete ? "" : "at least "}${counted(count, "task")}`;
+  const text = `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}`;
   const { kinds, minutes } = await readMinutes(store, clock.now() - PACE_MS, clock.now());
   const ended = kinds
     .filter((kind) => kind.queue === queue)
     .flatMap((kind) => kind.ran.counts)
     .reduce((sum, each) => sum + each, 0);
   if (ended === 0) return text;
-  return `${text}, about ${ageText((count * minutes * 60_000) / ended)} of work at the present pace`;
+  return `${text}, about ${ageText((count * minutes * 60_000) / ended)} of work at the current rate`;
 }
 
 interface Ahead {

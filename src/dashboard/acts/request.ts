@@ -69,7 +69,7 @@ function selectorOf(action: string, given: object): keyof typeof SELECTORS {
 async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
   if (bodyUsed) {
     throw new InvalidOptionsError(
-      "The server has read the body already: let it read that of request.clone().",
+      "The server has already read the request body: make it read request.clone() instead.",
     );
   }
   const parts: Uint8Array[] = [];
@@ -77,7 +77,9 @@ async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
   for await (const part of body ?? []) {
     bytes += part.length;
     if (bytes > BODY_BYTES_MAX) {
-      throw new InvalidOptionsError(`A request may have up to ${BODY_BYTES_MAX} bytes.`);
+      throw new InvalidOptionsError(
+        `The request body is too large: at most ${BODY_BYTES_MAX} bytes are allowed.`,
+      );
     }
     parts.push(part);
   }

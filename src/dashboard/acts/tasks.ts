@@ -52,7 +52,7 @@ const ONE: Readonly<
   cancel: async ({ app, by }, { id, ...seen }, { reason }) => {
     const note = { ...(reason && { reason }), ...(by && { by }) };
     const { outcome } = await app.tasks.cancel(id, { ...note, ...ifSeen(seen) });
-    if (outcome === "ended") throw new InvalidOptionsError("It has ended already.");
+    if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
   },
   retry: ({ app }, { id, ...seen }, { change }) =>
     app.tasks.retry(id, { ...editOf(change), ...ifSeen(seen) }),
@@ -190,7 +190,9 @@ async function toAll(
       case "retry": {
         const { state, ...chosen } = fits;
         if (state !== undefined && state !== "failed") {
-          throw new InvalidOptionsError(`Only failed tasks are retried by a filter; not ${state}.`);
+          throw new InvalidOptionsError(
+            `A filter can retry only failed tasks; got state ${state}.`,
+          );
         }
         const { retried, ids, cursor } = await app.tasks.retryMany({
           ...{ ...chosen, ...options },
@@ -208,7 +210,7 @@ function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
     throw new InvalidOptionsError("filter cannot select a group of errors: use retryGroup.");
   }
   if (filter?.tab === "workflows") {
-    throw new InvalidOptionsError("filter cannot select workflows in progress: name their ids.");
+    throw new InvalidOptionsError("filter cannot select workflows in progress: pass their ids.");
   }
   requireKnownKeys("filter", filter, FILTERS);
   const { tab, state, ...others } = filter;

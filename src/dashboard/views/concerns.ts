@@ -70,7 +70,9 @@ function noWorkers(queues: readonly HeldQueue[], now: number): Concern {
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const times = queues.flatMap(({ oldestAt }) => oldestAt?.getTime() ?? []);
   const since = ageText(now - Math.min(now, ...times));
-  const text = `${counted(waiting, "task")} ${waiting === 1 ? "waits" : "wait"}, the first for ${since}`;
+  const text =
+    `${counted(waiting, "task")} ${waiting === 1 ? "is" : "are"} waiting, the oldest for ` +
+    `${since}`;
   return {
     key: "no workers",
     level: waiting > 0 ? "error" : "warning",
@@ -117,7 +119,8 @@ async function heldConcerns(
 function heldText({ count, names, waitFor, since }: Held, now: number): string {
   const [name, ...others] = names;
   const kind = name === undefined || others.length > 0 ? "" : `${name} `;
-  const [tasks, first] = count === 1 ? ["task waits", ""] : ["tasks wait", "the first "];
+  const [tasks, first] =
+    count === 1 ? ["task is waiting", ""] : ["tasks are waiting", "the oldest "];
   const age = ageText(now - since.getTime());
   return `${count.toLocaleString("en")} ${kind}${tasks} for ${waitFor}, ${first}for ${age}`;
 }
@@ -161,9 +164,15 @@ async function lostLately({ app, past, now }: ViewWorld): Promise<Concern[]> {
   const text =
     lost.length === 1
       ? `Worker ${last.name} was lost ${ago} ago with ${tasks}.`
-      : `${lost.length} workers were lost with ${tasks}, the last one, ${last.name}, ${ago} ago.`;
+      : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago.`;
   return [
-    { key: "lost", level: "warning", text, advice: "See what became of them.", link: "workers" },
+    {
+      key: "lost",
+      level: "warning",
+      text,
+      advice: "See what happened to the tasks.",
+      link: "workers",
+    },
   ];
 }
 

@@ -99,7 +99,7 @@ export const TASKS: View = {
 
 function requireIds(ids: readonly string[]): readonly string[] {
   if (ids.length <= LIMIT_MAX) return ids.map(requireId);
-  throw new InvalidOptionsError(`ids may name up to ${LIMIT_MAX} tasks; got ${ids.length}.`);
+  throw new InvalidOptionsError(`ids can list at most ${LIMIT_MAX} tasks; got ${ids.length}.`);
 }
 
 /** The tasks of an earlier page, in their order; most of them are usually in the list still. */

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { httpTask } from "./http-task.ts";
 
 test.each([
-  ["no URL", { url: undefined }, /url must be a text/],
+  ["no URL", { url: undefined }, /url must be a string/],
   ["a path for a URL", { url: "/orders" }, /http or https URL; got "\/orders"/],
   ["another protocol", { url: "ftp://host/" }, /got the protocol "ftp:"/],
   ["a password in the URL", { url: "https://me:s3cret@host/" }, /no user and password/],

@@ -37,7 +37,7 @@ test.each<[object, RegExp]>([
   [{ methods: { a: 1 } }, /methods\.a must be a function; got 1/],
   [{ methods: { "a b": () => 1 } }, /a method's name must have/],
   [{ labels: ["a"] }, /labels must be an object such as/],
-  [{ labels: { zone: "" } }, /labels\.zone must be a text/],
+  [{ labels: { zone: "" } }, /labels\.zone must be a string/],
   [{ address: "localhost" }, /address must be host:port/],
   [{ address: "a:99999" }, /address must be host:port/],
   [{ address: "0.0.0.0:1" }, /advertise must say at which host/],

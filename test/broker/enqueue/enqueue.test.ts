@@ -75,7 +75,7 @@ test("delay: an id that belongs to a task of another name is refused, however it
   await world.app([first, other]);
   await first.delay(1, { id: "order-7" });
   const { revision } = world.storage;
-  const taken = refused("ID_TAKEN", "belongs to a task count, so there is none of disk.format");
+  const taken = refused("ID_TAKEN", "already used by task count; disk.format was not enqueued");
   const disk = { device: "sdb" };
   await expect(other.delay(disk, { id: "order-7" })).rejects.toThrow(taken);
   await expect(other.delay(disk, { id: "order-7", unique: "sdb" })).rejects.toThrow(taken);

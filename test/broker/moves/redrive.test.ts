@@ -89,7 +89,7 @@ test("dead letters: what failed in a span of time is found, and retried alone", 
   const wrong = { since: "5m", until: "1h" } as const;
   await expect(app.broker.deadLetters(wrong)).rejects.toThrow("since must not be later than until");
   await expect(app.broker.retryMany({ since: "soon" } as never)).rejects.toThrow(
-    "since must be how",
+    "since must be a duration",
   );
 });
 

@@ -31,7 +31,7 @@ test("why: a paused queue that also has no worker says both, the pause first", a
   await world.clock.advance(300_000);
   expect(await whyUntil(world, "r", "paused")).toEqual([
     "Queue mail was paused 5m ago by anna: the disk is full → etask queues resume mail",
-    "No living worker takes tasks from queue mail → etask worker --app FILE --queue mail",
+    "No live worker serves queue mail → etask worker --app FILE --queue mail",
   ]);
 });
 
@@ -41,7 +41,7 @@ test("why: the workers of the queue do not know this kind of task", async () => 
   await app.createWorker().start();
   await app.enqueue("resize", 1, { id: "r" });
   expect(await whyUntil(world, "r", "unknown-kind")).toEqual([
-    "The worker of queue default does not know the task resize: no app module there exports it " +
+    "The worker on queue default does not know the task resize: no app module there exports it " +
       "→ etask worker --app FILE --queue default",
   ]);
 });
@@ -55,7 +55,7 @@ test("why: all places are taken, and others go first", async () => {
   await world.until(() => calls.length === 2);
   await task.delay(4, { id: "last" });
   expect(await whyUntil(world, "last", "places-taken")).toEqual([
-    "All slots are taken: 2 slots of 1 worker; it stands behind 1 task " +
+    "All slots are busy: 2 slots on 1 worker; it is behind 1 task " +
       "→ etask worker --app FILE --queue default",
   ]);
 });
@@ -69,7 +69,7 @@ test("why: how long the work before it takes at the present pace", async () => {
   await task.delay(undefined, { id: "last" });
   await world.clock.advance(160_000);
   expect((await whyUntil(world, "last", "places-taken"))[0]).toMatch(
-    /it stands behind 2\d\d tasks, about [345]m of work at the present pace → /,
+    /it is behind 2\d\d tasks, about [345]m of work at the current rate → /,
   );
 });
 
@@ -83,7 +83,7 @@ test("why: each worker runs as many of the queue as it may", async () => {
   await world.until(() => calls.length === 1);
   await task.delay(2, { id: "second" });
   expect(await whyUntil(world, "second", "queue-limit")).toEqual([
-    "Each worker runs at most 1 of queue default at once, and they do " +
+    "Queue default is at its concurrency limit of 1 per worker " +
       "→ etask queues set default --concurrency 2",
   ]);
 });
@@ -98,7 +98,7 @@ test("why: a strict queue says which task is first", async () => {
   await app.enqueue("known", { n: 2 }, { id: "second" });
   const texts = await whyUntil(world, "second", "paused");
   expect(texts.slice(1)).toEqual([
-    "Queue default keeps strict order, and first is first → etask tasks why first",
+    "Queue default has strict order, and first is first → etask tasks why first",
   ]);
 });
 
@@ -109,7 +109,7 @@ test("why: an idle task waits for a host that has room", async () => {
   await app.createWorker({ idle: false }).start();
   await task.delay(undefined, { id: "later" });
   expect(await whyUntil(world, "later", "no-idle-host")).toEqual([
-    "It waits for an idle host, and no worker has room → etask workers list",
+    "It is waiting for an idle host, and no worker has spare capacity → etask workers list",
   ]);
 });
 
@@ -127,7 +127,7 @@ test("why: nothing stands against it", async () => {
   expect((await app.tasks.why("second")).reasons).toEqual([
     {
       code: "next",
-      text: "It can be taken; it stands behind 1 task",
+      text: "It is waiting for a worker; it is behind 1 task",
       remedy: undefined,
     },
   ]);
@@ -154,18 +154,18 @@ test("why: what a task waits for that is not due", async () => {
   const moved = await app.enqueue("t", 1, { debounce: { key: "k", wait: "2h", maxWait: "5h" } });
   expect(await whyUntil(world, "snoozing", "put-off")).toEqual([
     expect.stringMatching(
-      /^Its handler put it off; it goes on in \d+m: the report is not ready → .* snoozing --in 0$/,
+      /^Its handler postponed it; it continues in \d+m: the report is not ready → .* snoozing --in 0$/,
     ),
   ]);
   expect(await whyUntil(world, "failing", "retry-later")).toEqual([
-    expect.stringMatching(/^Attempt 2 begins in \d+m: TypeError: no such disk → /),
+    expect.stringMatching(/^Attempt 2 starts in \d+m: TypeError: no such disk → /),
   ]);
   expect(await whyUntil(world, "later", "due-later")).toEqual([
     expect.stringMatching(/^It is due in \d+[hm] → etask tasks edit later --in 0$/),
   ]);
   expect(await whyUntil(world, moved.id, "debounced")).toEqual([
     expect.stringMatching(
-      /^It is due in \d+[hm]; further calls with its key may move it, to .* at most/,
+      /^It is due in \d+[hm]; further calls with its debounce key can postpone it until .* at the latest/,
     ),
   ]);
 });
@@ -178,7 +178,7 @@ test("why: the time has come and nobody keeps it", async () => {
   expect(later).toHaveLength(2);
   await world.clock.advance(5_000);
   expect(await whyUntil(world, "late", "no-beat")).toEqual([
-    "No living worker or Beat keeps the time, so nothing that waits for a time starts → etask beat",
+    "No Beat is running, standalone or in a worker: scheduled tasks will not start → etask beat",
   ]);
 });
 
@@ -192,18 +192,21 @@ test("why: who runs it, that it was told to stop, and that its worker is gone", 
   await world.until(() => calls.length === 1);
   expect(await whyUntil(world, "t", "running")).toEqual([
     expect.stringMatching(
-      /^Attempt 1 runs for \d+s on .* \(process \d+\) → etask tasks log t --follow$/,
+      /^Attempt 1 has been running for \d+s on .* \(process \d+\) → etask tasks log t --follow$/,
     ),
   ]);
   await app.tasks.cancel("t", { by: "anna", reason: "wrong disk", grace: "1h" });
   expect((await whyUntil(world, "t", "told-to-stop"))[0]).toMatch(
-    /^It was told to stop \d+s ago by anna: wrong disk; it has \d+m left for it$/,
+    /^It was asked to stop \d+s ago by anna: wrong disk; it has \d+m left to stop$/,
   );
   const gone = worker.id;
   await dropSessions(world);
   expect((await app.tasks.why("t")).reasons.map(({ text, remedy }) => [text, remedy])).toEqual([
-    [`Its worker ${gone} is gone, and none is there to put it back`, "etask worker --app FILE"],
-    [expect.stringMatching(/^It was told to stop/), undefined],
+    [
+      `Its worker ${gone} is gone, and no other worker is running to requeue it`,
+      "etask worker --app FILE",
+    ],
+    [expect.stringMatching(/^It was asked to stop/), undefined],
   ]);
 });
 
@@ -225,14 +228,14 @@ test("why: how a task ended, and how to run it once more", async () => {
   await app.enqueue("t", 1, { id: "expired", expiresIn: "1s" });
   expect(await whyUntil(world, "final", "failed")).toEqual([
     expect.stringMatching(
-      /^It failed \d+s ago after 1 attempt, because its error is final: .*no such customer \(FINAL_ERROR\) → etask tasks retry final$/,
+      /^It failed \d+s ago after 1 attempt, because its error is not retryable: .*no such customer \(FINAL_ERROR\) → etask tasks retry final$/,
     ),
   ]);
   expect(await whyUntil(world, "quick", "succeeded")).toEqual([
     expect.stringMatching(/^It succeeded \d+s ago, in attempt 1$/),
   ]);
   expect((await whyUntil(world, "cancelled", "cancelled"))[0]).toMatch(/ago: not needed → /);
-  expect((await whyUntil(world, "expired", "expired"))[0]).toMatch(/nobody had started it in time/);
+  expect((await whyUntil(world, "expired", "expired"))[0]).toMatch(/no worker started it in time/);
 });
 
 test("why: what became of a task that is gone, as far as the history tells", async () => {
@@ -244,10 +247,10 @@ test("why: what became of a task that is gone, as far as the history tells", asy
   await app.enqueue("t", 1, { id: "waiting", in: "1h" });
   await app.tasks.remove("waiting");
   expect(await whyUntil(world, "quick", "removed")).toEqual([
-    expect.stringMatching(/^It succeeded \d+s ago.* It was removed when its retention was over$/),
+    expect.stringMatching(/^It succeeded \d+s ago.* It was removed when its retention expired$/),
   ]);
   expect(await whyUntil(world, "waiting", "removed")).toEqual([
-    "It was removed while it waited, by hand or with its queue",
+    "It was removed before it ended, manually or by a queue purge",
   ]);
   const nobody = await world.drive(app.tasks.why("nobody"));
   expect(nobody).toMatchObject({ state: undefined, reasons: [{ code: "unknown" }] });
@@ -272,8 +275,8 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   const why = async () => (await world.drive(app.tasks.why("c"))).reasons[0];
   await world.until(async () => (await why())?.code === "places-taken");
   expect((await why())?.text).toBe(
-    "All slots are taken: 1 slot of 1 worker, 1 by handlers that go on although their attempts " +
-      `are over: restart the worker ${where}`,
+    "All slots are busy: 1 slot on 1 worker, 1 held by handlers still running after their attempts " +
+      `ended: restart the worker ${where}`,
   );
   expect(await world.drive(app.workers.list())).toMatchObject({ items: [{ hanging: 1 }] });
   const workers = await readWorkers(world.store);

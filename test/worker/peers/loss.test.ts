@@ -297,7 +297,7 @@ test("lease lost: the worker's next life reports the slots that old handlers kee
   await world.clock.advance(5_000);
   expect((await app.workers.list()).items).toMatchObject([{ hanging: 2 }]);
   const { reasons } = await app.tasks.why(handles[0]?.id ?? "");
-  expect(reasons[0]?.text).toContain("All slots are taken");
+  expect(reasons[0]?.text).toContain("All slots are busy");
   written.resolve();
   calls[0]?.end.resolve("late");
   await world.until(() => calls.length === 2);

@@ -38,7 +38,7 @@ test("free slots: a worker says that it starts nothing beside a suspect, and so 
   expect(reasons).toEqual([
     {
       code: "held-back",
-      text: `It waits for a worker that may start it: worker ${worker.id} ${says}`,
+      text: `It is waiting for a worker that is allowed to start it: worker ${worker.id} ${says}`,
       remedy: "etask workers list",
     },
   ]);
