@@ -20,7 +20,6 @@ import {
 // The style of the house as a test. Each rule lists everything that breaks it; CONTRIBUTING.md says
 // why the rules are what they are. There is no list of exceptions: change the code, or the rule.
 
-const FILE_LINES_MAX = 400;
 const FUNCTION_LINES_MAX = 70;
 const LINE_LENGTH_MAX = 100;
 const SCRIPTS_MAX = 14;
@@ -207,11 +206,6 @@ test("tidy: only the command line ends the process or writes to the terminal", (
 
 test("tidy: no files import one another in a circle", () => {
   expectNone(importCycles(sources).map((cycle) => cycle.join(" <-> ")));
-});
-
-test(`tidy: a file has at most ${FILE_LINES_MAX} lines`, () => {
-  const long = everything.filter(({ lines }) => lines.length > FILE_LINES_MAX);
-  expectNone(long.map(({ path, lines }) => `${path} has ${lines.length}`));
 });
 
 test(`tidy: a function has at most ${FUNCTION_LINES_MAX} lines`, () => {

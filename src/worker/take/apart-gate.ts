@@ -3,17 +3,17 @@
  * with limits, so that a worker follows these only where they exist. This costs one read and one
  * watch per queue instead of one per shard.
  *
- * What was found once stays known for the life of the worker. Old etcd versions can lose a watch
- * event, so the ranges are read again from time to time, unless nothing waits at all.
+ * What was found once stays known for the life of the worker. The ranges are read again from time
+ * to time (`rounds.ts`), unless nothing waits at all.
  */
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { HistoryLostError } from "../../store/store-errors.ts";
 import { linesRange } from "../../task/limit-keys.ts";
 import { isRareShard, rareRange, shardsOf } from "../../task/ready-keys.ts";
+import { Rounds } from "./rounds.ts";
 
-const LOOK_MS = 30_000;
+const RESCAN_MS = 30_000;
 
 /** Context of an {@link ApartGate}. */
 export interface ApartGateWorld {
@@ -59,7 +59,11 @@ export class ApartGate {
   async #follow(queue: string, signal: AbortSignal): Promise<void> {
     const ranges = [rareRange(queue), linesRange(queue)];
     const closed = () => ranges.filter(({ start }) => !this.#open.has(start));
-    while (!signal.aborted && closed().length > 0) await this.#look(closed(), signal);
+    const { world, nothingWaits } = this.#with;
+    const rounds = new Rounds(world, rareRange(queue), RESCAN_MS, nothingWaits);
+    while (!signal.aborted && closed().length > 0) {
+      await rounds.next(signal, (ends) => this.#find(closed(), ends));
+    }
   }
 
   #see(range: KeyRange): void {
@@ -68,8 +72,8 @@ export class ApartGate {
   }
 
   /** Reads, then watches for a while, until one of the ranges has an entry. */
-  async #look(ranges: readonly KeyRange[], signal: AbortSignal): Promise<void> {
-    const { store, world, nothingWaits } = this.#with;
+  async #find(ranges: readonly KeyRange[], signal: AbortSignal): Promise<void> {
+    const { store } = this.#with;
     const [first, last] = [ranges[0] as KeyRange, ranges.at(-1) as KeyRange];
     const all = { start: first.start, end: last.end };
     const { entries, revision: after } = await store.range(all, { limit: 1 });
@@ -78,24 +82,10 @@ export class ApartGate {
       this.#see(found);
       return;
     }
-    const round = new AbortController();
-    const wait = () =>
-      world.clock.after(LOOK_MS * (1 + world.random.next()), async () => {
-        if (await nothingWaits().catch(() => false)) cancel = wait();
-        else round.abort();
-      });
-    let cancel = wait();
-    try {
-      const options = { after, signal: AbortSignal.any([signal, round.signal]) };
-      for await (const { events } of store.watch(all, options)) {
-        const seen = ranges.filter((range) => events.some(({ key }) => inRange(range, key)));
-        for (const range of seen) this.#see(range);
-        if (seen.length > 0) return;
-      }
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-    } finally {
-      cancel();
+    for await (const { events } of store.watch(all, { after, signal })) {
+      const seen = ranges.filter((range) => events.some(({ key }) => inRange(range, key)));
+      for (const range of seen) this.#see(range);
+      if (seen.length > 0) return;
     }
   }
 }

@@ -4,19 +4,16 @@
  *
  * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
  * buckets over which lines are spread, because on etcd it costs all keys of its range, and the next
- * read skips the rest of a long line. From time to time everything is read afresh, because old etcd
- * versions can lose a watch event.
+ * read skips the rest of a long line. From time to time everything is read afresh (`rounds.ts`).
  */
 import { Breather } from "../../base/breather.ts";
 import { nextTurn } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
 import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
 import type { RangeSource } from "../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../store/range.ts";
 import { readingSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { HistoryLostError } from "../../store/store-errors.ts";
 import { currentRevision } from "../../task/current-revision.ts";
 import {
   LINE_BUCKETS,
@@ -27,9 +24,9 @@ import {
 } from "../../task/limit-keys.ts";
 import { Lines, type LinesWorld } from "./lines.ts";
 import type { TakingSource } from "./picker.ts";
+import { Rounds } from "./rounds.ts";
 
 const RESCAN_MS = 120_000;
-const RETRY_MS = 500;
 const PAGE = 256;
 /**
  * How long a piece of a page may block the event loop. What starts meanwhile needs about ten turns
@@ -51,8 +48,7 @@ export class LineFollower implements TakingSource {
   readonly window: Lines;
   revision: Revision = 0;
   readonly #with: LineFollowerWorld;
-  #round: AbortController | undefined;
-  #retryDue = false;
+  readonly #rounds: Rounds;
   /** Resolves after all requested turns of the event loop. */
   #turns = Promise.resolve();
 
@@ -60,6 +56,7 @@ export class LineFollower implements TakingSource {
     this.queue = queue;
     this.#with = world;
     this.window = new Lines({ ...world, clock: world.world.clock });
+    this.#rounds = new Rounds(world.world, linesRange(queue), RESCAN_MS);
   }
 
   /** Always false: there is something to take from while more of a line is read. */
@@ -67,42 +64,12 @@ export class LineFollower implements TakingSource {
 
   /** Follows until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { store, permits, changed, world } = this.#with;
-    const { clock, random } = world;
-    const range = linesRange(this.queue);
+    const { permits, changed } = this.#with;
     const unlisten = permits.listen((pool) => {
       if (this.window.room(pool) || pool === undefined) changed();
     });
     try {
-      while (!signal.aborted) {
-        const round = new AbortController();
-        this.#round = round;
-        const ends = AbortSignal.any([signal, round.signal]);
-        const cancel = clock.after(RESCAN_MS * (1 + random.next()), () => round.abort());
-        try {
-          const after = await currentRevision(store);
-          this.window.restart();
-          // With older data, a line could stay hidden until the next round.
-          const reading = this.#readAll(readingSince(store, after), range, ends);
-          // Events that arrive meanwhile do not wait for the end of this.
-          reading.catch(() => round.abort());
-          try {
-            for await (const { events, revision } of store.watch(range, { after, signal: ends })) {
-              this.revision = revision;
-              for (const event of events) this.window.apply(event);
-              if (events.length > 0) changed();
-            }
-          } finally {
-            round.abort();
-            await reading;
-          }
-        } catch (error) {
-          if (!(error instanceof HistoryLostError)) throw error;
-          publish("etask:watch:relisted", { range: range.start, reason: error.message });
-        } finally {
-          cancel();
-        }
-      }
+      while (!signal.aborted) await this.#rounds.next(signal, (ends) => this.#follow(ends));
     } finally {
       unlisten();
       this.window.end();
@@ -111,20 +78,32 @@ export class LineFollower implements TakingSource {
 
   /** Reads all lines afresh. */
   lookAgain(): void {
-    this.#round?.abort();
+    this.#rounds.end();
   }
 
   /** Reads on in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
-    for (const refill of this.window.refill()) {
-      refill.catch(() => {
-        if (this.#retryDue) return;
-        this.#retryDue = true;
-        this.#with.world.clock.after(RETRY_MS, () => {
-          this.#retryDue = false;
-          this.#with.changed();
-        });
-      });
+    for (const refill of this.window.refill()) this.#rounds.retryAfter(refill, this.#with.changed);
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { store, changed } = this.#with;
+    const range = linesRange(this.queue);
+    const after = await currentRevision(store);
+    this.window.restart();
+    // With older data, a line could stay hidden until the next round.
+    const reading = this.#readAll(readingSince(store, after), range, signal);
+    // Events that arrive meanwhile do not wait for the end of this.
+    reading.catch(() => this.#rounds.end());
+    try {
+      for await (const { events, revision } of store.watch(range, { after, signal })) {
+        this.revision = revision;
+        for (const event of events) this.window.apply(event);
+        if (events.length > 0) changed();
+      }
+    } finally {
+      this.#rounds.end();
+      await reading;
     }
   }
 
