@@ -35,7 +35,7 @@ export function enqueuerOnFirstUse(
   ): Promise<T> => {
     if (wait === undefined) return act(enqueuerOn(await open(), payloadBytesMax));
     const ms = waitMs(wait.timeout);
-    const late = () => `The app's store was not open after ${ms} ms.`;
+    const late = () => `The app's store did not open within ${ms} ms.`;
     using limit = limitWait({ clock, ms, signal: wait.signal, late });
     const app = await within(open(), { signals: [limit.signal] });
     if (!app) throw givenUp(limit.signal);

@@ -52,8 +52,8 @@ export function otherStoreWarning(url: string, module: string): string | undefin
   const isOtherProject = isDefault && !other.startsWith(dirname(used) + sep);
   if (other === used || !(isOtherProject || existsSync(other))) return undefined;
   return (
-    `Using the store ${used} of the working directory, but the project of ${module} uses ` +
-    `${other}. Name the right one: ETASK_STORE=${shellWord(`embedded:${other}`)}`
+    `Using the store ${used} in the working directory, but the project of ${module} uses ` +
+    `${other}. To use that one, set ETASK_STORE=${shellWord(`embedded:${other}`)}`
   );
 }
 

@@ -165,7 +165,8 @@ export class App implements AsyncDisposable {
     if (this.registry.names.length === 0) {
       throw new InvalidOptionsError("A worker needs tasks: list them in createApp({ tasks }).");
     }
-    if (this.#closed) throw new InvalidOptionsError("The app is closed; create the worker before.");
+    if (this.#closed)
+      throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     const parts = {
       store: this.store,
       world: this.#world,
@@ -187,7 +188,8 @@ export class App implements AsyncDisposable {
    * Workers start one by themselves, unless the app has `beat: false`.
    */
   createBeat(): Beat {
-    if (this.#closed) throw new InvalidOptionsError("The app is closed; create the Beat before.");
+    if (this.#closed)
+      throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
     const beat = new Beat(this.store, this.#world, this.#beatOptions, this.#middleware);
     this.#workforce.addBeat(beat);
     return beat;

@@ -49,7 +49,8 @@ export async function retryEnded(
   resolveEdit("retryMany change", change, now);
   if (reason !== undefined) {
     throw new InvalidOptionsError(
-      `reason is known of failed tasks alone; got state ${states.join(", ")}. Leave out one of them.`,
+      `reason only applies to failed tasks; got state ${states.join(", ")}. Remove reason or ` +
+        "state.",
     );
   }
   const untilMs = until === undefined ? Number.POSITIVE_INFINITY : momentMs("until", until, now);
@@ -84,5 +85,7 @@ export async function retryEnded(
 function statesOf(given: unknown): readonly FinalState[] {
   const states = [given].flat();
   if (states.length > 0) return states.map((each) => requireOneOf("state", each, FINAL_STATES));
-  throw new InvalidOptionsError("state must name at least one; leave it out to mean failed tasks.");
+  throw new InvalidOptionsError(
+    "state must list at least one state. Omit it to retry failed tasks.",
+  );
 }

@@ -67,7 +67,9 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
       return BaseTask.prototype.derive.call(own, extension as object) as never;
     for (const member of ["run", "mapError"]) {
       if (member in extension)
-        throw refused(`needs a name for ${member}, and a place in createApp()`);
+        throw refused(
+          `with its own ${member} needs a name and must be listed in createApp({ tasks })`,
+        );
     }
     return Object.assign(own, {
       methods: (handle: TaskHandle<Out>) => like.methods?.(handle),

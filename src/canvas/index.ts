@@ -54,7 +54,7 @@ type After<First, Next> = Fits<ResultOf<First>, InputOf<Next>>;
 
 /** What the compiler says of a part that cannot get the result of the one before. */
 interface Misfit<Given> {
-  readonly "this task does not take what it would get here": Given;
+  readonly "this task does not accept the input it would receive here": Given;
 }
 
 /** The input type of a task; nothing fits what is none. */
@@ -99,7 +99,7 @@ export function chain<
   e: E & After<D, E>,
 ): BaseTask<InputOf<A>, ResultOf<E>>;
 export function chain(...tasks: readonly unknown[]): unknown {
-  if (tasks.length < 2) throw new InvalidOptionsError("A chain has at least two tasks.");
+  if (tasks.length < 2) throw new InvalidOptionsError("A chain needs at least two tasks.");
   const parts = tasks.map(requirePart);
   // Nested chains are flattened.
   const plan = (shared: SharedOptions): Plan => ({
@@ -122,10 +122,14 @@ export function group<const Parts extends Readonly<Record<string, Part>>>(
     part: requirePart(task),
   }));
   if (named.length === 0) {
-    throw new InvalidOptionsError(`A group has tasks by name; got ${shown(parts)}.`);
+    throw new InvalidOptionsError(
+      `A group must be an object that maps names to tasks; got ${shown(parts)}.`,
+    );
   }
   if (named.length > STEPS_MAX) {
-    throw new InvalidOptionsError(`A group has at most ${STEPS_MAX} parts. Use each() for a list.`);
+    throw new InvalidOptionsError(
+      `A group can have at most ${STEPS_MAX} parts. Use each() for a list.`,
+    );
   }
   return new CanvasTask({
     parts: named.map(({ part }) => part),
@@ -155,13 +159,13 @@ export function each<In, Out>(
 
 function requirePart(task: unknown): RegisteredTask {
   if (!isTask(task)) {
-    throw new InvalidOptionsError(`A canvas is made of tasks; got ${shown(task)}.`);
+    throw new InvalidOptionsError(`Each part of a canvas must be a task; got ${shown(task)}.`);
   }
   const own = isCanvas(task) ? ownIn(task) : undefined;
   if (own === undefined) return task;
   throw new InvalidOptionsError(
-    `A canvas within another one has no ${own} of its own. Give it to the outer one or to the ` +
-      "parts, or derive the inner one with a name and list it in createApp({ tasks: [...] }).",
+    `A nested canvas cannot have its own ${own}. Set it on the outer canvas or on the parts, or ` +
+      "derive the inner canvas with a name and list it in createApp({ tasks: [...] }).",
   );
 }
 
@@ -169,6 +173,9 @@ function requirePart(task: unknown): RegisteredTask {
 function requireChunks({ name, isolate = "inline", limit }: RegisteredTask): void {
   const why =
     (isolate !== "inline" && "runs isolated") ||
-    (limitsFollowInput(limit) && "has a limit that follows from its input");
-  if (why) throw new InvalidOptionsError(`${name} ${why}, so leave out chunk for it.`);
+    (limitsFollowInput(limit) && "has a limit that depends on its input");
+  if (why)
+    throw new InvalidOptionsError(
+      `${name} ${why}, so it cannot be chunked. Remove the chunk option.`,
+    );
 }

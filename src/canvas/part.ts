@@ -112,7 +112,7 @@ export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseT
 
 /** Its own worker calls the handler. */
 function nowhere(): never {
-  throw new Error("A part of a canvas runs as a step.");
+  throw new Error("A part of a canvas can only run as a step.");
 }
 
 function defined<Made>(members: readonly (readonly [string, unknown])[]): Made {

@@ -18,7 +18,7 @@ import {
 } from "./lease-keeper.ts";
 
 const port = parentPort;
-if (!port) throw new Error("lease-thread.ts is the entry of a worker thread.");
+if (!port) throw new Error("lease-thread.ts must be run as a worker thread.");
 const { url, board } = workerData as LeaseThreadData;
 const ending = new AbortController();
 const given = createDeferred<Lease | undefined>();

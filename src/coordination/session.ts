@@ -149,7 +149,7 @@ export class Session implements AsyncDisposable {
 
   #lose(): void {
     if (this.#closed) return;
-    this.#lost.abort(new Error("The session is lost."));
+    this.#lost.abort(new Error("The session was lost."));
     // If the store is away, the lease expires by itself.
     this.close().catch(() => {});
   }
@@ -173,7 +173,7 @@ export async function openSession(
     const [result] = await store.commit([
       { guards: [keyAbsent(key)], writes: [put(key, value, lease.id)], witness: key },
     ]);
-    if (!result?.applied) throw new StoreRefusedError(`The session key ${key} exists already.`);
+    if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
     return new Session(store, world, key, { lease, createRevision: result.revision, keeper });
   } catch (error) {
     await keeper.stop();

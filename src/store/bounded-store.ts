@@ -71,7 +71,7 @@ export async function boundedBy<T>(
   if (wait === undefined) return act(new BoundedStore(store));
   requireKnownKeys("wait", wait, ["timeout", "signal"]);
   const ms = waitMs(wait.timeout);
-  const late = () => `The store had not confirmed it after ${ms} ms.`;
+  const late = () => `The store did not confirm the operation within ${ms} ms.`;
   using limit = limitWait({ clock, ms, signal: wait.signal, late });
   return await act(new BoundedStore(store, limit.signal));
 }
@@ -80,6 +80,8 @@ export async function boundedBy<T>(
 export function givenUp(signal: AbortSignal, applied: Applied = "no"): StoreUnavailableError {
   const { reason } = signal;
   const late = reason instanceof WaitTimeoutError;
-  const text = late ? reason.message : "The signal aborted before the store had confirmed it.";
+  const text = late
+    ? reason.message
+    : "The signal was aborted before the store confirmed the operation.";
   return new StoreUnavailableError(text, applied, reason);
 }

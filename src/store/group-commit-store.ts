@@ -136,8 +136,8 @@ class GroupCommitStore extends PassingStore {
       waiting.bytes + bytes > WAITING_BYTES_MAX
     ) {
       throw new StoreBusyError(
-        `${waiting.parts} parts of ${waiting.bytes} bytes are waiting to be committed already; ` +
-          `the most is ${WAITING_PARTS_MAX} parts and ${WAITING_BYTES_MAX} bytes.`,
+        `${waiting.parts} parts (${waiting.bytes} bytes) are already waiting to be committed; ` +
+          `the maximum is ${WAITING_PARTS_MAX} parts and ${WAITING_BYTES_MAX} bytes.`,
       );
     }
     return bytes;

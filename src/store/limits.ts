@@ -98,7 +98,7 @@ export function checkedBytes(parts: readonly Part[]): number {
   if (parts.length === 0) throw new InvalidCommitError("A commit needs at least one part.");
   if (parts.length > COMMIT_PARTS_MAX) {
     throw new InvalidCommitError(
-      `A commit has at most ${COMMIT_PARTS_MAX} parts; got ${parts.length}.`,
+      `A commit can have at most ${COMMIT_PARTS_MAX} parts; got ${parts.length}.`,
     );
   }
   let bytes = 0;
@@ -107,7 +107,9 @@ export function checkedBytes(parts: readonly Part[]): number {
     bytes += partBytes(part);
   }
   if (bytes > COMMIT_BYTES_MAX) {
-    throw new InvalidCommitError(`A commit has at most ${COMMIT_BYTES_MAX} bytes; got ${bytes}.`);
+    throw new InvalidCommitError(
+      `A commit can have at most ${COMMIT_BYTES_MAX} bytes; got ${bytes}.`,
+    );
   }
   checkDisjoint(parts);
   return bytes;
@@ -120,7 +122,7 @@ function checkPart(part: Part): void {
   if (guards.length > PART_OPS_MAX || writes.length > PART_OPS_MAX || reads > PART_OPS_MAX) {
     const counts = `${guards.length}, ${writes.length}, ${reads}`;
     throw new InvalidCommitError(
-      `A part has at most ${PART_OPS_MAX} guards, writes and reads each; got ${counts}.`,
+      `A part can have at most ${PART_OPS_MAX} guards, writes and reads each; got ${counts}.`,
     );
   }
   if (writes.length === 0) throw new InvalidCommitError("A part needs at least one write.");
@@ -128,7 +130,8 @@ function checkPart(part: Part): void {
   for (const write of writes) {
     if (write.op === "put" && write.value.byteLength > VALUE_BYTES_MAX) {
       throw new InvalidCommitError(
-        `A value has at most ${VALUE_BYTES_MAX} bytes; ${write.key} has ${write.value.byteLength}.`,
+        `A value can have at most ${VALUE_BYTES_MAX} bytes; ${write.key} has ` +
+          `${write.value.byteLength}.`,
       );
     }
   }
@@ -160,7 +163,7 @@ function checkDisjoint(parts: readonly Part[]): void {
     const other = writer.get(key);
     if (other === undefined || other === part) return;
     throw new InvalidCommitError(
-      `The key ${key} is written by one part and read by another of one commit.`,
+      `The key ${key} is written by one part and read by another in the same commit.`,
     );
   };
   for (const part of parts) {

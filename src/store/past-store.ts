@@ -52,7 +52,7 @@ export class PastStore extends PassingStore {
   }
 
   override commit(_parts: readonly Part[]): Promise<PartResult[]> {
-    return Promise.reject(new InvalidCommitError("The past cannot be changed."));
+    return Promise.reject(new InvalidCommitError("A view of a past revision is read-only."));
   }
 
   override async close(): Promise<void> {}

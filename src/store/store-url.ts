@@ -49,8 +49,7 @@ const FORMS =
 const ETCD = /^(etcds?):\/\/(?:([^@/?#]*)@)?([^@/?#]+)(?:\/([^@?#]*))?(?:\?([^#]*))?$/;
 const HOST = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?$/;
 const NAMESPACE = /^[A-Za-z0-9._-]+(?:\/[A-Za-z0-9._-]+)*$/;
-const NOT_ENCODED =
-  "user and password must be percent-encoded, with %40 for @, %2F for / and so on";
+const NOT_ENCODED = "user and password must be percent-encoded (%40 for @, %2F for /, and so on)";
 const TLS_PARAMETERS = ["ca", "cert", "key", "serverName"];
 const PARAMETERS = [...TLS_PARAMETERS, "quota"];
 
@@ -58,7 +57,7 @@ const PARAMETERS = [...TLS_PARAMETERS, "quota"];
  * @throws StoreUrlError (`STORE_URL`) saying what is wrong and which forms are allowed.
  */
 export function parseStoreUrl(url: string): StoreLocation {
-  if (typeof url !== "string") throw malformed(`it must be a text; got ${shown(url)}`);
+  if (typeof url !== "string") throw malformed(`it must be a string; got ${shown(url)}`);
   const scheme = /^[A-Za-z][A-Za-z0-9+.-]*:/.exec(url)?.[0];
   const rest = url.slice(scheme?.length);
   switch (scheme) {
@@ -73,7 +72,7 @@ export function parseStoreUrl(url: string): StoreLocation {
     case undefined:
       throw malformed("it has no known scheme");
     default:
-      throw malformed(`it begins with ${shown(scheme)}, which is not the scheme of a store`);
+      throw malformed(`${shown(scheme)} is not a known store scheme`);
   }
 }
 
@@ -84,25 +83,26 @@ function directoryOf(path: string): string {
   }
   if (/^\/\/[^/]/.test(path)) {
     throw malformed(
-      `after embedded: comes a directory, without //: embedded:${path.slice(2)} is one in the ` +
-        `current directory, embedded:${path.slice(1)} one in the root of the file system`,
+      `embedded: takes a directory without //; use embedded:${path.slice(2)} for a relative path ` +
+        `or embedded:${path.slice(1)} for an absolute one`,
     );
   }
   if (path !== path.trim()) {
     throw malformed(
-      `the directory ${shown(path)} begins or ends with white space; remove it, or put ./ before ` +
+      `the directory ${shown(path)} starts or ends with whitespace; remove it, or put ./ before ` +
         "and / after the name",
     );
   }
   const expanded = expandHome(path);
-  const literally = `for a folder of that name, write embedded:./${path}`;
+  const literally = `for a directory with that literal name, write embedded:./${path}`;
   if (/^(~|\$[{A-Za-z_]|%\w+%)/.test(expanded)) {
-    throw malformed(`only ~/ is expanded in ${shown(path)}; write the path out or, ${literally}`);
+    throw malformed(`only ~/ is expanded in ${shown(path)}; write the full path or, ${literally}`);
   }
   // Earlier versions did not expand the tilde, and their tasks must not be left behind unnoticed.
   if (expanded !== path && existsSync(path)) {
     throw malformed(
-      `${path} means ${expanded}, but ${resolve(path)} exists, too; move it there or, ${literally}`,
+      `${path} expands to ${expanded}, but ${resolve(path)} also exists; move it there or, ` +
+        `${literally}`,
     );
   }
   return expanded;
@@ -127,7 +127,7 @@ function parseEtcdUrl(scheme: "etcd:" | "etcds:", rest: string): EtcdLocation {
     if (!mayHoldPassword(rest)) throw error;
   }
   if (mayHoldPassword(rest)) throw malformed(NOT_ENCODED);
-  throw malformed(rest.includes("#") ? "it must not hold #" : `${scheme} needs //HOST:PORT`);
+  throw malformed(rest.includes("#") ? "it must not contain #" : `${scheme} needs //HOST:PORT`);
 }
 
 /** A stray @ may be part of an unencoded password; then no part of the URL may be shown. */
@@ -139,7 +139,7 @@ function etcdLocation([, scheme, userInfo, hosts, path, query]: RegExpExecArray)
   const namespace = (path ?? "").replace(/\/+$/, "") || DEFAULT_NAMESPACE;
   if (!NAMESPACE.test(namespace) || namespace.length > NAMESPACE_LENGTH_MAX) {
     throw malformed(
-      `the namespace must be words of letters, digits and . _ - joined by "/", at most ` +
+      'the namespace must be segments of letters, digits and . _ - joined by "/", at most ' +
         `${NAMESPACE_LENGTH_MAX} characters; got ${shown(namespace)}`,
     );
   }
@@ -152,7 +152,7 @@ function etcdLocation([, scheme, userInfo, hosts, path, query]: RegExpExecArray)
     }
   }
   if (scheme === "etcd" && TLS_PARAMETERS.some((name) => parameters.has(name))) {
-    throw malformed("parameters for TLS need the scheme etcds:");
+    throw malformed("TLS parameters require the etcds: scheme");
   }
   const file = (name: string) => expandHome(parameters.get(name) ?? "") || undefined;
   if ((file("cert") === undefined) !== (file("key") === undefined)) {
@@ -182,7 +182,7 @@ function quotaOf(text: string | null): number | undefined {
     return byteSize("quota", typedSize(text), 1, Number.MAX_SAFE_INTEGER);
   } catch {
     throw malformed(
-      `quota must be a number of bytes, or one of KiB, MiB or GiB; got ${shown(text)}`,
+      `quota must be a number of bytes, or a size in KiB, MiB or GiB; got ${shown(text)}`,
     );
   }
 }
@@ -203,7 +203,7 @@ function credentials(userInfo: string | undefined): {
 } {
   if (userInfo === undefined) return { username: undefined, password: undefined };
   const colon = userInfo.indexOf(":");
-  if (colon < 1) throw malformed("before the @ it needs USER:PASSWORD");
+  if (colon < 1) throw malformed("it needs USER:PASSWORD before the @");
   try {
     return {
       username: decodeURIComponent(userInfo.slice(0, colon)),

@@ -57,7 +57,7 @@ async function requirePast(store: Store, revision: Revision): Promise<Revision> 
   const newest = await currentRevision(store);
   if (revision <= newest) return revision;
   throw new InvalidOptionsError(
-    `at must be a revision that there has been, up to ${newest}, or a time; got ${revision}.`,
+    `at must be a time or an existing revision (at most ${newest}); got ${revision}.`,
   );
 }
 
@@ -83,7 +83,7 @@ async function revisionAt(store: Store, ms: number): Promise<Revision> {
   }
   if (isKnown) return after.modRevision - 1;
   const since = new Date(timeIn(after)).toISOString();
-  throw new HistoryLostError(`The store's history reaches back to ${since} only.`, before);
+  throw new HistoryLostError(`The store's history only goes back to ${since}.`, before);
 }
 
 async function heartbeatAt(store: Store, revision: Revision): Promise<Entry | "none" | "lost"> {

@@ -30,7 +30,7 @@ const WAIT_MS_MAX = 600_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function resolveBatch(given: BatchOptions): BatchLimits {
-  requireKnownKeys("The options of a batch", given, ["size", "wait"]);
+  requireKnownKeys("batched()", given, ["size", "wait"]);
   return {
     size: requireInteger("size", given.size, 1, SIZE_MAX),
     waitMs: durationMs("wait", given.wait ?? WAIT_MS, 0, WAIT_MS_MAX),
@@ -41,7 +41,7 @@ export function resolveBatch(given: BatchOptions): BatchLimits {
 export function refuseIsolatedBatch({ name, batch, isolate }: MayBeBatched): void {
   if (batch === undefined || resolveIsolate(isolate) === undefined) return;
   throw new InvalidOptionsError(
-    `The task ${name} is batched, so it cannot be isolated: a runner has one task at a time. ` +
-      'Leave out isolate, or set it to "inline".',
+    `Task ${name} is batched, so it cannot be isolated: a runner handles one task at a time. ` +
+      'Remove isolate, or set it to "inline".',
   );
 }

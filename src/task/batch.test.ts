@@ -18,7 +18,9 @@ test.each([
 
 test("batched: a handler in the definition is refused, and none at all", () => {
   const run = () => 1;
-  expect(() => batched({ name: "row", run } as never, { size: 2 }, echo)).toThrow(/no run/);
+  expect(() => batched({ name: "row", run } as never, { size: 2 }, echo)).toThrow(
+    /must not have run/,
+  );
   expect(() => batched({ name: "row" }, { size: 2 }, undefined as never)).toThrow(/undefined/);
   expect(() => batched("row" as never, { size: 2 }, echo)).toThrow(
     /definition or a task; got "row"/,

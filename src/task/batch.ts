@@ -98,8 +98,8 @@ const STEPS: readonly (keyof TaskSteps)[] = [
 /** The error for a batched task that uses a step. */
 export function stepInBatch(): StepMisusedError {
   return new StepMisusedError(
-    "A batched task has no steps: its handler is called once for many tasks. Use a task of its own " +
-      "for the steps, which runs the batched one by ctx.run().",
+    "A batched task cannot use steps: its handler is called once for many tasks. Put the steps " +
+      "in a separate task that calls the batched one with ctx.run().",
   );
 }
 
@@ -176,7 +176,8 @@ export function batched(
   const batch = resolveBatch(options);
   if (typeof handler !== "function") {
     throw new InvalidOptionsError(
-      `The handler of a batch must be a function of a list of inputs; got ${shown(handler)}.`,
+      "The handler of a batch must be a function that takes a list of inputs; got " +
+        `${shown(handler)}.`,
     );
   }
   if (Object(given) !== given) {
@@ -200,7 +201,7 @@ function withoutHandler(
 ): TaskDefinition<unknown, unknown, unknown> {
   if (!("run" in Object(definition))) return { ...definition, run };
   throw new InvalidOptionsError(
-    "The definition of a batched task has no run; its handler is the third argument.",
+    "The definition of a batched task must not have run. Pass the handler as the third argument.",
   );
 }
 

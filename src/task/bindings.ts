@@ -120,7 +120,10 @@ export function enqueuerOf(task: Named): Enqueuer {
   const { name } = listed;
   throw new TaskUnboundError(
     LEFT.has(enqueuers)
-      ? `The app of task ${name} is closed. Use it before app.close(), or list it in createApp({ tasks: [...] }) again.`
-      : `Task ${name} belongs to no open app. List it in createApp({ tasks: [...] }) first. If it is there, load that module, too: import "./queue.js", for example.`,
+      ? `Task ${name} belongs to a closed app. Use it before app.close(), or list it in ` +
+          "createApp({ tasks: [...] }) again."
+      : `Task ${name} is not registered with an open app. List it in createApp({ tasks: [...] }) ` +
+          "first. If it is already listed, import the module that creates the app, for example: " +
+          'import "./queue.js".',
   );
 }

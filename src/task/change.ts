@@ -78,7 +78,7 @@ export async function changeTask<T>(
     const [result] = await store.commit([part]);
     return result?.applied ? { answer, revision: result.revision } : AGAIN;
   };
-  const busy = `Task ${id} kept changing; it is in use. Try again later.`;
+  const busy = `Task ${id} kept changing during the operation. Try again later.`;
   return untilHeld(change, () => new TaskRunningError(busy));
 }
 
@@ -96,7 +96,7 @@ export function requireWaiting({ spec, state }: StoredTask): StateRecord {
   }
   if (!isFinal(current.state)) return current;
   throw new TaskEndedError(
-    `Task ${spec.id} has ended as ${current.state}; only a waiting task can be edited. ` +
+    `Task ${spec.id} has already ended (${current.state}); only a waiting task can be edited. ` +
       "Nothing was changed.",
   );
 }
@@ -125,7 +125,7 @@ export async function removeTask(
     const done = steps !== 1 || (isFinal(state) && (await removeSteps(store, ended)));
     if (done) return { part: removePart(task), answer: true };
     throw new TaskRunningError(
-      `Task ${id} has steps that have not ended. Cancel it, and remove it when they have.`,
+      `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
     );
   };
   try {

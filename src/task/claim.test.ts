@@ -35,10 +35,14 @@ test("claim: a debounce has its defaults, and its longest wait is ten times its 
 
 const bad: [string, unknown, RegExp][] = [
   ["two claims", { unique: "a", throttle: { key: "a", per: "1s" } }, /either unique or throttle/],
-  ["a key without text", { unique: "" }, /^unique must have 1 to 2000 .*; got ""/],
-  ["a key that is too long", { unique: "a".repeat(2_001) }, /^unique must have 1 to 2000/],
-  ["a key that is no text", { unique: 7 }, /^unique must have .*; got 7/],
-  ["a throttle without a key", { throttle: { per: "1s" } }, /^throttle\.key must have/],
+  ["a key without text", { unique: "" }, /^unique must be a string of 1 to 2000 .*; got ""/],
+  [
+    "a key that is too long",
+    { unique: "a".repeat(2_001) },
+    /^unique must be a string of 1 to 2000/,
+  ],
+  ["a key that is no text", { unique: 7 }, /^unique must be a string .*; got 7/],
+  ["a throttle without a key", { throttle: { per: "1s" } }, /^throttle\.key must be a string/],
   ["a throttle that is no object", { throttle: "a" }, /^throttle must be an object/],
   ["a throttle of no time", { throttle: { key: "a", per: 0 } }, /throttle\.per/],
   ["an unknown member", { debounce: { key: "a", wait: 100, max: 1 } }, /has no option "max"/],
@@ -56,12 +60,12 @@ test.each(bad)("claim: %s is refused", (_what, given, message) => {
 test("claim: a key that the input does not give is refused", () => {
   const unique = (input: { disk: string }) => input.disk;
   expect(() => checkClaims({ unique })).not.toThrow();
-  expect(() => resolveClaim({ unique }, {}, { disk: "" })).toThrow(/^unique must have/);
+  expect(() => resolveClaim({ unique }, {}, { disk: "" })).toThrow(/^unique must be a string/);
 });
 
 test.each(["id", "in", "at", "expiresAt"])("claim: a debounce does not go with %s", (option) => {
   const given = { debounce: { key: "a", wait: "1s" }, [option]: "1s" };
-  expect(() => resolveClaim({}, given, 1)).toThrow(`${option} does not go with debounce`);
+  expect(() => resolveClaim({}, given, 1)).toThrow(`${option} cannot be combined with debounce`);
 });
 
 test("claim: its key is taken apart as it was put together, and no other key is one", () => {

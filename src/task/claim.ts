@@ -114,8 +114,8 @@ export function resolveClaim(
   for (const option of AGAINST_DEBOUNCE) {
     if ((given as Record<string, unknown>)[option] === undefined) continue;
     throw new InvalidOptionsError(
-      `${option} does not go with ${claim.again ? "unique and again" : "debounce"}, which says by ` +
-        "itself when the task is due and which task it is; leave one of the two out.",
+      `${option} cannot be combined with ${claim.again ? "unique and again" : "debounce"}, which ` +
+        "determines the task's id and due time. Remove one of them.",
     );
   }
   return claim;
@@ -132,7 +132,7 @@ export function checkClaims(definition: ClaimOptions): void {
 function kindOf(options: ClaimOptions): ClaimKind | undefined {
   const [kind, second] = CLAIM_KINDS.filter((each) => options[each] !== undefined);
   if (second === undefined) return kind;
-  throw new InvalidOptionsError(`Give either ${kind} or ${second}, not both.`);
+  throw new InvalidOptionsError(`Set either ${kind} or ${second}, not both.`);
 }
 
 /** Whether `option` is a claim, and these options have one that replaces it. */

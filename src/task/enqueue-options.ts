@@ -302,7 +302,7 @@ export function resolveDelayOptions(
 ): ResolvedDelayOptions {
   requireKnownKeys("delay", given, DELAY_OPTIONS);
   if (given.id !== undefined && given.idPrefix !== undefined) {
-    throw new InvalidOptionsError("Give either id or idPrefix, not both.");
+    throw new InvalidOptionsError("Set either id or idPrefix, not both.");
   }
   requireOneOfTwo(given, "in", "at");
   requireOneOfTwo(given, "expiresIn", "expiresAt");
@@ -328,12 +328,14 @@ function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSett
   }
   if (definition.atMostOnce && !settings.atMostOnce) {
     throw new InvalidOptionsError(
-      "atMostOnce cannot be false for a task that is defined with it. Leave the option out.",
+      "atMostOnce cannot be false for a task defined with atMostOnce: true. Remove the option.",
     );
   }
   if (settings.preempt && settings.when === undefined) {
     if (given.preempt) {
-      throw new InvalidOptionsError('preempt goes with idle tasks only; set when to "idle", too.');
+      throw new InvalidOptionsError(
+        'preempt only applies to idle tasks. Set when: "idle", or remove preempt.',
+      );
     }
     delete settings.preempt;
   }
@@ -351,7 +353,7 @@ export function checkTaskOptions(definition: TaskOptions): void {
 
 function requireOneOfTwo(given: DelayOptions, a: keyof DelayOptions, b: keyof DelayOptions): void {
   if (given[a] === undefined || given[b] === undefined) return;
-  throw new InvalidOptionsError(`Give either ${a} or ${b}, not both.`);
+  throw new InvalidOptionsError(`Set either ${a} or ${b}, not both.`);
 }
 
 function resolveTimes(definition: TaskOptions, given: DelayOptions) {

@@ -83,7 +83,9 @@ export class EnqueueCutError extends EtaskError {
 
   constructor(count: EnqueuedCount, cause: unknown, resume: EnqueueCutError["resume"]) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    super(`It was cut off when ${count.accepted} tasks were accepted. ${why}`, { cause });
+    super(`Enqueueing was interrupted after ${count.accepted} tasks were accepted. ${why}`, {
+      cause,
+    });
     this.count = count;
     this.resume = resume;
   }

@@ -130,7 +130,7 @@ test("failure: what stands for several errors keeps the first ones, and where th
   expect(errors).toHaveLength(9);
   expect(errors[7]).toMatchObject({ message: "mirror 7 is down", code: "7" });
   expect(errors[7]?.stack).toContain("failure.test");
-  expect(errors[8]?.message).toBe("and 2 more, which are not kept");
+  expect(errors[8]?.message).toBe("and 2 more (not stored)");
   expect(rebuildError({ name: "AggregateError", message: "", errors })).toMatchObject({
     errors: [{ message: "mirror 0 is down" }, ...Array(8).fill({})],
   });

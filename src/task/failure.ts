@@ -71,7 +71,7 @@ function errorsOf(thrown: Error): TaskFailure[] {
     return { ...briefFailure(failure), ...places };
   });
   const left = errors.length - kept.length;
-  if (left > 0) kept.push({ name: "Error", message: `and ${left} more, which are not kept` });
+  if (left > 0) kept.push({ name: "Error", message: `and ${left} more (not stored)` });
   return kept;
 }
 
@@ -170,7 +170,7 @@ export class TaskNotFoundError extends EtaskError {
   readonly code = "TASK_NOT_FOUND";
 
   constructor(id: string) {
-    super(`There is no task ${id}. It never existed, or its retention is over.`);
+    super(`Task ${id} was not found. It never existed, or its retention period has passed.`);
   }
 }
 
@@ -192,8 +192,8 @@ export class TaskHasParentError extends EtaskError {
 
   constructor(id: string, parent: string) {
     super(
-      `Task ${id} is a step of task ${parent}. Retry or remove that one: what has succeeded is not ` +
-        "done again. Nothing was changed.",
+      `Task ${id} is a step of task ${parent}. Retry or remove that task instead; steps that ` +
+        "succeeded are not run again. Nothing was changed.",
     );
     this.parent = parent;
   }
@@ -212,7 +212,7 @@ export class TaskNotUniqueError extends EtaskError {
 
   constructor(id: string, unique: string, holder: string) {
     super(
-      `Task ${id} is unique by the key ${unique}, which task ${holder} has until it ends. ` +
+      `Task ${id} has the unique key ${unique}, which task ${holder} holds until it ends. ` +
         "Nothing was changed.",
     );
     this.holder = holder;
@@ -248,11 +248,11 @@ export type AbortReason = "cancelled" | "timeout" | "lease-lost" | "shutdown" | 
 
 /** The message for each reason. */
 export const ABORT_TEXTS: Readonly<Record<AbortReason, string>> = {
-  cancelled: "The task is cancelled.",
-  timeout: "The attempt has taken as long as it may.",
-  "lease-lost": "The worker lost its lease; the task is taken by another worker.",
+  cancelled: "The task was cancelled.",
+  timeout: "The attempt timed out.",
+  "lease-lost": "The worker lost its lease; another worker will take over the task.",
   shutdown: "The worker is stopping; the task goes back to its queue.",
-  preempted: "The host has no room for idle tasks any more; the task goes back to its queue.",
+  preempted: "The host no longer has capacity for idle tasks; the task goes back to its queue.",
 };
 
 /** Members by which an error that a handler throws, of any class, controls further attempts. */
@@ -285,8 +285,9 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
   /** `why` completes "The task had begun when …". A step is retried with its workflow. */
   constructor({ id, parent }: TaskInTree, why: string) {
     super(
-      `The task had begun when ${why}, so its outcome is unknown. It has atMostOnce: check what it ` +
-        `has done, and to run it again: etask tasks retry ${parent?.root ?? parent?.id ?? id}`,
+      `The task had already started when ${why}, so its outcome is unknown. It has atMostOnce ` +
+        "set: check what it did. To run it again: etask tasks retry " +
+        `${parent?.root ?? parent?.id ?? id}`,
     );
   }
 }

@@ -12,23 +12,23 @@ const HEADER_BYTES_MAX = 4_096;
  */
 export function requireTaskHeaders(headers: unknown): TaskHeaders {
   if (headers === null || typeof headers !== "object" || Array.isArray(headers)) {
-    throw new InvalidOptionsError(`headers must be an object of texts; got ${shown(headers)}.`);
+    throw new InvalidOptionsError(`headers must be an object of strings; got ${shown(headers)}.`);
   }
   const entries = Object.entries(headers);
   let bytes = 0;
   for (const [name, value] of entries) {
     if (name === "__proto__") {
-      throw new InvalidOptionsError("headers.__proto__ must have another name.");
+      throw new InvalidOptionsError("headers.__proto__ is not allowed. Use another header name.");
     }
     if (typeof value !== "string") {
-      throw new InvalidOptionsError(`headers.${name} must be a text; got ${shown(value)}.`);
+      throw new InvalidOptionsError(`headers.${name} must be a string; got ${shown(value)}.`);
     }
     bytes += Buffer.byteLength(name) + Buffer.byteLength(value);
   }
   if (entries.length > HEADERS_MAX || bytes > HEADER_BYTES_MAX) {
     throw new InvalidOptionsError(
-      `headers may have up to ${HEADERS_MAX} members and ${HEADER_BYTES_MAX} bytes; ` +
-        `got ${entries.length} members and ${bytes} bytes.`,
+      `headers can have at most ${HEADERS_MAX} fields and ${HEADER_BYTES_MAX} bytes; got ` +
+        `${entries.length} fields and ${bytes} bytes.`,
     );
   }
   // A copy, because the caller may change the object later.

@@ -42,7 +42,7 @@ export function requireUnchanged(
   if (revision <= requireInteger("ifRevision", ifRevision, 0, Number.MAX_SAFE_INTEGER)) return;
   throw new ChangedSinceError(
     `${what} has changed since revision ${ifRevision}: ${now} since revision ${revision}. ` +
-      "Nothing was done.",
+      "Nothing was changed.",
     revision,
   );
 }

@@ -17,7 +17,7 @@ test("input: comes out as the schema makes it, also of a schema that answers lat
 
 test("input: each member that does not fit is named, up to five", async () => {
   await expect(parseWith(schema, "input of disk.format", { size: "1" })).rejects.toThrow(
-    /^The input of disk\.format does not fit its schema: device: .*; size: .*\.$/,
+    /^The input of disk\.format does not match its schema: device: .*; size: .*\.$/,
   );
   const many = z.record(z.string(), z.number());
   const input = Object.fromEntries(Array.from({ length: 8 }, (_, index) => [`m${index}`, "x"]));

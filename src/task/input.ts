@@ -20,8 +20,8 @@ export function requireSchema(schema: unknown, option = "input"): void {
   const standard = (schema as { "~standard"?: { validate?: unknown } } | null)?.["~standard"];
   if (typeof standard?.validate === "function") return;
   throw new InvalidOptionsError(
-    `${option} must be a Standard Schema (https://standardschema.dev), as zod, valibot and arktype ` +
-      `make them; got ${shown(schema)}.`,
+    `${option} must be a Standard Schema (https://standardschema.dev), such as a zod, valibot or ` +
+      `arktype schema; got ${shown(schema)}.`,
   );
 }
 
@@ -45,7 +45,8 @@ export async function parseWith(
   const texts = result.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = result.issues.length - texts.length;
   throw new InvalidInputError(
-    `The ${what} does not fit its schema: ${texts.join("; ")}${more > 0 ? `; and ${more} more` : ""}.`,
+    `The ${what} does not match its schema: ` +
+      `${texts.join("; ")}${more > 0 ? `; and ${more} more` : ""}.`,
   );
 }
 

@@ -42,9 +42,11 @@ test.each([128, 200])("keys: a long one fits into %i characters and stays itself
 });
 
 test("keys: what is no text, or too long, is refused", () => {
-  const refused = "must have 1 to 2000 characters of text; got";
+  const refused = "must be a string of 1 to 2000 characters; got";
   for (const given of ["", null, {}, "x".repeat(2_001)]) {
     expect(() => storedKey("limit.key", given)).toThrow(`limit.key ${refused}`);
   }
-  expect(() => storedKey("unique", 7)).toThrow(`unique ${refused} 7. Give a number as text.`);
+  expect(() => storedKey("unique", 7)).toThrow(
+    `unique ${refused} 7. Convert the number to a string.`,
+  );
 });

@@ -32,8 +32,8 @@ export function storedKey(
 ): string {
   if (typeof given !== "string" || given === "" || given.length > KEY_TEXT_LENGTH_MAX) {
     throw new InvalidOptionsError(
-      `${option} must have 1 to ${KEY_TEXT_LENGTH_MAX} characters of text; got ${shown(given)}.` +
-        (typeof given === "number" ? " Give a number as text." : ""),
+      `${option} must be a string of 1 to ${KEY_TEXT_LENGTH_MAX} characters; got ${shown(given)}.` +
+        (typeof given === "number" ? " Convert the number to a string." : ""),
     );
   }
   if (isId(given) && given.length <= lengthMax && keyText(given) === given) return given;

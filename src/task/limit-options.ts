@@ -83,10 +83,7 @@ export function withOnceMore(
   limits: readonly LimitRecord[] | undefined,
 ): readonly LimitRecord[] | undefined {
   if (claim?.kind !== "debounce" || !claim.again) return limits;
-  const name = requireTaskName(
-    onceMoreName(task),
-    "The name of a task that runs again, with .again,",
-  );
+  const name = requireTaskName(onceMoreName(task), 'With again, the task name plus ".again"');
   return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
 }
 
@@ -121,11 +118,11 @@ export function declaredLimits(
     if (typeof key !== "function" && key !== undefined) {
       throw new InvalidOptionsError(
         `${at}.key must be a function of the input, as in ({ customer }) => customer; got ` +
-          `${shown(key)}, which would be one key for all.`,
+          `${shown(key)}, which would give every task the same key.`,
       );
     }
     if (declared.kind === "ready" && key === undefined) {
-      throw new InvalidOptionsError(`${at}.ready needs a key: it says how keys take turns.`);
+      throw new InvalidOptionsError(`${at}.ready requires a key: it controls how keys take turns.`);
     }
     return key === undefined ? declared : { ...declared, keyed: true };
   });
@@ -147,7 +144,7 @@ function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): re
   const limits = (isList ? given : [given]) as readonly LimitOptions[];
   if (isList && (limits.length === 0 || limits.length > LIMITS_MAX)) {
     throw new InvalidOptionsError(
-      `limit must hold 1 to ${LIMITS_MAX} limits; got ${limits.length}.`,
+      `limit must list 1 to ${LIMITS_MAX} limits; got ${limits.length}.`,
     );
   }
   const read = limits.map((limit, index) => {
@@ -159,7 +156,7 @@ function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): re
   for (const [index, { name }] of read.entries()) {
     if (read.findIndex((other) => other.name === name) === index) continue;
     throw new InvalidOptionsError(
-      `Two limits of task ${task} have the name ${name}; give one of them another by "across".`,
+      `Task ${task} has two limits named ${name}. Rename one with the "across" option.`,
     );
   }
   return read;
@@ -201,7 +198,7 @@ function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): st
     key = wanted(input as never);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : shown(cause);
-    throw new InvalidOptionsError(`The function ${at}.key failed, so nothing was written: ${why}`, {
+    throw new InvalidOptionsError(`The function ${at}.key threw, so nothing was written: ${why}`, {
       cause,
     });
   }

@@ -22,7 +22,7 @@ export const LOG_LINE_LENGTH_MAX = 4_096;
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when what is to be logged is not text. */
 export function requireLogText(text: unknown): asserts text is string {
   if (typeof text !== "string") {
-    throw new InvalidOptionsError(`log takes text; got ${shown(text)}.`);
+    throw new InvalidOptionsError(`log takes a string; got ${shown(text)}.`);
   }
 }
 

@@ -37,8 +37,8 @@ function readMeta(entry: Entry): MetaRecord {
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new RecordMalformedError(
-      `The record ${META_KEY} is damaged or none of etask's: ${reason} Nothing was changed. Use another ` +
-        "namespace or directory, or restore this one from a backup.",
+      `The record ${META_KEY} is damaged or was not written by etask: ${reason} Nothing was ` +
+        "changed. Use another namespace or directory, or restore this one from a backup.",
       { cause: error },
     );
   }

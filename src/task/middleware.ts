@@ -205,4 +205,4 @@ function enter<Result, End>(
 }
 
 const NEVER_PASSED =
-  "A middleware returned without calling next(). Call it to go on, or throw to refuse.";
+  "A middleware returned without calling next(). Call next() to continue, or throw to reject.";

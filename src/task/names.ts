@@ -31,8 +31,8 @@ export function isId(id: unknown): id is string {
 export function requireId(id: unknown): string {
   if (isId(id)) return id;
   throw new InvalidOptionsError(
-    `id must have 1 to ${ID_LENGTH_MAX} characters out of letters, digits and . _ : @ / -, begin ` +
-      `with a letter or digit and not end with "/"; got ${shown(id)}.${only("id", id)}`,
+    `id must be 1 to ${ID_LENGTH_MAX} characters (letters, digits and . _ : @ / -), start with a ` +
+      `letter or digit and not end with "/"; got ${shown(id)}.${only("id", id)}`,
   );
 }
 
@@ -42,8 +42,8 @@ export function requireIdPrefix(prefix: unknown, option = "idPrefix"): string {
     return prefix;
   }
   throw new InvalidOptionsError(
-    `${option} must have 1 to ${ID_PREFIX_LENGTH_MAX} characters out of letters, digits and ` +
-      `. _ : @ / - and begin with a letter or digit; got ${shown(prefix)}.`,
+    `${option} must be 1 to ${ID_PREFIX_LENGTH_MAX} characters (letters, digits and . _ : @ / -) ` +
+      `and start with a letter or digit; got ${shown(prefix)}.`,
   );
 }
 
@@ -86,15 +86,15 @@ function isName(name: unknown, lengthMax: number): name is string {
 function requireName(what: string, name: unknown, lengthMax: number): string {
   if (isName(name, lengthMax)) return name;
   throw new InvalidOptionsError(
-    `${what} must have 1 to ${lengthMax} characters out of letters, digits and _ . - and begin ` +
-      `with a letter, digit or _; got ${shown(name)}.${only("name", name)}`,
+    `${what} must be 1 to ${lengthMax} characters (letters, digits and _ . -) and start with a ` +
+      `letter, digit or _; got ${shown(name)}.${only("name", name)}`,
   );
 }
 
 /** A hint for callers who passed a whole object in place of its id or name. */
 function only(member: "id" | "name", given: unknown): string {
   const isWhole = typeof given === "object" && typeof Object(given)[member] === "string";
-  return isWhole ? ` Give its ${member} alone.` : "";
+  return isWhole ? ` Pass only its ${member}.` : "";
 }
 
 const LABELS_MAX = 64;
@@ -109,7 +109,9 @@ export function requireLabels(option: string, labels: unknown): Readonly<Record<
   }
   const entries = Object.entries(labels);
   if (entries.length > LABELS_MAX) {
-    throw new InvalidOptionsError(`${option} has ${entries.length} of at most ${LABELS_MAX}.`);
+    throw new InvalidOptionsError(
+      `${option} can have at most ${LABELS_MAX} labels; got ${entries.length}.`,
+    );
   }
   for (const [name, value] of entries) {
     requireTaskName(name, `a name in ${option}`);

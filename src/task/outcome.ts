@@ -67,7 +67,9 @@ export function retryAt(when: Duration | Instant, reason?: string): RetryAt {
 function requireReason(reason: unknown): void {
   if (reason === undefined) return;
   if (typeof reason === "string" && reason.length <= REASON_LENGTH_MAX) return;
-  throw new InvalidOptionsError(`reason must be text of at most ${REASON_LENGTH_MAX} characters.`);
+  throw new InvalidOptionsError(
+    `reason must be a string of at most ${REASON_LENGTH_MAX} characters.`,
+  );
 }
 
 function whenOf(when: Duration | Instant): RetryAt["when"] {

@@ -45,7 +45,7 @@ export class Registry {
     const task = this.#tasks.get(name);
     if (task) return task;
     const known = firstFew(this.names);
-    throw new UnknownTaskError(`There is no task ${shown(name)}; known tasks: ${known}.`);
+    throw new UnknownTaskError(`Unknown task type ${shown(name)}; known task types: ${known}.`);
   }
 
   /** Replaces the task of the same name. Returns false if there is none. */
@@ -59,8 +59,8 @@ export class Registry {
   #add(task: RegisteredTask): void {
     if (typeof task?.run !== "function" || typeof task.bind !== "function") {
       throw new InvalidOptionsError(
-        `tasks must hold tasks made with defineTask or classes that extend BaseTask (as instances); ` +
-          `got ${shown(task)}.`,
+        "tasks must contain tasks created with defineTask, or instances of classes that extend " +
+          `BaseTask; got ${shown(task)}.`,
       );
     }
     checkTask(task);
@@ -71,8 +71,8 @@ export class Registry {
     }
     if (other && other !== task) {
       throw new TaskDuplicateError(
-        `Two tasks are named ${task.name}; a name means one task. Give one of them another name. If ` +
-          "it was derived from the other only for its options, it need not be listed.",
+        `Two tasks are named ${task.name}; task names must be unique. Rename one of them. A task ` +
+          "derived only to change its options does not need to be listed.",
       );
     }
     this.#tasks.set(task.name, task);

@@ -113,8 +113,8 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
   requireKnownKeys("retry", given, MEMBERS);
   if (typeof given.backoff === "function") {
     throw new InvalidOptionsError(
-      "retry.backoff must be a name here, because it is stored; a function can stand in the task's " +
-        "definition.",
+      "retry.backoff must be a name here, because it is stored. A function is only allowed in " +
+        "the task's definition.",
     );
   }
   const { noRetry, jitter } = given;
@@ -136,8 +136,8 @@ function requireNames(names: unknown): readonly string[] {
 
 function notNames(names: unknown): InvalidOptionsError {
   return new InvalidOptionsError(
-    `retry.noRetry must list at most ${NO_RETRY_MAX} names or codes of errors, or in a task's ` +
-      `definition also classes; got ${shown(names)}.`,
+    `retry.noRetry must list at most ${NO_RETRY_MAX} error names or codes (or error classes, in ` +
+      `a task's definition); got ${shown(names)}.`,
   );
 }
 

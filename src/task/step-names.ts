@@ -17,8 +17,8 @@ const HASH_LENGTH = 20;
 export function requireSignalName(name: unknown): string {
   if (typeof name === "string" && PLAIN.test(name)) return name;
   throw new InvalidOptionsError(
-    "The name of a signal must have 1 to 100 characters out of letters, digits, spaces and " +
-      `. _ : @ -, and begin with a letter or digit; got ${shown(name)}.`,
+    "A signal name must be 1 to 100 characters (letters, digits, spaces and . _ : @ -) and start " +
+      `with a letter or digit; got ${shown(name)}.`,
   );
 }
 
@@ -30,7 +30,7 @@ export function requireSignalName(name: unknown): string {
 export function keyOfStep(name: unknown, kind: StepKind): string {
   if (typeof name !== "string" || name.length === 0 || name.length > NAME_LENGTH_MAX) {
     throw new InvalidOptionsError(
-      `The name of a step must be text of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
+      `A step name must be a string of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
     );
   }
   const isInId = kind === "task" || kind === "tasks";

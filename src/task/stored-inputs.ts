@@ -15,5 +15,5 @@ export function encodeInputs(texts: readonly string[]): Buffer {
 export function decodeInputs(bytes: Uint8Array): readonly TakenInput[] {
   const { inputs } = Object(decodeJson(bytes));
   if (Array.isArray(inputs)) return inputs;
-  throw new RecordMalformedError("The record is not one of inputs.");
+  throw new RecordMalformedError("The record is not a valid inputs record.");
 }

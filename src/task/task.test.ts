@@ -90,7 +90,7 @@ test("task: a bad input anywhere in a list is named, and nothing is enqueued", a
   task.bind(enqueuer);
   const inputs = [{ device: "a" }, { device: 7 as unknown as string }];
   await expect(task.delayMany(inputs)).rejects.toThrow(
-    refused("INVALID_INPUT", "input[1] of disk.format does not fit its schema: device:"),
+    refused("INVALID_INPUT", "input[1] of disk.format does not match its schema: device:"),
   );
   await expect(task.delay({} as { device: string })).rejects.toThrow(refused("INVALID_INPUT"));
   await expect(task.delay({ device: "a" }, { queue: "a b" })).rejects.toThrow(
@@ -143,7 +143,7 @@ test("registry: finds by name, and names what it knows when it does not", () => 
   expect(registry.find("toString")).toBeUndefined();
   expect(registry.get("node.reboot")).toBeInstanceOf(Reboot);
   expect(() => registry.get("node.boot")).toThrow(
-    refused("UNKNOWN_TASK", "known tasks: disk.format, node.reboot"),
+    refused("UNKNOWN_TASK", "known task types: disk.format, node.reboot"),
   );
 });
 
@@ -151,7 +151,7 @@ test.each([[Reboot], [undefined], [null], [{ name: "t", run: () => 1 }], ["disk.
   "registry: %o is no task",
   (task) => {
     const tasks = [task] as unknown as ConstructorParameters<typeof Registry>[0];
-    expect(() => new Registry(tasks)).toThrow(refused("INVALID_OPTIONS", "tasks must hold"));
+    expect(() => new Registry(tasks)).toThrow(refused("INVALID_OPTIONS", "tasks must contain"));
   },
 );
 
@@ -243,6 +243,6 @@ test("derive: nonsense is refused by name", async () => {
   const clash = base.derive({ methods: () => ({ id: () => 1 }) });
   clash.bind(createNotingEnqueuer());
   await expect(clash.delay({ device: "sdb" })).rejects.toThrow(
-    refused("INVALID_OPTIONS", "which every handle has"),
+    refused("INVALID_OPTIONS", "already exists on every handle"),
   );
 });

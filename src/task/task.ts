@@ -197,9 +197,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     if (isSource(inputs)) {
       return enqueuer.enqueueEach(mappedLater(inputs, request), kindOfEach(this, options), wait);
     }
-    throw new InvalidOptionsError(
-      `inputs must be a list of inputs, or an iterable of them; got ${shown(inputs)}.`,
-    );
+    throw new InvalidOptionsError(`inputs must be a list or an iterable; got ${shown(inputs)}.`);
   }
 
   /**
@@ -221,7 +219,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     for (const [name, method] of Object.entries((methods as object | undefined) ?? {})) {
       if (name in handle) {
         throw new InvalidOptionsError(
-          `methods of task ${this.name} names ${name}, which every handle has; choose another name.`,
+          `methods of task ${this.name} defines ${name}, which already exists on every handle. ` +
+            "Choose another name.",
         );
       }
       Object.defineProperty(handle, name, { value: method, enumerable: true });
@@ -242,7 +241,7 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
     super();
     requireKnownKeys("defineTask", definition, DEFINITION);
     const { name, input, progress: _typeOnly, run, ...options } = definition;
-    requireFunction("run", run, "the handler of the task");
+    requireFunction("run", run, "(the task's handler)");
     this.name = name;
     this.input = input;
     this.#run = run;
@@ -277,7 +276,7 @@ class DerivedTask extends BaseTask {
     super();
     const { name, input, progress: _typeOnly, run, mapError, methods, ...options } = extension;
     for (const [member, given] of Object.entries({ run, mapError, methods })) {
-      if (given !== undefined) requireFunction(member, given, "or left out");
+      if (given !== undefined) requireFunction(member, given, "or omitted");
     }
     this.name = name ?? base.name;
     this.input = input ?? base.input;
@@ -313,7 +312,7 @@ class DerivedTask extends BaseTask {
 
 function requireFunction(member: string, given: unknown, what: string): void {
   if (typeof given === "function") return;
-  throw new InvalidOptionsError(`${member} must be a function, ${what}; got ${shown(given)}.`);
+  throw new InvalidOptionsError(`${member} must be a function ${what}; got ${shown(given)}.`);
 }
 
 function checked<T extends RegisteredTask>(task: T): T {

@@ -30,7 +30,7 @@ export function resolveTimeout(given: Duration | TimeoutOptions): TimeoutRecord 
   const softMs = soft === undefined ? undefined : durationMs("timeout.soft", soft, MS_MIN, MS_MAX);
   const hardMs = hard === undefined ? undefined : durationMs("timeout.hard", hard, MS_MIN, MS_MAX);
   if (softMs === undefined && hardMs === undefined) {
-    throw new InvalidOptionsError("timeout needs soft, hard or both; it has neither.");
+    throw new InvalidOptionsError("timeout must have soft, hard or both; got neither.");
   }
   if (hardMs === undefined) return withGrace(softMs as number);
   if (softMs === undefined) return { hardMs };

@@ -71,9 +71,9 @@ export function withChanges<Options extends Pick<DelayOptions, "retry" | "timeou
 /** The error for a variant whose `member` cannot be stored with its tasks. */
 export function needsName({ name }: Named, member: string): TaskUnboundError {
   return new TaskUnboundError(
-    `Task ${name} was derived with another ${member}, but workers run the task of this name that ` +
-      "the app lists. Give the derived one a name of its own, and list it in " +
-      "createApp({ tasks: [...] }), too.",
+    `Task ${name} was derived with a different ${member}, but workers run the definition that ` +
+      "the app lists under this name. Give the derived task its own name and add it to " +
+      "createApp({ tasks: [...] }).",
   );
 }
 

@@ -9,9 +9,9 @@ import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Result, Step, StepWork } from "../worker/steps/engine/step.ts";
 
 const MISSING: Readonly<Record<string, string>> = {
-  signal: "a signal, which nobody sends here",
-  task: "a task, which does not run here",
-  tasks: "many tasks, which do not run here",
+  signal: "a signal, which runHandler does not send",
+  task: "a task, which runHandler does not run",
+  tasks: "several tasks, which runHandler does not run",
 };
 
 /** A step that ends as soon as its result is computed, before any timer. */
@@ -98,8 +98,8 @@ export class GivenSteps {
     const name = work?.step.name;
     const names = Object.keys(this.#steps).join(", ") || "none";
     throw new InvalidOptionsError(
-      `The handler waits for the step ${name}, ${MISSING[kind]}. Give runHandler its result, as ` +
-        `in { steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
+      `The handler is waiting for the step ${name}, ${MISSING[kind]}. Pass its result to ` +
+        `runHandler, as in { steps: { ${JSON.stringify(name)}: … } }; given: ${names}.`,
     );
   };
 }

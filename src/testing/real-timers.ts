@@ -10,8 +10,8 @@ export function requireRealTimers(): void {
     "clock" in timer || timer.name.startsWith("bound ");
   if (!isFake(setImmediate) && !isFake(setTimeout)) return;
   throw new InvalidOptionsError(
-    "Fake timers are on, and etask would stand still. Turn them off, as vi.useRealTimers() does, " +
-      'or replace the date alone, as in vi.useFakeTimers({ toFake: ["Date"] }): testApp has a ' +
-      "clock of its own, which t.skip() moves.",
+    "Fake timers are enabled, so etask would hang. Call vi.useRealTimers(), or fake only the " +
+      'date with vi.useFakeTimers({ toFake: ["Date"] }). testApp has its own clock: advance it ' +
+      "with t.skip().",
   );
 }

@@ -10,9 +10,9 @@ const NAMED_MAX = 3;
 
 const REMEDIES: Partial<Record<WhyCode, string>> = {
   "unknown-kind": "List it in testApp({ tasks }).",
-  "no-worker": "testApp starts a worker for it, unless told worker: false.",
-  paused: "Resume it by t.app.queues.resume(name).",
-  "limit-paused": "Resume it by t.app.limits.resume(name).",
+  "no-worker": "testApp starts a worker for it unless worker: false is set.",
+  paused: "Resume it with t.app.queues.resume(name).",
+  "limit-paused": "Resume it with t.app.limits.resume(name).",
 };
 
 /** Says why the tasks that somebody waits for do not end, with a remedy; empty if nobody waits. */
@@ -98,14 +98,15 @@ export class StuckTest {
     const { items } = await this.#time.app.tasks.list({ state: "running", limit: NAMED_MAX });
     const names = items.map(({ name, id }) => `${name} (${id})`).join(", ");
     return (
-      `Time stands still while a handler runs, and that of ${names} has run for ${HINT_MS} ms. ` +
-      'To let time pass meanwhile, for example for its timeout, call t.clock.advance("1m").'
+      `The test clock is paused while a handler runs, and the handler of ${names} has been ` +
+      `running for ${HINT_MS} ms. To advance it meanwhile, for example to trigger a timeout, ` +
+      'call t.clock.advance("1m").'
     );
   }
 
   async #whoWaits(): Promise<string> {
     const why = await whyAwaited(this.#apps);
     if (why === "" || this.#time.moving) return why;
-    return `${why} Time stands still: move it by t.skip("1h") or t.until(task.result()).`;
+    return `${why} The test clock is paused: advance it with t.skip("1h") or t.until(task.result()).`;
   }
 }

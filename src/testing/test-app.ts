@@ -75,7 +75,7 @@ export class TestApp implements AsyncDisposable {
    * @throws what `createApp` throws; then the old worker continues.
    */
   async restart(changes: RestartOptions = {}): Promise<void> {
-    refuseOptions(changes, ["store", "clock"], "restart keeps the store and the clock of its test");
+    refuseOptions(changes, ["store", "clock"], "restart reuses the test's store and clock");
     const { worker, ...options } = { ...this.#options, ...changes };
     const app = await createApp({ ...options, clock: this.clock, store: this.#store });
     this.#apps.push(app);
@@ -103,12 +103,12 @@ export class TestApp implements AsyncDisposable {
     const ms = durationMs("longest", longest, 0, PASSING_MS_MAX);
     if (typeof Object(promise).then !== "function") {
       const got = shown(promise);
-      throw new InvalidOptionsError(`Give until a promise, such as task.result(); got ${got}.`);
+      throw new InvalidOptionsError(`until takes a promise, such as task.result(); got ${got}.`);
     }
     if (await this.#stuck.during(this.#time.until(promise, ms))) return promise;
     const why = (await whyAwaited(this.#apps)) || "The promise has not settled.";
     const now = new Date(this.clock.now()).toISOString();
-    throw new WaitTimeoutError(`${why} Time has passed until ${now}.`);
+    throw new WaitTimeoutError(`${why} The test clock advanced to ${now}.`);
   }
 
   /** Enqueues a task, lets time pass until it has ended, and returns its result. */
@@ -181,7 +181,7 @@ export class TestApp implements AsyncDisposable {
  */
 export async function testApp(options: TestAppOptions): Promise<TestApp> {
   const { worker, clock = createVirtualClock(), ...rest } = Object(options) as TestAppOptions;
-  refuseOptions(rest, ["store"], "testApp has a store of its own, in memory");
+  refuseOptions(rest, ["store"], "testApp has its own in-memory store");
   if (!(clock instanceof VirtualClock)) {
     throw new InvalidOptionsError(`clock must come from createVirtualClock; got ${shown(clock)}.`);
   }
@@ -224,5 +224,5 @@ async function startWorker(app: App, given: TestAppOptions["worker"] = {}): Prom
 
 function refuseOptions(options: object, names: readonly string[], why: string): void {
   const name = names.find((each) => each in Object(options));
-  if (name !== undefined) throw new InvalidOptionsError(`${why}: leave out ${name}.`);
+  if (name !== undefined) throw new InvalidOptionsError(`${why}: remove the ${name} option.`);
 }

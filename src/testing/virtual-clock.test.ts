@@ -102,7 +102,10 @@ describe("virtual clock", () => {
     await assert.rejects(clock.until(Promise.reject(new Error("no"))), /no/);
     const never = new Promise(() => {});
     await assert.rejects(clock.until(never, 0), { code: "WAIT_TIMEOUT", message: /more time/ });
-    await assert.rejects(clock.until(never), { code: "WAIT_TIMEOUT", message: /No timer is left/ });
+    await assert.rejects(clock.until(never), {
+      code: "WAIT_TIMEOUT",
+      message: /No timers are left/,
+    });
     assert.equal(clock.now(), 31);
   });
 

@@ -137,7 +137,7 @@ export class VirtualClock implements Clock {
   async settle(): Promise<void> {
     let quiet = false;
     for (let turn = 0; !quiet; turn++) {
-      if (turn > TURNS_MAX) throw new Error(`The program did not come to rest at ${this.now()}.`);
+      if (turn > TURNS_MAX) throw new Error(`The program did not become idle at ${this.now()}.`);
       await nextTurn(systemClock);
       quiet = this.#turnsPending === 0;
     }
@@ -145,14 +145,14 @@ export class VirtualClock implements Clock {
 
   #tooLate(goesOn: boolean): WaitTimeoutError {
     const remedy = goesOn
-      ? 'Allow it more time, as in until(promise, "7d"), or use testApp, which skips days at once.'
-      : "No timer is left that could help. Time does not wait for real I/O, except in testApp.";
+      ? 'Allow more time, as in until(promise, "7d"), or use testApp, which skips days at once.'
+      : "No timers are left to fire. The virtual clock does not wait for real I/O, except in testApp.";
     const now = new Date(this.now()).toISOString();
-    return new WaitTimeoutError(`It has not happened by ${now}. ${remedy}`);
+    return new WaitTimeoutError(`The wait timed out at ${now}. ${remedy}`);
   }
 
   async #alone(move: () => Promise<void>): Promise<void> {
-    if (this.#advancing) throw new Error("The virtual clock is being advanced already.");
+    if (this.#advancing) throw new Error("The virtual clock is already being advanced.");
     this.#advancing = true;
     try {
       await move();

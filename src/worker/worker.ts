@@ -153,7 +153,9 @@ export class Worker implements AsyncDisposable {
   start(): Promise<void> {
     if (this.#stop.signal.aborted) {
       return Promise.reject(
-        new InvalidOptionsError("A stopped worker cannot be started; make one."),
+        new InvalidOptionsError(
+          "A stopped worker cannot be restarted. Create a new one with app.createWorker().",
+        ),
       );
     }
     this.#started ??= outside(() => this.#begin()).catch((error: unknown) => {

@@ -124,7 +124,7 @@ test("reloads: an app that outlives its modules takes over tasks that are define
   expect(noted.seen).toEqual([{ name: "greet" }]);
   await expect(defineTask({ name: "other", run: () => 0 }).delay()).rejects.toThrow("List it in");
   await app.close();
-  await expect(again.delay()).rejects.toThrow("is closed");
+  await expect(again.delay()).rejects.toThrow("belongs to a closed app");
 });
 
 test("reloads: in development a worker runs what the newest app lists", async () => {

@@ -66,12 +66,12 @@ test("past: what the history does not reach is refused with the time to which it
   world.storage.compact(revision - 5);
   await expect(app.tasks.list({ at: "1h" })).rejects.toMatchObject({
     code: "HISTORY_LOST",
-    message: expect.stringMatching(/reaches back to 20\d\d-.* only/),
+    message: expect.stringMatching(/only goes back to 20\d\d-/),
   });
   await expect(app.tasks.list({ at: "soon" })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   await expect(app.tasks.list({ at: Date.now() })).rejects.toMatchObject({
     code: "INVALID_OPTIONS",
-    message: expect.stringContaining(`up to ${revision}`),
+    message: expect.stringContaining(`at most ${revision}`),
   });
   await expect(app.tasks.list({ at: 0 })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   expect(() => app.queues.list({ when: 1 } as never)).toThrow("known options: at");

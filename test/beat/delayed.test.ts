@@ -216,7 +216,7 @@ test.each([
   [{ in: "2m", expiresIn: "1m" }, /before it may start/],
   [{ expiresAt: "2001-01-01T00:00:00Z" }, /before it may start/],
   [{ expiresIn: "1m", expiresAt: "2031-01-01T00:00:00Z" }, /either expiresIn or expiresAt/],
-  [{ timeout: {} }, /timeout needs soft, hard or both/],
+  [{ timeout: {} }, /timeout must have soft, hard or both/],
   [{ timeout: { soft: "2m", hard: "1m" } }, /hard must not be less than/],
   [{ totalTimeout: "1ms" }, /totalTimeout must be a duration/],
 ])("bad input: %j is refused, and nothing is written", async (options, message) => {

@@ -64,7 +64,7 @@ test("enqueue: with an app, an unfit input and an unknown name are refused", asy
   await using place = await makePlace();
   const unfit = await place.etask("enqueue", "math.sum", "--app", APP, "--input", '["one"]');
   expect({ code: unfit.code, stdout: unfit.stdout }).toEqual({ code: 2, stdout: "" });
-  expect(unfit.stderr).toMatch(/does not fit its schema: 0: .*\(INVALID_INPUT\)/s);
+  expect(unfit.stderr).toMatch(/does not match its schema: 0: .*\(INVALID_INPUT\)/s);
 
   const unknown = await place.etask("enqueue", "math.summ", "--app", APP, "--json");
   expect({ code: unknown.code, stdout: unknown.stdout }).toEqual({ code: 2, stdout: "" });
@@ -142,5 +142,5 @@ test("enqueue: with --unique, the id of the task that has the key is printed, an
   expect(other.stdout).not.toBe(first.stdout);
   const bad = await place.etask("enqueue", "disk.scan", "--unique", "");
   expect(bad.code).toBe(2);
-  expect(bad.stderr).toContain("unique must have 1 to 2000 characters");
+  expect(bad.stderr).toContain("unique must be a string of 1 to 2000 characters");
 });

@@ -24,7 +24,7 @@ test("idle: a task and a schedule are told that they are, and say so", async () 
 
 test.each([
   [["enqueue", "x", "--when", "night"], "Allowed choices are always, idle"],
-  [["enqueue", "x", "--preempt"], 'set when to "idle", too'],
+  [["enqueue", "x", "--preempt"], 'Set when: "idle"'],
   [
     ["worker", "--app", APP, "--concurrency", "4..2"],
     "--concurrency must be a whole number from 4",

@@ -19,7 +19,7 @@ test("tasks cancel: says of each what became of it, and of an unknown one that i
   await place.within((app) => app.enqueue("disk.format", 1, { id: "a", in: "1h" }));
   const first = await place.etask("tasks", "cancel", "a", "x", "--reason", "old", "--by", "anna");
   expect({ code: first.code, stdout: first.stdout }).toEqual({ code: 1, stdout: "a cancelled" });
-  expect(first.stderr).toMatch(/There is no task x\..*\n.*\(TASK_NOT_FOUND\)$/);
+  expect(first.stderr).toMatch(/Task x was not found\..*\n.*\(TASK_NOT_FOUND\)$/);
   const again = await place.etask("tasks", "cancel", "a");
   expect(again).toMatchObject({
     code: 0,
@@ -38,7 +38,7 @@ test("tasks edit: changes a waiting task at once, and no other", async () => {
   await place.within((app) => app.enqueue("math.sum", [1], { id: "a", in: "1h" }));
   const wrong = await place.etask("tasks", "edit", "a", "--app", APP, "--input", '["x"]');
   expect(wrong.code).toBe(2);
-  expect(wrong.stderr).toMatch(/does not fit its schema/);
+  expect(wrong.stderr).toMatch(/does not match its schema/);
   const none = await place.etask("tasks", "edit", "a");
   expect(none.code).toBe(2);
   const options = ["--input", "[1,2]", "--priority", "9", "--queue", "other", "--in", "0"];
@@ -178,5 +178,5 @@ test("tasks retry: --state chooses like that of tasks list, within a limit, and 
   expect(open.stderr).toMatch(/succeeded, failed, cancelled, expired/);
   const reason = await retry("--state", "expired", "--reason", "timeout");
   expect(reason.code).toBe(2);
-  expect(reason.stderr).toMatch(/reason is known of failed tasks alone; got state expired/);
+  expect(reason.stderr).toMatch(/reason only applies to failed tasks; got state expired/);
 });

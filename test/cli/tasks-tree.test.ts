@@ -24,7 +24,7 @@ test("tasks tree and signal: show a workflow, what it waits for, and let it go o
   expect(why.stdout).toMatch(/go/);
   const none = await place.etask("tasks", "signal", "x", "go");
   expect(none.code).toBe(1);
-  expect(none.stderr).toMatch(/There is no task x/);
+  expect(none.stderr).toMatch(/Task x was not found/);
   const wrong = await place.etask("tasks", "signal", "f", "go", "--value", "{");
   expect(wrong.code).toBe(2);
   const sent = await place.etask("tasks", "signal", "f", "go", "--value", '"anna"');

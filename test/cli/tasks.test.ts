@@ -95,7 +95,7 @@ test("tasks remove: removes what it can, and is code 1 when something was not th
     code: 1,
     stdout: "a removed\nb removed",
   });
-  expect(words.stderr).toMatch(/^etask: There is no task x\..*\nhint: .*\(TASK_NOT_FOUND\)$/);
+  expect(words.stderr).toMatch(/^etask: Task x was not found\..*\nhint: .*\(TASK_NOT_FOUND\)$/);
   const json = await place.etask("tasks", "remove", "c", "--json");
   expect(json).toMatchObject({ code: 0, stdout: '{"id":"c","removed":true}', stderr: "" });
   expect((await place.within((app) => app.backend.list())).tasks).toEqual([]);

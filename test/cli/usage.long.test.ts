@@ -76,7 +76,7 @@ const WRONG: readonly (readonly [
     "INVALID_OPTIONS",
   ],
   ["a revision that is none", ["tasks", "watch", "--after", "-1"], /--after/, "INVALID_OPTIONS"],
-  ["a bad id", ["tasks", "remove", "a#b"], /id must have/, "INVALID_OPTIONS"],
+  ["a bad id", ["tasks", "remove", "a#b"], /id must be/, "INVALID_OPTIONS"],
   ["bad JSON", ["enqueue", "x", "--input", "{x"], /--input must be JSON/, "INVALID_OPTIONS"],
   [
     "a missing file",

@@ -190,7 +190,7 @@ test("workers list: says why a worker leaves a place free while a task waits", a
   await expect
     .poll(last, { timeout: 30_000 })
     .toMatch(
-      /^Worker \w{16} has a free slot and starts nothing of queue default, which is paused, for \d+s\.$/,
+      /^Worker \w{16} has a free slot and starts no tasks from queue default, which is paused, for \d+s\.$/,
     );
   worker.signal("SIGTERM");
   expect((await worker.ended).code).toBe(0);

@@ -288,7 +288,7 @@ const stories = {
     await served.app.createWorker({ queues: ["paused"] }).start();
     await served.app.enqueue("broken", 3, { queue: "paused" });
     await using watched = await openPage(browser, `${served.url}#/workers`);
-    await watched.page.getByText(/starts nothing of queue paused, which is paused/).waitFor();
+    await watched.page.getByText(/starts no tasks from queue paused, which is paused/).waitFor();
   },
   "the last minutes can be looked at again": async (browser: Browser) => {
     const { served } = await busySystem();

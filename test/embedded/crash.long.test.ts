@@ -172,7 +172,7 @@ describe("an embedded store whose disk is full", () => {
     const directory = join(place.directory, "store");
     const { stdout, stderr, status } = writeWithin(64, directory);
     assert.deepEqual([stdout, status], ["", 1]);
-    assert.match(stderr, /StoreRefusedError: .* may not hold files large enough/);
+    assert.match(stderr, /StoreRefusedError: .* has a file size limit that is too low/);
     const again = spawnSync(process.execPath, [WRITER, directory, "w", "3"]);
     assert.equal(again.status, 0);
   });

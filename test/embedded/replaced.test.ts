@@ -25,7 +25,7 @@ describe("a store whose folder was deleted while a process has it open", () => {
     await rm(join(folder, "store"), { recursive: true });
     await expect(old.commit([putPart("b")])).rejects.toMatchObject({
       ...REFUSED,
-      message: expect.stringMatching(/was deleted after this process had opened it/),
+      message: expect.stringMatching(/was deleted after this process opened it/),
     });
     await using fresh = await openStore(url);
     await fresh.commit([putPart("c")]);

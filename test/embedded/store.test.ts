@@ -74,7 +74,7 @@ describe("embedded store, opening", () => {
     await using place = await makeDirectory();
     await writeFile(place.directory, "");
     await refused(place.directory, /is a file/);
-    await refused(join(place.directory, "below"), /below a file/);
+    await refused(join(place.directory, "below"), /a file as a parent/);
     assert.equal((await readFile(place.directory)).byteLength, 0);
   });
 
@@ -82,7 +82,7 @@ describe("embedded store, opening", () => {
     await using place = await makeDirectory();
     await mkdir(place.directory);
     await writeFile(join(place.directory, "thesis.tex"), "x");
-    await refused(place.directory, /thesis\.tex.*directory of its own/);
+    await refused(place.directory, /thesis\.tex.*its own directory/);
     assert.deepEqual(await readdir(place.directory), ["thesis.tex"]);
   });
 
@@ -125,9 +125,9 @@ describe("embedded store, opening", () => {
       await refused(place.directory, /damaged/);
     }
     await writeFile(path, "This is not a database. ".repeat(1_000));
-    await refused(place.directory, /first page is not that of an LMDB file/);
+    await refused(place.directory, /first page is not an LMDB header/);
     await writeFile(path, new Uint8Array(100_000));
-    await refused(place.directory, /first page is not that of an LMDB file/);
+    await refused(place.directory, /first page is not an LMDB header/);
   });
 
   test("a directory that may not be written is refused", async () => {
@@ -143,7 +143,7 @@ describe("embedded store, opening", () => {
     const command = ["--input-type=module", "-e", program];
     const { stdout } = spawnSync(process.execPath, command, { encoding: "utf8" });
     await chmod(place.directory, 0o700);
-    assert.match(stdout, /^STORE_REFUSED .*may not be written/);
+    assert.match(stdout, /^STORE_REFUSED .*is not writable/);
   });
 
   test("options out of bounds are refused before anything is made", async () => {

@@ -80,7 +80,12 @@ describe("tasks and stores of an app", () => {
     "%o is no task",
     async (given) => {
       const act = () => createApp({ store: "memory:", tasks: [unchecked(given)] });
-      await expectInvalid(undefined, act, "tasks must hold tasks made with defineTask", "got ");
+      await expectInvalid(
+        undefined,
+        act,
+        "tasks must contain tasks created with defineTask",
+        "got ",
+      );
     },
   );
 
@@ -110,7 +115,7 @@ describe("tasks and stores of an app", () => {
 
   test.each([undefined, "", 7, "a\0b"])("%o is no directory of a store", async (directory) => {
     const act = () => openEmbeddedStore({ directory: unchecked(directory) });
-    await expectInvalid(undefined, act, "directory must be the path of one; got ");
+    await expectInvalid(undefined, act, "directory must be a directory path; got ");
   });
 
   test.each([[undefined], [[]], ["h:2379"], [{}]])("%o are no etcd servers", async (endpoints) => {
@@ -140,7 +145,7 @@ describe("tasks and stores of an app", () => {
     const { code, message } = await refusal(() => app.registry.get("ecko"), app.store);
     expect(code).toBe("UNKNOWN_TASK");
     expect(message).toContain('"ecko"');
-    expect(message).toContain("known tasks: echo");
+    expect(message).toContain("known task types: echo");
   });
 
   test("a task of no open app cannot be enqueued", async () => {

@@ -13,7 +13,7 @@ const other = defineTask({ name: "other", run: () => {} });
 type Loose = Record<string, (...given: unknown[]) => Promise<unknown>>;
 
 const STEPS: readonly [call: string, (ctx: Loose) => unknown, message: string][] = [
-  ['sleep("1s")', (ctx) => ctx.sleep?.("1s"), 'as in ctx.sleep("cool down", "1h"); got "1s"'],
+  ['sleep("1s")', (ctx) => ctx.sleep?.("1s"), 'as in ctx.sleep("wait", "1h"); got "1s"'],
   ['waitFor("go")', (ctx) => ctx.waitFor?.("go"), 'a signal, as in defineSignal("go"); got "go"'],
   [
     'waitFor(go, "1h")',
@@ -21,8 +21,8 @@ const STEPS: readonly [call: string, (ctx: Loose) => unknown, message: string][]
     'as in { timeout: "1h" }; got "1h"',
   ],
   ["step(work)", (ctx) => ctx.step?.(() => 1), 'a name first, as in ctx.step("charge", () => …)'],
-  ['run("other")', (ctx) => ctx.run?.("other"), "Give ctx.run a task first, and its input after"],
-  ["map(list, task)", (ctx) => ctx.map?.([1], other), "Give ctx.map a task first"],
+  ['run("other")', (ctx) => ctx.run?.("other"), "ctx.run takes a task first, then its input"],
+  ["map(list, task)", (ctx) => ctx.map?.([1], other), "ctx.map takes a task first"],
   [
     "all(one, two)",
     (ctx) => ctx.all?.(Promise.resolve(1), Promise.resolve(2)),
@@ -44,8 +44,8 @@ test("misused: the whole thing where its id or name is meant, a number in an obj
   await using world = createWorld();
   const app = await world.app([other]);
   const handle = await other.delay();
-  await expect(app.tasks.get(handle as never)).rejects.toThrow(/Give its id alone\.$/);
-  await expect(app.enqueue(other as never)).rejects.toThrow(/Give its name alone\.$/);
+  await expect(app.tasks.get(handle as never)).rejects.toThrow(/Pass only its id\.$/);
+  await expect(app.enqueue(other as never)).rejects.toThrow(/Pass only its name\.$/);
   const preview = app.schedules.preview({ every: "1h" }, { count: 4 } as never);
   await expect(preview).rejects.toThrow("as in preview(schedule, 4)");
 });
@@ -56,7 +56,7 @@ test("misused: a task after its app was closed, or before there is one", async (
   await app.close();
   await expect(other.delay()).rejects.toMatchObject({
     code: "TASK_UNBOUND",
-    message: expect.stringMatching(/^The app of task other is closed/),
+    message: expect.stringMatching(/^Task other belongs to a closed app/),
   });
   const never = defineTask({ name: "never", run: () => {} });
   await expect(never.delay()).rejects.toThrow("List it in createApp({ tasks: [...] }) first.");
@@ -104,7 +104,7 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
   ],
   ["broker.reschedule(id)", (app) => app.broker.reschedule?.("x"), "; got undefined."],
   ["tasks.failed(null)", (app) => app.tasks.failed?.(null), "an object of options; got null."],
-  ["backend.update()", (app) => app.backend.update?.(undefined, {}), "id must have 1 to 200"],
+  ["backend.update()", (app) => app.backend.update?.(undefined, {}), "id must be 1 to 200"],
   ['backend.handle("x")', (app) => app.backend.handle?.("x"), 'got "x". For the handle of an id'],
   ["createMetrics()", () => createMetrics(...NOTHING), "Give createMetrics the app first"],
   ["createProbe()", () => createProbe(...NOTHING), "Give createProbe the app first"],

@@ -64,7 +64,7 @@ describe("the directory of an embedded store", () => {
     await mkdir(place.path("photos"));
     await writeFile(place.path("photos", "a.jpg"), "smile");
     const before = await contentsOf(place.directory);
-    expect(await refused(place.directory)).toContain("a directory of its own");
+    expect(await refused(place.directory)).toContain("its own directory");
     expect(await contentsOf(place.directory)).toEqual(before);
   });
 
@@ -92,8 +92,8 @@ describe("the directory of an embedded store", () => {
   test("a file in its place is refused and left as it is", async () => {
     await using place = await setup();
     await writeFile(place.path("file"), "mine");
-    expect(await refused(place.path("file"))).toContain("is a file. Name a directory");
-    expect(await refused(place.path("file", "below"))).toContain("lies below a file");
+    expect(await refused(place.path("file"))).toContain("is a file. Specify a directory");
+    expect(await refused(place.path("file", "below"))).toContain("has a file as a parent");
     expect(await readFile(place.path("file"), "utf8")).toBe("mine");
   });
 
@@ -114,7 +114,7 @@ describe("the directory of an embedded store", () => {
     const { code, message } = await openElsewhere(tmpdir(), {}, [`embedded:${store}`], uid);
     await chmod(store, 0o755);
     expect({ code, message }).toEqual({ code: "STORE_REFUSED", message: expect.any(String) });
-    expect(message).toContain(`${store} may not be written. Change its permissions`);
+    expect(message).toContain(`${store} is not writable. Change its permissions`);
     expect(await contentsOf(store)).toEqual(before);
   });
 

@@ -125,8 +125,8 @@ async function listen(server: Server) {
 
 describe.concurrent("TLS", () => {
   test("must be spoken by both sides or by none", async () => {
-    const here = [at(secure), "speaks TLS only: use an etcds:// URL"];
-    const there = [at(plain), "does not speak TLS: use an etcd:// URL"];
+    const here = [at(secure), "requires TLS: use an etcds:// URL"];
+    const there = [at(plain), "does not use TLS: use an etcd:// URL"];
     await Promise.all([
       expectRefused(`etcd://${at(secure)}`, "STORE_DENIED", ...here),
       expectRefused(`etcds://${at(plain)}?ca=${strangers.ca}`, "STORE_DENIED", ...there),
@@ -134,19 +134,24 @@ describe.concurrent("TLS", () => {
   });
 
   test("wants the right authority", async () => {
-    const words = [at(secure), "certificate is not trusted: give its authority as ca="];
+    const words = [at(secure), "certificate is not trusted: set ca= in the URL"];
     await expectRefused(`etcds://${at(secure)}?ca=${strangers.ca}`, "STORE_DENIED", ...words);
     await expectRefused(`etcds://${at(secure)}`, "STORE_DENIED", ...words);
   });
 
   test("wants the right name", async () => {
     const url = `${secure.url}&serverName=etcd.example`;
-    await expectRefused(url, "STORE_DENIED", at(secure), "for another name: give serverName=");
+    await expectRefused(
+      url,
+      "STORE_DENIED",
+      at(secure),
+      "for a different host name: set serverName=",
+    );
   });
 
   test("wants a client certificate where the server does", async () => {
     const url = `etcds://${at(strict)}?ca=${strict.certificates?.ca}`;
-    const words = [at(strict), "asks for a client certificate", "cert= and key="];
+    const words = [at(strict), "requires a trusted client certificate", "cert= and key="];
     await expectRefused(url, "STORE_DENIED", ...words);
   });
 
@@ -180,7 +185,7 @@ describe.concurrent("TLS", () => {
 
   test("is needed where a password travels to another machine", async () => {
     const url = `etcd://root:${SECRET}@10.1.2.3:2379`;
-    await expectRefused(url, "INVALID_OPTIONS", "10.1.2.3", "use etcds://");
+    await expectRefused(url, "INVALID_OPTIONS", "10.1.2.3", "Use etcds://");
   });
 });
 
@@ -189,13 +194,13 @@ describe.each(ETCD_LINES)("an etcd %s with users", (line) => {
     const server = guardedOf(line);
     const root = await createApp({ store: server.url });
     const before = (await root.store.range({ start: "a", end: "b" })).revision;
-    const words = ["check the name and password", at(server)];
+    const words = ["check the user name and password", at(server)];
     await expectRefused(`etcd://root:${SECRET}@${at(server)}`, "STORE_DENIED", ...words);
     await expectRefused(`etcd://nobody:${SECRET}@${at(server)}`, "STORE_DENIED", ...words);
     await expectRefused(
       `etcd://${at(server)}`,
       "STORE_DENIED",
-      "put USER:PASSWORD@ into the store",
+      "add USER:PASSWORD@ or a client certificate to the store",
     );
     expect((await root.store.range({ start: "a", end: "b" })).revision).toBe(before);
     await root.close();

@@ -22,7 +22,7 @@ describe("names", () => {
   test.each(badIds)("an id that is %o is refused wherever an id is taken", async (id) => {
     await using app = await setup();
     const invalid = (act: () => unknown) =>
-      expectInvalid(app, act, "id must have 1 to 200 characters out of", "got ");
+      expectInvalid(app, act, "id must be 1 to 200 characters (letters,", "got ");
     await invalid(() => echo.delay(1, { id: unchecked(id) }));
     await invalid(() =>
       echo.delayMany([1, 2], (input) => (input === 2 ? { id: unchecked(id) } : {})),
@@ -49,7 +49,7 @@ describe("names", () => {
 
   test.each(badPrefixes)("a prefix that is %o is refused", async (prefix) => {
     await using app = await setup();
-    const words = ["refix must have 1 to 150 characters out of", "got "];
+    const words = ["refix must be 1 to 150 characters (letters,", "got "];
     const idPrefix = unchecked(prefix);
     await expectInvalid(app, () => echo.delay(1, { idPrefix }), ...words);
     await expectInvalid(app, () => defineApp({ idPrefix }), ...words);
@@ -320,14 +320,14 @@ describe("lists and kinds of options", () => {
   });
 
   test.each([
-    [["a"], "headers must be an object of texts"],
-    ["a", "headers must be an object of texts"],
-    [null, "headers must be an object of texts"],
-    [{ a: 1 }, "headers.a must be a text; got 1"],
-    [{ a: null }, "headers.a must be a text"],
+    [["a"], "headers must be an object of strings"],
+    ["a", "headers must be an object of strings"],
+    [null, "headers must be an object of strings"],
+    [{ a: 1 }, "headers.a must be a string; got 1"],
+    [{ a: null }, "headers.a must be a string"],
     [JSON.parse('{"__proto__": "a"}'), "headers.__proto__"],
-    [{ a: "x".repeat(4_096) }, "4096 bytes; got 1 members and 4097 bytes"],
-    [Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`h${at}`, ""])), "32 members"],
+    [{ a: "x".repeat(4_096) }, "4096 bytes; got 1 fields and 4097 bytes"],
+    [Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`h${at}`, ""])), "32 fields"],
   ])("headers %o are refused", async (given, word) => {
     await using app = await setup();
     await expectInvalid(app, () => echo.delay(1, { headers: unchecked(given) }), word);

@@ -230,7 +230,7 @@ describe("input and results at the worker", () => {
   test("input that does not fit fails the task at once, whatever its retries", async () => {
     const failure = await failureOf(disk, { node: 7, disks: [], key: SECRET });
     expect(failure).toMatchObject({ state: "failed", attempt: 1, code: "INVALID_INPUT" });
-    expect(failure.message).toContain("input of disk.format does not fit its schema: node: ");
+    expect(failure.message).toContain("input of disk.format does not match its schema: node: ");
     expect(JSON.stringify(failure)).not.toContain(SECRET);
   });
 

@@ -21,7 +21,7 @@ test("report: members that cannot be reached are judged by what the others see o
   const [named, second, third] = cluster.members as [EtcdServer, EtcdServer, EtcdServer];
   const runs = (name: string) =>
     `ok: the member ${name} (http://0.0.0.0:2379) is connected with the others; ` +
-    "no more is known, because its address is not one to which clients can connect";
+    "no more is known, because its address is not one that clients can connect to";
   const gone = (name: string) =>
     `warning: the member ${name} (http://0.0.0.0:2379) is not connected with the others`;
   const self = expect.stringMatching(/^ok: 127\.0\.0\.1:\d+ runs 3\.5\./);
@@ -49,7 +49,7 @@ test("report: all members are asked, but none to which the password would go in 
   const careful = await reportCluster({ endpoints, username: "root", password: "secret" });
   expect(careful).toMatchObject({
     servers: [{ hasLeader: true }],
-    others: [{ name: "m1", connected: true, why: "would be sent the password in plain text" }],
+    others: [{ name: "m1", connected: true, why: "would receive the password in plaintext" }],
   });
   expect(other.connections).toBe(0);
   const open = await reportCluster({ endpoints });

@@ -55,7 +55,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
   for (const error of failures) {
     expect(error).toMatchObject({ code: "STORE_UNAVAILABLE", applied: "unknown" });
     expect(error.message).toContain(`Task ${error.id} may have been accepted, or may be yet.`);
-    expect(error.message).toContain("The store had not confirmed it after 300 ms.");
+    expect(error.message).toContain("The store did not confirm the operation within 300 ms.");
   }
   const [given, generated, prefixed, unique, named] = failures.map(({ id }) => id) as Five;
   expect([given, prefixed]).toEqual(["mine", expect.stringMatching(/^n7\/./)]);

@@ -213,6 +213,6 @@ describe("a connection to a server of HTTP/2", () => {
     expect(connection.usable).toBe(true);
     proxy.mode = "blackhole";
     await clock.advance(13_000);
-    expect(await answer).toMatchObject({ text: "the server does not answer a ping", sent: true });
+    expect(await answer).toMatchObject({ text: "the server did not answer a ping", sent: true });
   });
 });

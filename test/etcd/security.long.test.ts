@@ -69,7 +69,7 @@ describe.each(ETCD_LINES)("TLS on etcd %s", (line) => {
 
   test("plaintext to a TLS server is told to use etcds", async () => {
     const message = await refusal({ endpoints: [secure.endpoint], operationMs: UNHEARD_MS });
-    expect(message).toMatch(/speaks TLS only: use an etcds:\/\/ URL/);
+    expect(message).toMatch(/requires TLS: use an etcds:\/\/ URL/);
   });
 
   test("TLS to a plaintext server is told to use etcd", async () => {
@@ -77,19 +77,21 @@ describe.each(ETCD_LINES)("TLS on etcd %s", (line) => {
       ...{ endpoints: [plain.endpoint], tls: {} },
       operationMs: UNHEARD_MS,
     });
-    expect(message).toMatch(/does not speak TLS: use an etcd:\/\/ URL/);
+    expect(message).toMatch(/does not use TLS: use an etcd:\/\/ URL/);
   });
 
   test("a server whose authority is not trusted is refused", async () => {
     const { endpoint } = secure;
-    expect(await refusal({ endpoints: [endpoint], tls: {} })).toMatch(/give its authority as ca=/);
+    expect(await refusal({ endpoints: [endpoint], tls: {} })).toMatch(/set ca= in the URL/);
     const { ca } = STRANGERS;
-    expect(await refusal({ endpoints: [endpoint], tls: { ca } })).toMatch(/as ca=/);
+    expect(await refusal({ endpoints: [endpoint], tls: { ca } })).toMatch(/set ca=/);
   });
 
   test("a server whose certificate is for another name is refused", async () => {
     const tls = { ca: secure.certificates?.ca, serverName: "etcd.example" };
-    expect(await refusal({ endpoints: [secure.endpoint], tls })).toMatch(/for another name/);
+    expect(await refusal({ endpoints: [secure.endpoint], tls })).toMatch(
+      /for a different host name/,
+    );
   });
 
   test("a certificate name can be given where the address has another", async () => {
@@ -101,7 +103,9 @@ describe.each(ETCD_LINES)("TLS on etcd %s", (line) => {
   test("a missing client certificate is named as such", async () => {
     const tls = { ca: mutual.certificates?.ca };
     const message = await refusal({ endpoints: [mutual.endpoint], tls });
-    expect(message).toMatch(/asks for a client certificate|does not trust the client certificate/);
+    expect(message).toMatch(
+      /requires a trusted client certificate|does not trust the client certificate/,
+    );
   });
 
   test("a client certificate of another authority is refused", async () => {
@@ -154,9 +158,13 @@ describe.each(ETCD_LINES)("users on etcd %s", (line) => {
   test("a wrong password, an unknown user and no user are refused with what to do", async () => {
     const { endpoint } = server;
     const wrong = { endpoints: [endpoint], username: "root", password: "guess" };
-    expect(await refusal(wrong)).toMatch(/check the name and password/);
-    expect(await refusal({ ...wrong, username: "nobody" })).toMatch(/check the name and password/);
-    expect(await refusal({ endpoints: [endpoint] })).toMatch(/asks for a user: put USER:PASSWORD@/);
+    expect(await refusal(wrong)).toMatch(/check the user name and password/);
+    expect(await refusal({ ...wrong, username: "nobody" })).toMatch(
+      /check the user name and password/,
+    );
+    expect(await refusal({ endpoints: [endpoint] })).toMatch(
+      /requires authentication: add USER:PASSWORD@/,
+    );
   });
 
   test("a user works within its permissions and is refused beyond them", async () => {
@@ -254,7 +262,7 @@ test("a user in the URL of an etcd without users is no error but a published haz
   unsubscribe("etask:store:hazard", note);
   expect((await store.commit([putPart("open")]))[0]?.applied).toBe(true);
   expect(hazards.map(({ hazard }) => hazard)).toContainEqual(
-    expect.stringContaining("authentication turned off"),
+    expect.stringContaining("authentication is disabled"),
   );
   expect(JSON.stringify(hazards)).not.toContain("secret");
 });
@@ -326,7 +334,9 @@ test("certificates that are renewed in their files are shown at the next connect
   // The connection that there is goes on, until the server ends it.
   expect(await attempt()).toBe("true");
   await server.restart();
-  await expect.poll(attempt).toMatch(/client certificate has expired: renew the files/);
+  await expect
+    .poll(attempt)
+    .toMatch(/client certificate has expired: renew the cert= and key= files/);
   // While only half of them is there, nothing changes.
   await folder.replace({ cert: own.clientCert });
   expect(await attempt()).toMatch(/has expired/);

@@ -27,7 +27,7 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
   await world.drive(worker.start());
   const handle = await task.delay();
   await world.clock.advance(30_000);
-  const why = "others wait for disks 81 % of the time (limit 40 %)";
+  const why = "other processes wait for disk I/O 81 % of the time (limit 40 %)";
   const [busy] = await app.broker.workers();
   expect(busy?.room).toMatchObject({ idle: false, why: [why], diskWait: 0.81 });
   const reasons = await app.broker.why(handle.id);
@@ -52,7 +52,7 @@ test("disks: the kernel tells of a process that waits for them, where it tells o
     const tells = existsSync("/proc/pressure/io");
     await app.createWorker({ idle: { ...ROOMY, diskWait: 0 } }).start();
     const [room] = await said.wait(1, ({ idle }) => idle !== tells);
-    const why = /^others wait for disks \d+ % of the time \(limit 0 %\)$/;
+    const why = /^other processes wait for disk I\/O \d+ % of the time \(limit 0 %\)$/;
     expect(room?.why).toEqual(tells ? [expect.stringMatching(why)] : []);
     expect(room?.diskWait !== undefined).toBe(tells);
   } finally {

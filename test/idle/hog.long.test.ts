@@ -62,7 +62,7 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
     const begun = performance.now();
     const busy = await worker.seenThat(ROOM, ({ idle }) => idle === false, said);
     expect(busy.why).toContainEqual(
-      expect.stringMatching(/^others use \d+ % of the CPU \(limit 72 %\)$/),
+      expect.stringMatching(/^other processes use \d+ % of the CPU \(limit 72 %\)$/),
     );
     await worker.seenThat(FINISHED, ({ id }) => id === "given");
     expect(performance.now() - begun).toBeLessThan(5_000);

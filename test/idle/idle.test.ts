@@ -57,7 +57,7 @@ test("idle: what is neither always nor idle is refused, and so is preempt withou
   const enqueue = (options: object) => app.enqueue("t", undefined, options);
   await expect(enqueue({ when: "night" })).rejects.toEqual(refused("when must be one of"));
   await expect(enqueue({ when: "idle", preempt: 1 })).rejects.toEqual(refused("preempt must be"));
-  await expect(enqueue({ preempt: true })).rejects.toEqual(refused('set when to "idle"'));
+  await expect(enqueue({ preempt: true })).rejects.toEqual(refused('Set when: "idle"'));
   expect(() => defineTask({ name: "u", when: "soon" as "idle", run: () => {} })).toThrow(
     refused("when must be one of"),
   );
@@ -100,7 +100,7 @@ test("idle: nothing is taken before the host was looked at, nor while the probe 
   await world.clock.advance(60_000);
   expect(calls).toHaveLength(0);
   const [busy] = await app.broker.workers();
-  expect(busy?.room).toMatchObject({ idle: false, why: ["the probe says no"] });
+  expect(busy?.room).toMatchObject({ idle: false, why: ["the probe returned false"] });
   room = true;
   await world.until(() => calls.length === 3);
   await world.clock.advance(5_000);
@@ -342,8 +342,12 @@ test("idle: it stays so through delays, retries, snoozes and retries by hand", a
 
 test.each([
   ["throws", () => Promise.reject(new Error("no battery")), "the probe failed: no battery"],
-  ["does not answer", () => new Promise<boolean>(() => {}), "the probe failed: It did not answer"],
-  ["answers nonsense", () => 1 as unknown as boolean, "the probe failed: idle.probe must answer"],
+  [
+    "does not answer",
+    () => new Promise<boolean>(() => {}),
+    "the probe failed: idle.probe did not return",
+  ],
+  ["answers nonsense", () => 1 as unknown as boolean, "the probe failed: idle.probe must return"],
 ])("idle: a probe that %s counts as a no, and is reported once", async (_what, probe, why) => {
   await using world = createWorld();
   using failed = noteEvents("etask:loop:failed");

@@ -68,7 +68,7 @@ each("isolation: %s: a full heap is a MEMORY_LIMIT, and is tried again", async (
   expect(await errorOf(handle)).toMatchObject({
     name: "MemoryLimitError",
     code: "MEMORY_LIMIT",
-    message: expect.stringContaining("it may have 192 MiB"),
+    message: expect.stringContaining("its limit is 192 MiB"),
   });
   expect((await handle.state()).attempts).toHaveLength(2);
   expect(ended.seen).toMatchObject([{ why: "memory" }, { why: "memory" }]);

@@ -34,7 +34,7 @@ test("loading: a task that its module does not export is named at the start", as
   const error = await refusal(hiddenTask());
   expect(error).toMatchObject({ name: "TaskNotLoadableError", code: "TASK_NOT_LOADABLE" });
   expect(error.message).toMatch(
-    /^Task loading\.hidden cannot be .*: module .*\/hidden\.ts does not export it, but the tasks loading\.listed\. Export/,
+    /^Task loading\.hidden cannot be .*: module .*\/hidden\.ts does not export it \(it exports the tasks loading\.listed\)\. Export/,
   );
 });
 
@@ -44,19 +44,17 @@ test("loading: a module that throws is named with what it threw", async () => {
     code: "TASK_NOT_LOADABLE",
     cause: { message: "no licence found" },
   });
-  expect(error.message).toMatch(
-    /module .*\/throws\.ts threw while it was loaded: no licence found/,
-  );
+  expect(error.message).toMatch(/module .*\/throws\.ts threw while loading: no licence found/);
 });
 
 test("loading: a module that is not there, and a task of unknown origin", async () => {
   const module = "/nowhere/tasks.js";
   const lost = defineTask({ name: "lost", isolate: { kind: "process", module }, run: () => 1 });
   Object.defineProperty(lost, "origin", { value: "" });
-  expect((await refusal(lost)).message).toContain(`there is no module ${module}`);
+  expect((await refusal(lost)).message).toContain(`module ${module} was not found`);
   const orphan = defineTask({ name: "orphan", isolate: "thread", run: () => 1 });
   Object.defineProperty(orphan, "origin", { value: "" });
-  expect((await refusal(orphan)).message).toContain("it is not known where it was defined");
+  expect((await refusal(orphan)).message).toContain("the module that defines it is unknown");
 });
 
 test("loading: all tasks that cannot be loaded are named at once", async () => {
@@ -93,7 +91,7 @@ test("loading: a program in one file is told to keep its worker apart from its t
   expect(said, stderr).toMatch(/^\{/);
   expect(JSON.parse(said)).toMatchObject({
     code: "TASK_NOT_LOADABLE",
-    message: expect.stringContaining("keep what starts workers in another module"),
+    message: expect.stringContaining("move the code that starts workers to another module"),
   });
 });
 

@@ -30,7 +30,9 @@ test.each<[how: string, run: (order: Order, ctx: TaskContext) => Promise<unknown
   await startApp(world, [leaf, middle, top]);
   const handle = await top.delay({ tenant: "anna" }, { id: "t1" });
   const end = await world.drive(handle.settle());
-  expect(JSON.stringify(end)).toMatch(/needs the limit line, which lets 1 of anna .* to t1, which/);
+  expect(JSON.stringify(end)).toMatch(
+    /needs the limit line, which allows 1 .* key anna\. It is held by t1 until/,
+  );
   expect(permitsIn(world)).toEqual([]);
 });
 
@@ -129,7 +131,7 @@ test("circles: of branches that have one permit each, the last that wants anothe
   await startApp(world, [last, branch, top]);
   const [first, second] = await world.drive((await top.delay(undefined)).result());
   expect(first).toBe("done");
-  expect(second).toContain("All that are wait for each other");
+  expect(second).toContain("The tasks holding it are waiting for each other");
 });
 
 test("why: branches that have all permits and wait for one more wait for each other", async () => {

@@ -12,11 +12,11 @@ test.each([
   [{ starts: "fast" }, 'limit.starts must be a number and a time, such as "100/1m"'],
   [{ starts: "100/0s" }, "The time of limit.starts must be a duration from 100ms to 1d"],
   [{ starts: "5000/1s" }, "The number of limit.starts must be a whole number from 1 to 1000"],
-  [{ ready: 1 }, "limit.ready needs a key: it says how keys take turns."],
+  [{ ready: 1 }, "limit.ready requires a key: it controls how keys take turns."],
   [{ most: 1 }, 'limit has no option "most"'],
   [{ running: 1, key: "customer" }, "limit.key must be a function of the input, as in ({ customer"],
-  [[], "limit must hold 1 to 3 limits; got 0."],
-  [[{ running: 1 }, { starts: "1/1s" }], "Two limits of task n have the name n; give one of them"],
+  [[], "limit must list 1 to 3 limits; got 0."],
+  [[{ running: 1 }, { starts: "1/1s" }], "Task n has two limits named n. Rename one"],
 ])("limits: %j is refused where it is defined", (limit, message) => {
   expect(() => defineTask({ name: "n", limit: limit as never, run })).toThrow(message);
 });
@@ -27,9 +27,9 @@ test("limits: a key that cannot be had is refused before anything is written", a
   const task = defineTask<{ tenant: string }>({ name: "n", limit: { key, running: 1 }, run });
   await world.app([task]);
   const revision = world.storage.revision;
-  await expect(task.delay(undefined as never)).rejects.toThrow("The function limit.key failed");
+  await expect(task.delay(undefined as never)).rejects.toThrow("The function limit.key threw");
   await expect(task.delay({ tenant: {} as never })).rejects.toThrow(
-    "limit.key must have 1 to 2000 characters",
+    "limit.key must be a string of 1 to 2000 characters",
   );
   await expect(task.delayMany([{ tenant: "a" }, { tenant: 7 as never }])).rejects.toThrow("got 7");
   expect(world.storage.revision).toBe(revision);

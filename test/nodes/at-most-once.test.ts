@@ -102,7 +102,7 @@ test("at most once: inputs cannot share a task", async () => {
   });
   await world.drive((await world.app([pay, all])).createWorker().start());
   const handle = await world.drive(all.delay(undefined));
-  await expect(world.drive(handle.result())).rejects.toThrow("leave chunk out");
+  await expect(world.drive(handle.result())).rejects.toThrow("Remove the chunk option");
 });
 
 test("at most once: an enqueue cannot turn it off", async () => {

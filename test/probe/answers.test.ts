@@ -133,8 +133,8 @@ test("probe: what is asked for wrongly is said, and a store that is away is no e
   const held = holdStore(TroubledStore);
   const app = await world.app([], { decorate: held.decorate, beat: false });
   using answers = new Answers(app, world.clock);
-  expect(await ask(world, answers, "/scale")).toMatch(/^400 queue must have 1 to 64 characters/);
-  expect(await ask(world, answers, "/scale?queue=a/b")).toMatch(/^400 queue must have/);
+  expect(await ask(world, answers, "/scale")).toMatch(/^400 queue must be 1 to 64 characters/);
+  expect(await ask(world, answers, "/scale?queue=a/b")).toMatch(/^400 queue must be/);
   expect(await ask(world, answers, "/scale?queue=a&soon=x")).toMatch(
     /^400 soon must be a duration/,
   );

@@ -99,7 +99,9 @@ test("grpc fields: a message in an Any is looked at as what it is", async () => 
   const value = Buffer.from([10, 2, ...Buffer.from("v7")]);
   expect(got.pop()).toEqual({ extraData: { type_url: url, value } });
   const strange = failureOf(run(task, { extraData: { "@type": "x.v1.Y", a: 1 } }));
-  expect((await strange).message).toContain("@type names x.v1.Y, which is not described there");
+  expect((await strange).message).toContain(
+    "@type refers to x.v1.Y, which is not in the proto definition",
+  );
 });
 
 test.each([

@@ -156,7 +156,7 @@ test.each([
   });
   const failure = await failureOf(run(format(server.address), { device: "sdb" }));
   expect(failure).toMatchObject({ code: "RPC_FAILED", status: name, final: isFinal });
-  expect(failure.message).toContain(`fleet.v1.Disks/Format at ${server.address} answered ${name}`);
+  expect(failure.message).toContain(`fleet.v1.Disks/Format at ${server.address} returned ${name}`);
   expect(failure.message).toContain("no such disk");
 });
 
@@ -231,7 +231,7 @@ test("grpc: a request that is no such message is a final failure, and nothing is
   const failure = await failureOf(run(format("127.0.0.1:1"), { size: "large" }));
   expect(failure.code).toBe("INVALID_INPUT");
   expect(failure.message).toMatch(
-    /^The request for fleet\.v1\.Disks\/Format does not fit its service/,
+    /^The request for fleet\.v1\.Disks\/Format does not match the service definition/,
   );
 });
 
@@ -253,9 +253,9 @@ test.each<[string, object, RegExp]>([
   ["service", { service: "fleet.v1.Disk" }, /"fleet\.v1\.Disk" is not .* fleet\.v1\.Disks\.$/],
   ["method", { method: "toString" }, /^method "toString" is not .* Format, Wipe, Upload\.$/],
   ["method with a stream of requests", { method: "Upload" }, /takes a stream of requests/],
-  ["description twice", { descriptor: "x" }, /proto or descriptor, one of the two/],
+  ["description twice", { descriptor: "x" }, /exactly one of proto and descriptor/],
   ["address", { address: "" }, /^address must be a text/],
-  ["onMessage of no stream", { onMessage: () => {} }, /onMessage is for streams/],
+  ["onMessage of no stream", { onMessage: () => {} }, /onMessage only applies to streaming/],
   ["status", { statuses: { LOST: "retry" } }, /a name in statuses must be one of CANCELLED/],
   ["verdict", { statuses: { ABORTED: "never" } }, /statuses\.ABORTED must be one of retry/],
   ["deadline", { deadline: "soon" }, /^deadline must be a duration/],

@@ -212,7 +212,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using other = await AgentChild.start(bundle.url, "node-1");
     agent.signal("SIGCONT");
     expect((await agent.seen("replaced")).message).toContain(
-      "The name in agent/node-1 is taken by",
+      "The name in agent/node-1 is already used by",
     );
     expect(await agent.seen("aborted")).toMatchObject({ reason: "agent-lease-lost" });
     expect(await other.seen("called")).toMatchObject({ task: handle.id });

@@ -110,7 +110,7 @@ test("routing: an agent of another protocol is a final failure", async () => {
   await putAgent(fleet.store, "node-1", { protocol: 2 });
   const handle = await task.delay();
   expect(await handle.settle(WAIT)).toEqual(
-    failed("AGENT_PROTOCOL", /speaks version 2 of the protocol, this worker version 1/),
+    failed("AGENT_PROTOCOL", /uses protocol version 2, but this worker uses version 1/),
   );
   expect((await handle.state()).attempt).toBe(1);
 });
@@ -144,8 +144,8 @@ test("routing: what a function of the input returns is checked", async () => {
 
 test.each<[string, object, RegExp]>([
   ["agent", { agent: 7 }, /agent must be a name/],
-  ["agent", { agent: "a/b" }, /agent must have 1 to 100 characters/],
-  ["method", { method: "" }, /method must have 1 to 100 characters/],
+  ["agent", { agent: "a/b" }, /agent must be 1 to 100 characters/],
+  ["method", { method: "" }, /method must be 1 to 100 characters/],
   ["ifAbsent", { ifAbsent: "later" }, /ifAbsent must be one of wait, fail/],
   ["output", { output: 3 }, /must be a Standard Schema/],
   ["tls", { tls: { ca: "/no/such/file" } }, /tls\.ca cannot be read/],

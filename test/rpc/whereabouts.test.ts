@@ -94,6 +94,6 @@ test("whereabouts: an attempt that waited at the agent for an older one says so"
   const { error } = (await (await deaf.delay()).settle(WAIT)) as { error?: Error };
   gate.resolve();
   expect(error?.message).toMatch(
-    /^The attempt took too long: This call waited for the end of an earlier one at agent node-7 /,
+    /^The attempt timed out: This call was waiting for an earlier call to end at agent node-7 /,
   );
 });

@@ -13,7 +13,7 @@ test("if revision: what has changed since it was looked at is left alone, and sa
   await app.tasks.edit("t", { priority: 7, ifRevision: waiting });
   await expect(app.tasks.edit("t", { priority: 8, ifRevision: waiting })).rejects.toMatchObject({
     ...CHANGED,
-    message: `Task t has changed since revision ${waiting}: it has been pending since revision ${waiting + 1}. Nothing was done.`,
+    message: `Task t has changed since revision ${waiting}: it has been pending since revision ${waiting + 1}. Nothing was changed.`,
     revision: waiting + 1,
   });
   await app.createWorker().start();

@@ -127,7 +127,7 @@ test("middleware: it hears how every attempt ended, as it was recorded", async (
     ["fails", 2, "failed", "TypeError: oops 2"],
     ["snoozes", 1, "snoozed", "undefined"],
     ["snoozes", 1, "succeeded", "undefined"],
-    ["long", 1, "failed", "TimeoutError: The attempt had not ended after 5000 ms."],
+    ["long", 1, "failed", "TimeoutError: The attempt did not finish within 5000 ms."],
     ["cancelled", 1, "cancelled", "undefined"],
     ["released", 1, "released", "undefined"],
   ]);
@@ -181,7 +181,7 @@ test("middleware: what it throws first refuses the call, or fails the attempt", 
   open = false;
   await app.createWorker().start();
   await expect(world.drive(handle.result())).rejects.toThrow(
-    "A middleware returned without calling next(). Call it to go on, or throw to refuse.",
+    "A middleware returned without calling next(). Call next() to continue, or throw to reject.",
   );
 });
 
@@ -293,10 +293,10 @@ test("middleware: headers that are no texts, or too many, are refused by their n
   let more: object = { tenant: 7 };
   const middleware: Middleware = { enqueue: (_call, next) => next(more as never) };
   const app = await world.app([seen], { middleware: [middleware] });
-  await expect(seen.delay()).rejects.toThrow("headers.tenant must be a text; got 7.");
+  await expect(seen.delay()).rejects.toThrow("headers.tenant must be a string; got 7.");
   more = { long: "x".repeat(8_200) };
   await expect(seen.delay()).rejects.toThrow(
-    "headers may have up to 32 members and 4096 bytes; got 1 members and 8204 bytes.",
+    "headers can have at most 32 fields and 4096 bytes; got 1 fields and 8204 bytes.",
   );
   expect((await app.tasks.list()).items).toEqual([]);
 });

@@ -70,11 +70,13 @@ test("variants: what only a listed task can do is refused, and says how to get i
   for (const each of [own, mapped, apart, judged, together]) {
     await expect(each.delay(1)).rejects.toMatchObject({
       code: "TASK_UNBOUND",
-      message: expect.stringContaining("Give the derived one a name of its own"),
+      message: expect.stringContaining("Give the derived task its own name"),
     });
   }
   const unlisted = defineTask({ name: "unlisted", run: (n: number) => n }).derive({ priority: 1 });
-  await expect(unlisted.delay(1)).rejects.toThrow("Task unlisted belongs to no open app.");
+  await expect(unlisted.delay(1)).rejects.toThrow(
+    "Task unlisted is not registered with an open app.",
+  );
 });
 
 test("variants: a listed one is known to its workers, functions and all", async () => {

@@ -150,7 +150,7 @@ test.each([
 
 test.each([
   ["none", "echo nothing", /did not write JSON: "nothing/],
-  ["incomplete", "printf '[%0100d]' 1", /more than are kept/],
+  ["incomplete", "printf '[%0100d]' 1", /exceeded the limit by/],
 ])("command: JSON that is %s is bad output, for good", async (_what, script, says) => {
   const task = commandTask({
     name: "json",
@@ -263,7 +263,7 @@ test("command: what `others` says holds for the exit codes that are not named", 
 test("command: a program that a signal ends has failed with the signal", async () => {
   const error = await failureOf(run(commandTask({ name: "die", command: sh("kill -SEGV $$") })));
   expect(error).toMatchObject({ code: "COMMAND_FAILED", signal: "SIGSEGV", final: false });
-  expect(error).toMatchObject({ exitCode: undefined, message: "sh was ended by SIGSEGV." });
+  expect(error).toMatchObject({ exitCode: undefined, message: "sh was killed by SIGSEGV." });
 });
 
 test("command: what cannot be found or executed fails for good and says what is missing", async () => {
@@ -280,11 +280,11 @@ test("command: what cannot be found or executed fails for good and says what is 
   expect(missing.message).toMatch(/no-such-program --flag in .*list: \[program, /);
   expect(await failing("./nothing", { cwd: folder.path })).toMatchObject({
     code: "COMMAND_NOT_FOUND",
-    message: `There is no program ${folder.path}/nothing.`,
+    message: `Program not found: ${folder.path}/nothing.`,
   });
   expect(await failing("true", { cwd: join(folder.path, "no") })).toMatchObject({
     code: "COMMAND_NOT_FOUND",
-    message: `There is no working directory ${folder.path}/no.`,
+    message: `The working directory ${folder.path}/no does not exist.`,
   });
   expect(await failing("./file", { cwd: folder.path })).toMatchObject({
     code: "COMMAND_NOT_EXECUTABLE",
@@ -302,9 +302,9 @@ test("command: what cannot be found or executed fails for good and says what is 
 
 test.each([
   ["no list", () => ({ program: "echo", args: "a" }), /command must/],
-  ["an argument that is none", () => ({ program: "echo", args: [1] }), /command must be text/],
+  ["an argument that is none", () => ({ program: "echo", args: [1] }), /command must be a string/],
   ["a NUL character", () => ({ program: "echo", args: ["a\0b"] }), /NUL/],
-  ["no program", () => ({ program: "" }), /begin with/],
+  ["no program", () => ({ program: "" }), /start with/],
   ["a bad variable", () => ({ program: "env", env: { "a-b": "secret" } }), /"a-b"/],
   ["too much input", () => ({ program: "cat", stdin: Buffer.alloc(16_777_217) }), /16777216/],
 ])("command: %s, computed, fails for good", async (_what, command, says) => {

@@ -111,7 +111,7 @@ test.each([
   const task = httpTask({ name: "read", url: server.url("/x?token=hidden") });
   const error = await failureOf(run(task));
   expect(error).toMatchObject({ code: "HTTP_STATUS", status, final, body: "because" });
-  expect(error.message).toMatch(/^POST http:.*\/x answered \d+ [A-Z].*: because$/);
+  expect(error.message).toMatch(/^POST http:.*\/x returned \d+ [A-Z].*: because$/);
   expect(error.message).not.toContain("hidden");
 });
 
@@ -213,7 +213,7 @@ test.each([
   const task = httpTask({ name: "read", url: server.url(), responseTimeout: "200ms" });
   await expect(run(task)).rejects.toMatchObject({
     code: "HTTP_UNREACHABLE",
-    message: expect.stringContaining("silent for 200 ms"),
+    message: expect.stringContaining("no data arrived for 200 ms"),
   });
 });
 
@@ -282,7 +282,11 @@ test("http: URL, headers and method follow from the input", async () => {
 test.each([
   ["a protocol that is not http", { url: () => "file:///etc/passwd" }, /http or https/],
   ["no URL", { url: () => "nowhere" }, /http or https/],
-  ["a password in the URL", { url: () => "http://me:secret@localhost/" }, /no user and password/],
+  [
+    "a password in the URL",
+    { url: () => "http://me:secret@localhost/" },
+    /not contain a user or password/,
+  ],
   ["a header with a line break", { headers: () => ({ a: "secret\r\nb: 1" }) }, /headers\.a/],
   [
     "a header of the connection",

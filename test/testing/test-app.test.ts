@@ -145,7 +145,7 @@ describe("a test app says what to do", () => {
     const t = await open({ tasks: [order] });
     await expect(t.run(shop, 1)).rejects.toThrow("List the task shop in testApp({ tasks })");
     await t.app.queues.pause("default");
-    await expect(t.run(order, 1)).rejects.toThrow("Resume it by t.app.queues.resume");
+    await expect(t.run(order, 1)).rejects.toThrow("Resume it with t.app.queues.resume");
   });
 
   test("when fake timers are on", async () => {
@@ -165,7 +165,7 @@ describe("a test app says what to do", () => {
     const task = await trial.delay("anna");
     const result = task.result();
     await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
-    expect(told.mock.calls.join()).toMatch(/Task trial .* move it by t\.skip\("1h"\)/);
+    expect(told.mock.calls.join()).toMatch(/Task trial .* advance it with t\.skip\("1h"\)/);
     await t.skip("3d");
     expect(await result).toBe("reminded anna");
     told.mockRestore();
@@ -178,7 +178,7 @@ describe("a test app says what to do", () => {
     await never.delay();
     const skipping = t.skip("1d");
     await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
-    expect(told.mock.calls.join()).toMatch(/that of never .* t\.clock\.advance/);
+    expect(told.mock.calls.join()).toMatch(/handler of never .* t\.clock\.advance/);
     await t.close();
     await skipping;
     told.mockRestore();
@@ -199,7 +199,7 @@ describe("a test app says what to do", () => {
   });
 
   test("when its own options are wrong", async () => {
-    await expect(testApp({ store: "memory:" } as never)).rejects.toThrow("leave out store");
+    await expect(testApp({ store: "memory:" } as never)).rejects.toThrow("remove the store option");
     await expect(testApp({ clock: {} } as never)).rejects.toThrow("createVirtualClock");
     const t = await open({ tasks: [order] });
     await expect(t.until((await order.delay(1)) as never)).rejects.toThrow("task.result()");

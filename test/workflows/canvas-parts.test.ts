@@ -232,12 +232,16 @@ test("canvas: what cannot be is refused at once, and says what to do", async () 
   expect(() => pair.derive({ run: () => 1 })).toThrow("needs a name");
   expect(() => pair.derive({ isolate: "thread" })).toThrow("cannot run isolated");
   expect(() => pair.derive({ retry: { backoff: () => 1 } })).toThrow("retry.backoff");
-  expect(() => each(inc.derive({ isolate: "thread" }), { chunk: 2 })).toThrow("leave out chunk");
+  expect(() => each(inc.derive({ isolate: "thread" }), { chunk: 2 })).toThrow(
+    "Remove the chunk option",
+  );
   const keyed = inc.derive({ limit: { key: String, running: 1 } });
-  expect(() => each(keyed, { chunk: 2 })).toThrow("leave out chunk");
+  expect(() => each(keyed, { chunk: 2 })).toThrow("Remove the chunk option");
   await expect(chain(inc, keyed).delay(1)).rejects.toThrow("function in limit.key");
-  await expect(chain(inc, inc.derive({ run: () => 7 })).delay(1)).rejects.toThrow("another run");
+  await expect(chain(inc, inc.derive({ run: () => 7 })).delay(1)).rejects.toThrow(
+    "a different run",
+  );
   const many = batched(inc, { size: 2, wait: "1s" }, (inputs) => inputs);
   await expect(chain(inc, many).delay(1)).rejects.toMatchObject({ code: "TASK_UNBOUND" });
-  expect(() => chain(pair.derive({ queue: "quick" }), inc)).toThrow("has no queue of its own");
+  expect(() => chain(pair.derive({ queue: "quick" }), inc)).toThrow("cannot have its own queue");
 });

@@ -73,8 +73,10 @@ test("canvas: what does not fit is a mistake at its place", () => {
   const misfit = () => group({ words, count }).delay({ html: "" });
   expect(misfit).toBeTypeOf("function");
   expect(() => group({ "a b": words })).toThrow("a b");
-  expect(() => chain(fetchPage, "words" as never)).toThrow("A canvas is made of tasks; got");
-  expect(() => group({})).toThrow("A group has tasks by name");
+  expect(() => chain(fetchPage, "words" as never)).toThrow(
+    "Each part of a canvas must be a task; got",
+  );
+  expect(() => group({})).toThrow("A group must be an object that maps names to tasks");
   expect(() => each(count, { chunk: 0 })).toThrow("chunk must be");
 });
 

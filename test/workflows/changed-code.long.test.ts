@@ -25,7 +25,7 @@ const KINDS: Readonly<Record<string, Run>> = {
   "a function": (ctx) => ctx.step("x", () => "called"),
   "a run of one": (ctx) => ctx.run(one, undefined, { as: "x" }),
   "several runs of one": async (ctx) => (await ctx.map(one, [undefined], { as: "x" })).count,
-  "a pause": (ctx) => ctx.sleep("x", "10ms"),
+  "a sleep": (ctx) => ctx.sleep("x", "10ms"),
   "the signal go": (ctx) => ctx.waitFor(go, { as: "x", timeout: "10ms" }),
   "a run of two": (ctx) => ctx.run(two, undefined, { as: "x" }),
 };
@@ -53,7 +53,9 @@ test.each(CHANGES)("changed code: a step that was %s and is %s is an error", asy
     state: "failed",
     error: {
       code: "STEP_MISUSED",
-      message: expect.stringMatching(new RegExp(`step x was ${was} .* is ${is} now`)),
+      message: expect.stringMatching(
+        new RegExp(`step x was recorded as ${was} but is now ${is}\\.`),
+      ),
     },
   });
   await after.stop();
@@ -197,7 +199,10 @@ test("changed code: who names steps by chance is stopped, and says why", async (
   const handle = await order.delay({});
   expect(await world.drive(handle.settle())).toMatchObject({
     state: "failed",
-    error: { code: "STEP_MISUSED", message: expect.stringMatching(/charge at \d+.*by chance/) },
+    error: {
+      code: "STEP_MISUSED",
+      message: expect.stringMatching(/charge at \d+.*must be deterministic/),
+    },
   });
   expect(charged).toBeLessThan(8);
   isRight = true;

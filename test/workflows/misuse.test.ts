@@ -21,7 +21,7 @@ const MISUSES: readonly Misuse[] = [
   [
     "a step inside a step",
     (ctx) => ctx.step("outer", async () => await ctx.step("inner", () => 1)),
-    /outer.*inner/,
+    /inner.*inside.*outer/,
   ],
   [
     "a step inside a step, after an await",
@@ -30,7 +30,7 @@ const MISUSES: readonly Misuse[] = [
         await Promise.resolve();
         return ctx.run(child, 1);
       }),
-    /outer.*child/,
+    /child.*inside.*outer/,
   ],
   [
     "what a catch swallows",
@@ -79,7 +79,7 @@ const MISUSES: readonly Misuse[] = [
   [
     "options of a race",
     (ctx) => Reflect.apply(ctx.race, ctx, [{ a: () => 1 }, { timeout: "1s" }]),
-    /timeout is a branch/,
+    /make the timeout a branch/,
   ],
   ["a function in ctx.all", (ctx) => ctx.all({ paid: () => 1 }), /paid of ctx.all/],
   ["a time as a number", (ctx) => ctx.sleep("nap", ctx.now() + 1_000), /nap.*Date/],

@@ -100,7 +100,7 @@ test("next steps: a large result goes the long way", async () => {
 test("next steps: nobody's promise is no input", async () => {
   const { world, end } = await calls((_, ctx) => ctx.run(increase, Promise.resolve(1)));
   await using _ = world;
-  expect(end).toMatchObject({ error: { message: expect.stringMatching(/Write await/) } });
+  expect(end).toMatchObject({ error: { message: expect.stringMatching(/Await it/) } });
 });
 
 test("next steps: a canvas of tasks is played by two calls", async () => {

@@ -40,7 +40,7 @@ export function resolveIdleOptions(given: IdleOptions): ResolvedIdleOptions {
   const { cpu = 0.5, memoryFree = 0.1, diskWait = 0.5, eventLoopDelay = 50, probe } = given;
   if (probe !== undefined && typeof probe !== "function") {
     throw new InvalidOptionsError(
-      `idle.probe must be a function that answers true or false; got ${shown(probe)}.`,
+      `idle.probe must be a function that returns true or false; got ${shown(probe)}.`,
     );
   }
   return {
@@ -54,5 +54,5 @@ export function resolveIdleOptions(given: IdleOptions): ResolvedIdleOptions {
 
 function requireShare(option: string, value: unknown): number {
   if (typeof value === "number" && value >= 0 && value <= 1) return value;
-  throw new InvalidOptionsError(`${option} must be a share from 0 to 1; got ${shown(value)}.`);
+  throw new InvalidOptionsError(`${option} must be a fraction from 0 to 1; got ${shown(value)}.`);
 }

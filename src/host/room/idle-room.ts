@@ -21,7 +21,9 @@ export class IdleRoom {
       this.#idle = idle;
       changed();
     };
-    const why = [limits ? "the node has not been measured yet" : "the agent takes no idle tasks"];
+    const why = [
+      limits ? "the node has not been measured yet" : "the agent does not accept idle tasks",
+    ];
     const nothing = { cpu: 0, memoryFree: 1, eventLoopDelayMs: 0, at: world.clock.now() };
     this.#none = { idle: false, why, ...nothing };
     this.#watch = new RoomWatch({ world, limits, work: this.work, sampled });
@@ -31,7 +33,7 @@ export class IdleRoom {
   recordWith(others: number): RoomRecord {
     const { record = this.#none } = this.#watch;
     if (others === 0) return record;
-    const calls = others === 1 ? "another call runs" : `${others} other calls run`;
+    const calls = others === 1 ? "another call is running" : `${others} other calls are running`;
     return { ...record, idle: false, why: [...record.why, calls] };
   }
 

@@ -140,7 +140,7 @@ export class RoomWatch {
         this.#asking = false;
       });
     return () => {
-      if (answer === undefined) this.#fail(new Error("It did not answer within a second."));
+      if (answer === undefined) this.#fail(new Error("idle.probe did not return within 1 second."));
       return answer ?? "failed";
     };
   }
@@ -149,7 +149,7 @@ export class RoomWatch {
     try {
       const said: unknown = await probe();
       if (typeof said !== "boolean") {
-        throw new InvalidOptionsError(`idle.probe must answer true or false; got ${shown(said)}.`);
+        throw new InvalidOptionsError(`idle.probe must return true or false; got ${shown(said)}.`);
       }
       this.#failure = undefined;
       return said ? "yes" : "no";
@@ -171,15 +171,18 @@ export class RoomWatch {
     const late = [sample.eventLoopDelayMs, lower.eventLoopDelayMs].map(Math.round);
     switch (obstacle) {
       case "cpu":
-        return `others use ${percent(sample.cpuOthers)} of the CPU (limit ${percent(lower.cpu)})`;
+        return (
+          `other processes use ${percent(sample.cpuOthers)} of the CPU (limit ` +
+          `${percent(lower.cpu)})`
+        );
       case "memory":
         return `${percent(sample.memoryFree)} of memory free (limit ${percent(lower.memoryFree)})`;
       case "disks":
-        return `others wait for disks ${wait[0]} of the time (limit ${wait[1]})`;
+        return `other processes wait for disk I/O ${wait[0]} of the time (limit ${wait[1]})`;
       case "event-loop":
-        return `event loop late by ${late[0]} ms (limit ${late[1]} ms)`;
+        return `event loop delay is ${late[0]} ms (limit ${late[1]} ms)`;
       case "probe":
-        return "the probe says no";
+        return "the probe returned false";
       case "probe-failed":
         return `the probe failed: ${this.#failure ?? "it did not answer"}`;
     }

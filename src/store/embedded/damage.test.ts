@@ -28,5 +28,5 @@ test("damage: a store that grows while it is opened is not damaged", () => {
 
 test("damage: a store that is shorter than it was is refused", () => {
   using store = storeOf(4_096, () => 8_192);
-  expect(() => requireWhole(store.tables)).toThrow("its end is missing");
+  expect(() => requireWhole(store.tables)).toThrow("the file is truncated");
 });

@@ -67,8 +67,8 @@ export function requireInPlace({ directory, inode }: DataFile): number {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found?.ino === inode) return found.size;
   throw new StoreRefusedError(
-    `${path} was ${found ? "replaced" : "deleted"} after this process had opened it. ` +
-      "Nothing was written; restart the process.",
+    `${path} was ${found ? "replaced" : "deleted"} after this process opened it. Nothing was ` +
+      "written; restart the process.",
   );
 }
 
@@ -81,7 +81,7 @@ export function requireWhole({ directory, meta }: Tables): void {
   const path = join(directory, DATA_FILE);
   // The recorded size comes first, because the file may grow between the two reads.
   const known = decodeNumber(meta.get(META.size));
-  if (statSync(path).size < known) throw damaged(path, "its end is missing");
+  if (statSync(path).size < known) throw damaged(path, "the file is truncated");
 }
 
 function damaged(path: string, problem: string): StoreRefusedError {
@@ -103,12 +103,12 @@ function problemOf(file: number): string | undefined {
 function findProblem(file: number): string | undefined {
   if (fstatSync(file).size === 0) return undefined;
   const first = readAt(file, 0, HEAD.end);
-  if (first === undefined || !isHead(first)) return "its first page is not that of an LMDB file";
+  if (first === undefined || !isHead(first)) return "its first page is not an LMDB header";
   if (first.readUInt16LE(HEAD.version) !== DATA_VERSION) return undefined;
   const pageSize = first.readUInt32LE(HEAD.pageSize);
-  if (pageSize < 256 || pageSize > 65_536) return "its page size is impossible";
+  if (pageSize < 256 || pageSize > 65_536) return "its page size is invalid";
   const second = readAt(file, pageSize, HEAD.end);
-  if (second === undefined || !isHead(second)) return "its second page is not a head page";
+  if (second === undefined || !isHead(second)) return "its second page is not an LMDB header";
   const newest = newestHead(first, second);
   const main = newest.readBigUInt64LE(HEAD.main + TREE.root);
   const free = newest.readBigUInt64LE(HEAD.free + TREE.root);
@@ -116,7 +116,7 @@ function findProblem(file: number): string | undefined {
   // Read after the pages, because another process may have made the file grow meanwhile.
   const size = BigInt(fstatSync(file).size);
   const cut = roots.some((root) => root !== NO_PAGE && (root + 1n) * BigInt(pageSize) > size);
-  return cut ? "its end is missing" : undefined;
+  return cut ? "the file is truncated" : undefined;
 }
 
 function isHead(page: Buffer): boolean {

@@ -77,8 +77,8 @@ function prepareDirectory(directory: string): boolean {
     const foreign = files.find(isForeign);
     if (foreign !== undefined && !files.includes(DATA_FILE)) {
       throw new StoreRefusedError(
-        `${directory} holds other files (${foreign}) and no etask store. ` +
-          "Give the store a directory of its own.",
+        `${directory} contains other files (${foreign}) and no etask store. Give the store its ` +
+          "own directory.",
       );
     }
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
@@ -141,9 +141,9 @@ function requireOurs({ directory, root }: DataFile): void {
   const ours = names.some((name) => name.replace(/\0$/, "") === "meta");
   if (names.length === 0 || ours) return;
   throw new StoreRefusedError(
-    `${join(directory, DATA_FILE)} holds no etask store: it is an LMDB file of another program, or ` +
-      "a copy that was made while a process had the store open. Give the store a directory of its " +
-      "own, or restore a copy that was made while nothing ran.",
+    `${join(directory, DATA_FILE)} is not an etask store: it is another program's LMDB file, or ` +
+      "was copied while a process had the store open. Give the store its own directory, or " +
+      "restore a copy made while the store was closed.",
   );
 }
 
@@ -168,7 +168,9 @@ function requireFormat(directory: string, tables: Tables, random: Random): void 
   }
   const format = parseFormat(snapshot(tables, () => meta.get(META.format)));
   if (format?.name !== FORMAT_NAME) {
-    throw new StoreRefusedError(`${directory} does not hold an etask store, or it is damaged.`);
+    throw new StoreRefusedError(
+      `${directory} does not contain an etask store, or the store is damaged.`,
+    );
   }
   if (format.version === FORMAT_VERSION) return;
   throw new StoreRefusedError(
@@ -186,14 +188,14 @@ function parseFormat(record: Buffer | undefined): Partial<Format> | undefined {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  EEXIST: "is a file. Name a directory",
-  ENOTDIR: "lies below a file. Name a directory",
-  EACCES: "may not be written. Change its permissions, or run as its owner",
-  EPERM: "may not be written. Change its permissions, or run as its owner",
-  EROFS: "is on a read-only file system. Name a directory that can be written",
+  EEXIST: "is a file. Specify a directory",
+  ENOTDIR: "has a file as a parent. Specify a directory",
+  EACCES: "is not writable. Change its permissions, or run as its owner",
+  EPERM: "is not writable. Change its permissions, or run as its owner",
+  EROFS: "is on a read-only file system. Specify a writable directory",
   ENOSPC: "is on a full disk. Free some space",
   EDQUOT: "is on a full disk. Free some space",
-  EFBIG: "may not hold files large enough. Raise the limit of the system",
+  EFBIG: "has a file size limit that is too low. Raise the system's limit",
 };
 
 /** Turns errors of the system and of LMDB into refusals. */

@@ -69,7 +69,7 @@ function requireDirectory(directory: unknown): string {
   if (typeof directory === "string" && directory !== "" && !directory.includes("\0")) {
     return directory;
   }
-  throw new InvalidOptionsError(`directory must be the path of one; got ${shown(directory)}.`);
+  throw new InvalidOptionsError(`directory must be a directory path; got ${shown(directory)}.`);
 }
 
 /** One result per part. Applied parts share a single object, since their results are equal. */
@@ -124,7 +124,7 @@ export class EmbeddedStore implements Store {
     const historyMs = requireInteger("historyMs", options.historyMs ?? 300_000, 1_000, 86_400_000);
     if (!inline && !isSystemClock(clock)) {
       throw new InvalidOptionsError(
-        "A clock of your own needs inline: the thread has the real one.",
+        "A custom clock requires inline: true, because the writer thread uses the system clock.",
       );
     }
     const directory = resolve(requireDirectory(options.directory));

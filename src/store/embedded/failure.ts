@@ -34,7 +34,7 @@ const FULL_NAMES = ["ENOSPC", "EDQUOT", "EFBIG"];
 const IO_ERROR = 5;
 
 const REASON_LENGTH_MAX = 200;
-const RESTART = " An earlier write of this process may have failed half-way: restart the process.";
+const RESTART = " An earlier write by this process may have failed partway: restart the process.";
 
 /** With less free space than this, a partial write means that the disk is full. */
 const SPACE_BYTES_MIN = 16_777_216;

@@ -134,8 +134,8 @@ function requireOwnId(file: Environment): void {
   } catch (error) {
     if ((error as { code?: unknown }).code !== EAGAIN) throw error;
     throw new Error(
-      `another process with the id ${process.pid} has it open: containers that share a store must ` +
-        "share their process ids",
+      `another process with PID ${process.pid} has it open: containers that share a store must ` +
+        "share a PID namespace",
     );
   }
 }
@@ -145,7 +145,9 @@ function locked<T>(file: Environment, act: () => T): T {
   file.beginTxn(0);
   try {
     if (file.getWriteTxnId() === 0) {
-      throw new Error("LMDB cannot lock it; if a write of this process has failed, restart it");
+      throw new Error(
+        "LMDB cannot lock it; if a write by this process failed, restart the process",
+      );
     }
     return act();
   } finally {

@@ -26,7 +26,7 @@ export async function startWriterThread(options: WriterOptions): Promise<Worker>
       );
     worker.once("message", () => resolve());
     worker.once("error", fail);
-    worker.once("exit", (code) => fail(`it ended with code ${code}.`));
+    worker.once("exit", (code) => fail(`it exited with code ${code}.`));
   });
   return worker;
 }
@@ -46,7 +46,7 @@ export function threadLink(
     writer.settle(answers);
   });
   worker.on("error", (error) => writer.lose(String(error)));
-  worker.on("exit", () => writer.lose("its thread is gone"));
+  worker.on("exit", () => writer.lose("its thread exited"));
   worker.unref();
   return {
     send: (requests) => {

@@ -18,7 +18,7 @@ export function requireKnown(tables: Tables, revision: Revision): void {
   const compacted = compactRevision(tables);
   if (revision >= compacted) return;
   throw new HistoryLostError(
-    `Revision ${revision} is lost: everything below ${compacted} was compacted.`,
+    `Revision ${revision} is no longer available: everything below ${compacted} was compacted.`,
     compacted,
   );
 }

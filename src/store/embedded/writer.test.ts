@@ -67,7 +67,7 @@ describe("writer", () => {
     const waiting = assert.rejects(keepAlive("a"), {
       code: "STORE_UNAVAILABLE",
       applied: "unknown",
-      message: /ended: it broke/,
+      message: /stopped: it broke/,
     });
     await clock.settle();
     writer.lose("it broke");

@@ -61,7 +61,7 @@ export class StoreWriter {
     const full = this.#bytes + bytes > PENDING_BYTES_MAX && this.#pending.length > 0;
     if (full || this.#pending.length >= PENDING_REQUESTS_MAX) {
       throw new StoreBusyError(
-        `${this.#pending.length} requests are waiting to be written already. Try again later.`,
+        `${this.#pending.length} requests are already waiting to be written. Try again later.`,
       );
     }
     const answered = createDeferred<Results[keyof Results]>();
@@ -90,7 +90,7 @@ export class StoreWriter {
   /** Called when the loop ended without answering. */
   lose(reason: string): void {
     if (this.#lost !== undefined) return;
-    this.#lost = `The embedded store's writer ended: ${reason}. Open the store again.`;
+    this.#lost = `The embedded store's writer stopped: ${reason}. Reopen the store.`;
     this.#bytes = 0;
     for (const pending of this.#pending.splice(0)) {
       if (!pending.overdue)
@@ -131,8 +131,8 @@ export class StoreWriter {
 
 function overdueError(): StoreUnavailableError {
   return new StoreUnavailableError(
-    `The embedded store did not write within ${ANSWER_MS_MAX} ms. Is the disk stuck, or was ` +
-      "another process stopped while it wrote?",
+    `The embedded store did not finish a write within ${ANSWER_MS_MAX} ms. Check for a stalled ` +
+      "disk, or another process that was suspended during a write.",
     "unknown",
   );
 }

@@ -240,8 +240,8 @@ export class Caller {
       publish("etask:store:hazard", {
         endpoint: this.#pool.current("kv").name,
         version: "",
-        hazard: "The store URL names a user, but etcd has authentication turned off.",
-        advice: "Turn it on (etcdctl auth enable), or take the user out of the URL.",
+        hazard: "The store URL has a user, but authentication is disabled in etcd.",
+        advice: "Enable it (etcdctl auth enable), or remove the user from the URL.",
       });
       this.#headers = { ...ANONYMOUS };
     }

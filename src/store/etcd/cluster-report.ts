@@ -119,7 +119,9 @@ class Survey {
         endpoint.close();
         if (isMember(status, id)) return status;
         why =
-          status.error === undefined ? "leads to another server" : "cannot be reached from here";
+          status.error === undefined
+            ? "points to a different server"
+            : "cannot be reached from here";
       }
     }
     return why;

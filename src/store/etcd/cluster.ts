@@ -102,7 +102,7 @@ export class Cluster {
     const refusal = told.find((each) => each.status === "rejected");
     if (answers.length === 0) {
       if (isDenied(refusal?.reason)) return;
-      const text = "No etcd server reports how full it is.";
+      const text = "No etcd server reported its space usage.";
       throw new StoreUnavailableError(text, "no", refusal?.reason);
     }
     const usages = answers.flatMap(({ value }) => value ?? []);

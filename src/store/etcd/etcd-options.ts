@@ -96,8 +96,8 @@ export function resolveEtcdOptions(given: EtcdOptions): ResolvedEtcdOptions {
   const exposed = given.endpoints.find(({ host }) => !isLoopback(host));
   if (onlyLoopback && exposed) {
     throw new InvalidOptionsError(
-      `A password must not travel in plaintext to ${exposed.host}: use etcds:// (TLS), or ` +
-        "reach it over the loopback address, through a tunnel for example.",
+      `Refusing to send a password in plaintext to ${exposed.host}. Use etcds:// (TLS), or ` +
+        "connect through a loopback address, such as a tunnel.",
     );
   }
   return {

@@ -46,7 +46,7 @@ function commonGuards(parts: readonly Part[]): ReadonlyMap<string, Guard> | unde
 /** @throws RangeError when the guard names an invalid revision. */
 function neverHolds(guard: Guard): boolean {
   const revision = revisionOf(guard) ?? 1;
-  if (revision < 0) throw new RangeError(`${revision} is no revision.`);
+  if (revision < 0) throw new RangeError(`${revision} is not a valid revision.`);
   return revision === 0;
 }
 

@@ -59,7 +59,7 @@ export class GrpcTransport implements Transport {
         (error) => {
           cancelTimer();
           if (error === undefined && answer !== undefined) resolve(answer.is);
-          else reject(error ?? new RpcError(RPC_CODE.INTERNAL, "an answer without a message"));
+          else reject(error ?? new RpcError(RPC_CODE.INTERNAL, "the response has no message"));
         },
       );
       // Not assigned directly: V8 creates a function that is assigned to a property in the old
@@ -189,7 +189,7 @@ class Reply implements Exchange {
     const code = BY_HTTP_STATUS[this.#httpStatus] ?? RPC_CODE.UNAVAILABLE;
     // etcd ends its TLS calls in this way when it is stopped.
     const text = this.#grpc
-      ? "the server ended the call without an answer, as servers do while they stop"
+      ? "the server ended the call without a response; it may be shutting down"
       : `no gRPC server answered: HTTP status ${this.#httpStatus}`;
     this.#end(new RpcError(code, text));
   }
@@ -219,7 +219,7 @@ function unanswered(ms: number, sent: boolean | undefined): RpcError {
 }
 
 function tooSlow(ms: number): RpcError {
-  const text = `The answer has not arrived completely within ${Math.round(ms)} ms.`;
+  const text = `The response has not arrived in full within ${Math.round(ms)} ms.`;
   return new RpcError(RPC_CODE.RESOURCE_EXHAUSTED, text);
 }
 

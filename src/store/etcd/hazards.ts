@@ -12,7 +12,7 @@ interface KnownHazard extends Hazard {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-const SAFE_HERE = "etask stays correct, because it decides by guarded commits alone.";
+const SAFE_HERE = "etask remains correct, because it relies only on guarded commits.";
 
 /** From etcd's changelogs and advisories, as far as a task queue or its operator is affected. */
 const KNOWN: readonly KnownHazard[] = [
@@ -22,51 +22,54 @@ const KNOWN: readonly KnownHazard[] = [
     fixedIn: { "3.4": NEVER },
   },
   {
-    hazard: "Reads can be stale after a pause of a member's process, or at a change of leader.",
+    hazard: "Reads can be stale after a member's process is paused, or during a leader change.",
     advice: `Upgrade to 3.5.28, 3.6.9 or later. ${SAFE_HERE}`,
     fixedIn: { "3.4": 42, "3.5": 28, "3.6": 9 },
     since: { "3.4": 20 },
   },
   {
-    hazard: "Watches can lose events: starved streams, compaction of a deletion.",
+    hazard: "Watches can lose events when a stream is starved or a deletion is compacted.",
     advice: "Upgrade to 3.5.18 or later. Tasks may start late, until the next periodic listing.",
     fixedIn: { "3.4": 36, "3.5": 18 },
   },
   {
-    hazard: "Watches can repeat old events after a fail-over to a member that lags.",
+    hazard: "Watches can repeat old events after a failover to a lagging member.",
     advice: "Upgrade to 3.5.22, 3.6.2 or later. The driver drops such events.",
     fixedIn: { "3.4": 38, "3.5": 22, "3.6": 2 },
   },
   {
-    hazard: "Leases can be revoked too early by a leader that was cut off or slow.",
+    hazard: "Leases can be revoked too early by a slow or partitioned leader.",
     advice: `Upgrade to 3.5.13 or later. Workers may be replaced too early. ${SAFE_HERE}`,
     fixedIn: { "3.4": 31, "3.5": 13 },
   },
   {
-    hazard: "A keep-alive can be answered although the lease is gone.",
+    hazard: "A keep-alive can succeed for a lease that no longer exists.",
     advice: `Upgrade to 3.5.23, 3.6.5 or later. ${SAFE_HERE}`,
     fixedIn: { "3.4": 38, "3.5": 23, "3.6": 5 },
   },
   {
-    hazard: "The revision can go back after a crash during a compaction.",
-    advice: "Upgrade to 3.5.14 or later. The driver takes it for a restored store and lists again.",
+    hazard: "The revision can decrease after a crash during compaction.",
+    advice:
+      "Upgrade to 3.5.14 or later. The driver treats this as a restored store and lists again.",
     fixedIn: { "3.4": 32, "3.5": 14 },
   },
   {
-    hazard: "Members can become corrupt when one is defragmented while it catches up.",
-    advice: "Upgrade to 3.5.23, 3.6.5 or later; until then never defragment a member that lags.",
+    hazard: "Defragmenting a member while it is catching up can corrupt members.",
+    advice: "Upgrade to 3.5.23, 3.6.5 or later; until then, never defragment a lagging member.",
     fixedIn: { "3.4": 38, "3.5": 23, "3.6": 5 },
   },
   {
-    hazard: "A crash during a defragmentation can corrupt a member; a lone member can lose writes.",
+    hazard:
+      "A crash during defragmentation can corrupt a member; a single-member cluster can lose " +
+      "writes.",
     advice: "Upgrade to 3.5.6 or later.",
     fixedIn: { "3.4": 21, "3.5": 6 },
   },
   {
     hazard: "Permissions and the space quota are not checked fully within nested transactions.",
     advice:
-      "Upgrade to 3.5.33, 3.6.14 or later. Until then any client with a valid user can pass its " +
-      "limits: let only trusted clients connect (client certificates, network).",
+      "Upgrade to 3.5.33, 3.6.14 or later. Until then, any authenticated client can bypass its " +
+      "limits: allow only trusted clients to connect (client certificates, network rules).",
     fixedIn: { "3.4": NEVER, "3.5": 33, "3.6": 14, "3.7": 1 },
   },
 ];
@@ -91,7 +94,7 @@ export function refusalOf(version: string): string | undefined {
     return `etcd ${version} can corrupt its data silently: upgrade to 3.5.3 or later`;
   }
   if (major < 3 || (major === 3 && minor < 4)) {
-    return `etcd ${version} is too old: 3.4 is the least that works`;
+    return `etcd ${version} is too old: 3.4 or later is required`;
   }
   return undefined;
 }

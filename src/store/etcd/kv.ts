@@ -144,7 +144,9 @@ export function partResults(parts: readonly Part[], response: TxnResponse): Part
   const answers =
     parts.length === 1 ? [response] : response.responses.map((each) => each.responseTxn);
   if (answers.length !== parts.length) {
-    throw new RangeError(`${parts.length} parts got ${answers.length} answers.`);
+    throw new RangeError(
+      `Expected ${parts.length} responses, one per part; got ${answers.length}.`,
+    );
   }
   const revision = response.header?.revision ?? 0;
   // The header has the revision after the commit; guards were judged at the one before.
@@ -152,11 +154,12 @@ export function partResults(parts: readonly Part[], response: TxnResponse): Part
     ? revision - 1
     : revision;
   return answers.map((answer, index) => {
-    if (answer === undefined) throw new RangeError("A part got no answer.");
+    if (answer === undefined) throw new RangeError("A part of the commit got no response.");
     if (answer.succeeded) return { applied: true, revision, reads: [] };
     const reads = answer.responses.map((each) => readOf(each));
     const asked = parts[index]?.otherwise?.length ?? 0;
-    if (reads.length !== asked) throw new RangeError(`${asked} reads got ${reads.length} answers.`);
+    if (reads.length !== asked)
+      throw new RangeError(`Expected ${asked} responses, one per read; got ${reads.length}.`);
     return { applied: false, revision: judged, reads };
   });
 }

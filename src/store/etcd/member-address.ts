@@ -23,15 +23,14 @@ export function memberAddress(
 ): EtcdAddress | string {
   const match = /^(https?):\/\/(\[[0-9A-Fa-f:.]+\]|[^:/]+):(\d+)\/?$/.exec(url);
   const host = match?.[2]?.replace(/^\[|\]$/g, "");
-  if (!host || host === "0.0.0.0" || host === "::")
-    return "is not one to which clients can connect";
+  if (!host || host === "0.0.0.0" || host === "::") return "is not one that clients can connect to";
   if (tls && match?.[1] !== "https") return "does not use TLS, which the store URL requires";
   if (!tls && match?.[1] !== "http") return "uses TLS, but the store URL does not";
   if (isLoopback(host)) {
     if (!known.some((each) => isLoopback(each.host)))
-      return "is a loopback address of its own machine";
+      return "is a loopback address on another machine";
   } else if (onlyLoopback) {
-    return "would be sent the password in plain text";
+    return "would receive the password in plaintext";
   }
   return { host, port: Number(match?.[3]) };
 }

@@ -19,6 +19,6 @@ test("a message that is too large is refused before any of it is kept", () => {
   const reader = new MessageReader(10);
   const head = framed(Buffer.alloc(11)).subarray(0, 5);
   expect(() => reader.read(head, () => {})).toThrow(
-    "The answer has 11 bytes; at most 10 are taken.",
+    "The response has 11 bytes; the maximum is 10.",
   );
 });

@@ -55,7 +55,8 @@ export class MessageReader {
   /** Allocates memory for the message whose prefix is complete. */
   #begin(): Buffer {
     const [compressed] = this.#head;
-    if (compressed) throw new RangeError("The answer is compressed, which was not requested.");
+    if (compressed)
+      throw new RangeError("The response is compressed, but compression was not requested.");
     const length = this.#head.readUInt32BE(1);
     if (length > this.#bytesMax) throw new MessageTooLargeError(length, this.#bytesMax);
     this.#messageBytes = 0;
@@ -67,6 +68,6 @@ export class MessageReader {
 /** A server sent a message beyond the size limit. */
 export class MessageTooLargeError extends Error {
   constructor(bytes: number, bytesMax: number) {
-    super(`The answer has ${bytes} bytes; at most ${bytesMax} are taken.`);
+    super(`The response has ${bytes} bytes; the maximum is ${bytesMax}.`);
   }
 }

@@ -35,7 +35,7 @@ export async function readMetrics(
       : requestHttp(options);
     request.once("response", resolve);
     request.once("error", reject);
-    request.once("timeout", () => request.destroy(new Error("no answer in time")));
+    request.once("timeout", () => request.destroy(new Error("the request timed out")));
     request.end();
   });
   let text = "";
@@ -44,7 +44,7 @@ export async function readMetrics(
     if (text.length > ANSWER_BYTES_MAX) break;
   }
   const version = /^etcd_server_version\{server_version="([^"]+)"\}/m.exec(text)?.[1];
-  if (version === undefined) throw new Error("The server's metrics are not those of an etcd.");
+  if (version === undefined) throw new Error("The server's metrics are not etcd metrics.");
   const peers = text.matchAll(/^etcd_network_active_peers\{.*Remote="([^"]+)"\} (\d+)$/gm);
   return {
     version,

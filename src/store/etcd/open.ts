@@ -26,7 +26,8 @@ export async function openEtcdStore(options: EtcdOptions): Promise<EtcdStore> {
     if (!isUnavailable(error)) throw error;
     const names = resolved.endpoints.map(({ host, port }) => `${host}:${port}`).join(", ");
     const what = error.message.includes("no leader")
-      ? "The etcd cluster has no leader: a majority of its members must run and reach one another"
+      ? "The etcd cluster has no leader: a majority of its members must be running and able to " +
+        "reach each other"
       : `No etcd server answered within ${resolved.operationMs} ms`;
     throw new StoreUnavailableError(`${what}: ${names}. ${error.message}`, "no", error);
   }

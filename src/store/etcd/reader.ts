@@ -113,7 +113,7 @@ function pagesOf(waiting: readonly Waiting[], bytes: Uint8Array, namespace: stri
   const { header, responses } = decodeTxnResponse(bytes, namespace);
   return waiting.map(({ options }, index) => {
     const response = responses[index]?.responseRange;
-    if (response === undefined) throw new RangeError("A read got no answer.");
+    if (response === undefined) throw new RangeError("A read got no response.");
     return rangePage({ ...response, header }, options);
   });
 }

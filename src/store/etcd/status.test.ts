@@ -38,7 +38,7 @@ const CASES: readonly [code: number, text: string, VerdictKind, Verdict["applied
   [8, "etcdserver: mvcc: database space exceeded", "full", "unknown"],
   [8, "etcdserver: too many requests", "unavailable", "no"],
   [8, "grpc: received message larger than max (3 vs. 2)", "invalid", "no"],
-  [8, "The answer has 70000000 bytes; at most 67108864 are taken.", "answer-too-large", "unknown"],
+  [8, "The response has 70000000 bytes; the maximum is 67108864.", "answer-too-large", "unknown"],
   [8, "Bandwidth exhausted or memory limit exceeded", "unavailable", "unknown"],
   [3, "etcdserver: too many operations in txn request", "invalid", "no"],
   [3, "etcdserver: duplicate key given in txn request", "invalid", "no"],
@@ -97,7 +97,7 @@ describe("status", () => {
 
   test.each([
     ["0A000415:SSL routines:ssl3_read_bytes:sslv3 alert certificate expired", /client certificate/],
-    ["certificate has expired", /server's certificate has expired/],
+    ["certificate has expired", /server's certificate or its CA certificate has expired/],
     ["certificate is not yet valid", /clocks/],
   ])("a connection by TLS that fails with %j says what to renew", (text, advice) => {
     const error = storeError({ kind: "tls", applied: "no" }, { where: "etcd KV/Txn", text });

@@ -72,7 +72,7 @@ const RULES: readonly Rule[] = [
   [RPC_CODE.UNAVAILABLE, undefined, unknown("unavailable")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /database space exceeded/, unknown("full")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /too many requests/, no("unavailable")],
-  [RPC_CODE.RESOURCE_EXHAUSTED, /^The answer has/, unknown("answer-too-large")],
+  [RPC_CODE.RESOURCE_EXHAUSTED, /^The response has/, unknown("answer-too-large")],
   [RPC_CODE.RESOURCE_EXHAUSTED, /received message larger than max/, no("invalid")],
   // The server got at most the beginning of the request.
   [RPC_CODE.RESOURCE_EXHAUSTED, /HTTP status 413/, no("request-too-large")],
@@ -187,18 +187,18 @@ export function storeError(
     case "token":
     case "denied":
       return new StoreDeniedError(
-        "etcd refuses the user, or what the user may do: check the name and password in the " +
-          `store URL and the user's roles. ${said}`,
+        "etcd rejected the credentials or denied permission: check the user name and password in " +
+          `the store URL, and the user's roles. ${said}`,
         { cause },
       );
     case "user-missing":
       return new StoreDeniedError(
-        "etcd asks for a user: put USER:PASSWORD@ into the store URL, or a client certificate. " +
+        "etcd requires authentication: add USER:PASSWORD@ or a client certificate to the store URL. " +
           said,
         { cause },
       );
     case "tls":
-      return new StoreDeniedError(`No TLS connection to etcd. ${tlsAdvice(text)} ${said}`, {
+      return new StoreDeniedError(`The TLS connection to etcd failed. ${tlsAdvice(text)} ${said}`, {
         cause,
       });
     case "full":
@@ -214,42 +214,42 @@ export function storeError(
       return new HistoryLostError(`The requested revision was compacted. ${said}`, 0);
     case "invalid":
       return new InvalidCommitError(
-        "etcd refuses the request as invalid. If the server was started with smaller limits than " +
+        "etcd rejected the request as invalid. If the server was started with lower limits than " +
           `etcd's defaults (--max-txn-ops, --max-request-bytes), raise them. ${said}`,
         { cause },
       );
     case "request-too-large":
       return new InvalidCommitError(
-        `A proxy in front of etcd refuses a request of ${bytes} bytes. Allow 2 MiB: in ` +
-          `nginx that is client_max_body_size, which is 1 MiB unless it is set. ${said}`,
+        `A proxy in front of etcd rejected a request of ${bytes} bytes. Allow 2 MiB: in nginx, ` +
+          `set client_max_body_size (default 1 MiB). ${said}`,
         { cause },
       );
     case "refused":
-      return new StoreRefusedError(`This etcd cannot be used. ${said}`, { cause });
+      return new StoreRefusedError(`This etcd server cannot be used. ${said}`, { cause });
   }
 }
 
 function tlsAdvice(text: string): string {
   if (/alert certificate expired|alert number 45/i.test(text)) {
-    return "The client certificate has expired: renew the files of cert= and key= in the URL.";
+    return "The client certificate has expired: renew the cert= and key= files in the URL.";
   }
   if (/has expired/i.test(text)) {
-    return "The server's certificate has expired, or that of its authority: renew it there.";
+    return "The server's certificate or its CA certificate has expired: renew it on the server.";
   }
   if (/not yet valid/i.test(text)) {
     return "The server's certificate is not valid yet: compare the clocks of both machines.";
   }
   if (/certificate required|bad certificate/i.test(text)) {
-    return "The server asks for a client certificate that it trusts: give cert= and key=.";
+    return "The server requires a trusted client certificate: set cert= and key= in the URL.";
   }
   if (/unknown ca/i.test(text)) {
     return "The server does not trust the client certificate: check cert= and key= in the URL.";
   }
   if (/altnames/i.test(text)) {
-    return "The server's certificate is for another name: give serverName= in the URL.";
+    return "The server's certificate is for a different host name: set serverName= in the URL.";
   }
   if (/verify|self-signed|issuer/i.test(text)) {
-    return "The server's certificate is not trusted: give its authority as ca= in the URL.";
+    return "The server's certificate is not trusted: set ca= in the URL to its CA certificate.";
   }
-  return "Check that server and URL agree on TLS (etcds://) and on the certificates.";
+  return "Check that the server and the URL agree on TLS (etcds://) and on the certificates.";
 }

@@ -30,8 +30,8 @@ export async function findTlsMismatch(
   if (found === undefined) return undefined;
   const { host, port } = found;
   return tls === undefined
-    ? `etcd at ${host}:${port} speaks TLS only: use an etcds:// URL, with ca= for its authority.`
-    : `etcd at ${host}:${port} does not speak TLS: use an etcd:// URL, or turn TLS on there.`;
+    ? `etcd at ${host}:${port} requires TLS: use an etcds:// URL, with ca= for its CA certificate.`
+    : `etcd at ${host}:${port} does not use TLS: use an etcd:// URL, or enable TLS on the server.`;
 }
 
 function speaksTls({ host, port }: EtcdAddress, clock: Clock): Promise<boolean> {

@@ -148,7 +148,7 @@ export class WatchHub implements SubscriptionOwner {
     this.#pool.answered();
     watch.clusterId ??= clusterId;
     if (watch.clusterId !== clusterId) {
-      watch.fail(new HistoryLostError("The store is another cluster than before: restored?", 0));
+      watch.fail(new HistoryLostError("The store's cluster ID has changed: was it restored?", 0));
     } else if (revision < watch.feed.position) {
       void this.#checkRestored(watch, watch.feed.position);
     }

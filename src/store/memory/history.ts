@@ -107,7 +107,8 @@ export class MemoryHistory {
   #requireKnown(revision: Revision): void {
     if (revision >= this.#compacted) return;
     throw new HistoryLostError(
-      `Revision ${revision} is lost: everything below ${this.#compacted} was compacted.`,
+      `Revision ${revision} is no longer available: everything below ${this.#compacted} was ` +
+        "compacted.",
       this.#compacted,
     );
   }

@@ -165,12 +165,12 @@ export function requireCommand(given: unknown): readonly [string, ...string[]] {
   if (!Array.isArray(given) || given.length === 0 || given.length > ARGUMENTS_MAX) {
     throw new InvalidOptionsError(
       `command must be a program or a list [program, ...arguments] of up to ${ARGUMENTS_MAX} ` +
-        `texts; got ${shown(given)}.`,
+        `strings; got ${shown(given)}.`,
     );
   }
   const [program, ...args] = given.map((each) => requireArgument("command", each));
   if (program === undefined || program === "") {
-    throw new InvalidOptionsError("command must begin with the name or the path of a program.");
+    throw new InvalidOptionsError("command must start with the name or path of a program.");
   }
   return [program, ...args];
 }
@@ -179,25 +179,25 @@ export function requireCommand(given: unknown): readonly [string, ...string[]] {
 export function requireArgument(option: string, given: unknown): string {
   if (typeof given === "string" && !given.includes("\0")) return given;
   const got = typeof given === "string" ? "one with a NUL character" : shown(given);
-  throw new InvalidOptionsError(`${option} must be text without NUL characters; got ${got}.`);
+  throw new InvalidOptionsError(`${option} must be a string without NUL characters; got ${got}.`);
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the variable, without its value. */
 export function requireVariables(option: string, given: unknown): Record<string, string> {
   if (given === null || typeof given !== "object" || Array.isArray(given)) {
-    throw new InvalidOptionsError(`${option} must be an object of texts; got ${shown(given)}.`);
+    throw new InvalidOptionsError(`${option} must be an object of strings; got ${shown(given)}.`);
   }
   const entries = Object.entries(given);
   if (entries.length > VARIABLES_MAX) {
     throw new InvalidOptionsError(
-      `${option} may have up to ${VARIABLES_MAX} variables; got ${entries.length}.`,
+      `${option} can have at most ${VARIABLES_MAX} variables; got ${entries.length}.`,
     );
   }
   for (const [name, value] of entries) {
     requireVariableName(option, name);
     if (typeof value === "string" && !value.includes("\0")) continue;
     throw new InvalidOptionsError(
-      `${option}.${name} must be text without NUL characters; got a ${typeof value}.`,
+      `${option}.${name} must be a string without NUL characters; got a ${typeof value}.`,
     );
   }
   return { ...given };
@@ -208,14 +208,14 @@ export function requireStdin(stdin: Uint8Array | string): Uint8Array | string {
   const bytes = Buffer.byteLength(stdin);
   if (bytes <= BYTES_LIMIT) return stdin;
   throw new InvalidOptionsError(
-    `stdin may have up to ${BYTES_LIMIT} bytes; got ${bytes}. Pass the path of a file instead.`,
+    `stdin can be at most ${BYTES_LIMIT} bytes; got ${bytes}. Pass a file path instead.`,
   );
 }
 
 function requireVariableName(option: string, name: unknown): string {
   if (typeof name === "string" && /^[A-Za-z_][A-Za-z0-9_]{0,254}$/.test(name)) return name;
   throw new InvalidOptionsError(
-    `${option} must name variables out of letters, digits and _, not beginning with a digit; got ` +
+    `${option} must use variable names of letters, digits and _, not starting with a digit; got ` +
       `${shown(name)}.`,
   );
 }

@@ -25,8 +25,8 @@ export async function readResult(
 function jsonOf({ stdout, cutBytes }: CommandOutput): unknown {
   if (cutBytes.stdout > 0) {
     throw new CommandBadOutputError(
-      `The program wrote ${cutBytes.stdout} bytes more than are kept, so its JSON is incomplete. ` +
-        "Raise outputBytesMax, or have it write less.",
+      `The program's output exceeded the limit by ${cutBytes.stdout} bytes, so its JSON is ` +
+        "incomplete. Raise outputBytesMax, or reduce the output.",
     );
   }
   try {

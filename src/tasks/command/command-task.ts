@@ -198,7 +198,7 @@ function requireSuccess(
     ? `used its ${limits.cpuSeconds} s of CPU time (limits.cpuSeconds)`
     : signal === undefined
       ? `exited with code ${exitCode}`
-      : `was ended by ${signal}`;
+      : `was killed by ${signal}`;
   const said = stderr.trim().slice(-STDERR_SHOWN_MAX);
   throw new CommandFailedError(`${basename(program)} ${how}${said === "" ? "." : `: ${said}`}`, {
     ...{ exitCode, signal, stderr: said },

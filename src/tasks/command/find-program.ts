@@ -18,7 +18,7 @@ export async function findProgram(
   path: string = PATH_DEFAULT,
 ): Promise<string> {
   if ((await kindOf(cwd)) !== "directory") {
-    throw new CommandNotFoundError(`There is no working directory ${cwd}.`);
+    throw new CommandNotFoundError(`The working directory ${cwd} does not exist.`);
   }
   const named = program.includes("/");
   const folders = named ? [""] : path.split(delimiter).filter((folder) => folder !== "");
@@ -36,9 +36,10 @@ export async function findProgram(
   }
   const where = named ? resolve(cwd, program) : `${program} in ${path}`;
   const hint = /\s/.test(program)
-    ? " A text names a program alone; give its arguments as a list: [program, ...arguments]."
+    ? " A string command is only the program name; pass arguments as a list: [program, " +
+      "...arguments]."
     : "";
-  throw new CommandNotFoundError(`There is no program ${where}.${hint}`);
+  throw new CommandNotFoundError(`Program not found: ${where}.${hint}`);
 }
 
 async function kindOf(path: string): Promise<"directory" | "program" | "file" | undefined> {

@@ -161,7 +161,7 @@ export class ProcessGroup implements AsyncDisposable {
     const limit = said().trim();
     if (limit === "") return;
     throw new CommandNotExecutableError(
-      `limits.${limit} cannot be set on this system, or is above what the worker itself may use.`,
+      `limits.${limit} cannot be set on this system, or exceeds the worker's own limit.`,
     );
   }
 
@@ -272,7 +272,7 @@ async function startShell(
       throw new CommandNotExecutableError(`The arguments of ${program} are too long.`, cause);
     }
     if (code === "ENOENT" || code === "EACCES") {
-      const what = `${program} cannot be started: that needs ${SHELL}, and the right to enter cwd.`;
+      const what = `${program} cannot be started: it requires ${SHELL} and permission to enter cwd.`;
       throw new CommandNotExecutableError(what, cause);
     }
     throw new CommandFailedError(`${program} could not be started: ${code}.`, cause);

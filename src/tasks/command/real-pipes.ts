@@ -72,7 +72,7 @@ export function openPipes(shell: number, withInput: boolean): RealPipes | undefi
   const open = (end: number, flags: number) => {
     const fd = openSync(`/proc/${shell}/fd/${end}`, flags);
     opened.push(fd);
-    if (!fstatSync(fd).isFIFO()) throw new Error("The shell has made no pipes.");
+    if (!fstatSync(fd).isFIFO()) throw new Error("The shell did not create the pipes.");
     return fd;
   };
   try {

@@ -176,7 +176,7 @@ export function guardedLookup(guard: AddressGuard): LookupFunction {
 function refused(host: string, address: string): HttpRefusedAddressError {
   const what = host === address ? `${host} is` : `${host} resolves to ${address}, which is`;
   return new HttpRefusedAddressError(
-    `${what} not a public address, and the URL did not come from the task's definition. ` +
-      `If it is meant to be called, list it: allowPrivate: [${JSON.stringify(host)}].`,
+    `${what} not a public address, and the URL did not come from the task's definition. To allow ` +
+      `it, set allowPrivate: [${JSON.stringify(host)}].`,
   );
 }

@@ -29,8 +29,8 @@ export async function exchange(
     if (!REDIRECTS.has(answer.status) || location === undefined) return answer;
     if (redirects >= redirectsMax) {
       throw new HttpBadResponseError(
-        `${describeRequest(first)} leads to too many redirects; ${redirectsMax} are ` +
-          "followed (option redirects).",
+        `${describeRequest(first)} led to too many redirects; the limit is ${redirectsMax} ` +
+          "(option redirects).",
       );
     }
     asked = redirected(asked, answer.status, location);
@@ -72,7 +72,9 @@ function target(
     throw new HttpBadResponseError(`${what} something that is not an http or https URL.`);
   }
   if (asked.url.protocol === "https:" && url.protocol === "http:") {
-    throw new HttpRefusedAddressError(`${what} ${url.origin}, from https down to http: refused.`);
+    throw new HttpRefusedAddressError(
+      `${what} ${url.origin}, which was refused: it downgrades https to http.`,
+    );
   }
   url.username = "";
   url.password = "";

@@ -104,8 +104,8 @@ export class HttpClient {
     const tooLarge = () => {
       body.destroy();
       return new HttpBodyTooLargeError(
-        `${describeRequest(asked)} answered with more than ${bytesMax} bytes. Raise ` +
-          "responseBytesMax, or have it answer with a reference.",
+        `${describeRequest(asked)} returned more than ${bytesMax} bytes. Raise responseBytesMax, ` +
+          "or have the server return a reference to the data.",
       );
     };
     if (succeeded && asked.method !== "HEAD" && announced > bytesMax) throw tooLarge();
@@ -147,10 +147,12 @@ function asHttpError(error: unknown, what: string, responseTimeoutMs: number): u
   if (error instanceof EtaskError) return error;
   const { code = "", message = "" } = error as { code?: string; message?: string };
   if (error instanceof errors.HTTPParserError || error instanceof errors.HeadersOverflowError) {
-    const text = `${what} answered with something that is not HTTP: ${message}.`;
+    const text = `${what} returned an invalid HTTP response: ${message}.`;
     return new HttpBadResponseError(text, { cause: error });
   }
   const silent = code === "UND_ERR_HEADERS_TIMEOUT" || code === "UND_ERR_BODY_TIMEOUT";
-  const how = silent ? `it was silent for ${responseTimeoutMs} ms` : message || code;
-  return new HttpUnreachableError(`${what} did not answer completely: ${how}.`, { cause: error });
+  const how = silent ? `no data arrived for ${responseTimeoutMs} ms` : message || code;
+  return new HttpUnreachableError(`${what} did not return a complete response: ${how}.`, {
+    cause: error,
+  });
 }

@@ -5,7 +5,7 @@ test.each([
   ["no URL", { url: undefined }, /url must be a text/],
   ["a path for a URL", { url: "/orders" }, /http or https URL; got "\/orders"/],
   ["another protocol", { url: "ftp://host/" }, /got the protocol "ftp:"/],
-  ["a password in the URL", { url: "https://me:s3cret@host/" }, /no user and password/],
+  ["a password in the URL", { url: "https://me:s3cret@host/" }, /not contain a user or password/],
   ["an unknown method", { method: "TRACE" }, /method must be one of GET/],
   ["headers that are none", { headers: [] }, /headers must be an object/],
   ["a header's name", { headers: { "a b": "s3cret" } }, /headers\.a b/],

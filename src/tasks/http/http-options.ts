@@ -168,8 +168,8 @@ export function requireSecret(secret: unknown): string {
     return secret;
   }
   throw new InvalidOptionsError(
-    `sign.secret must be a text of 1 to ${SECRET_LENGTH_MAX} characters, or a function of that; ` +
-      `got a ${typeof secret}.`,
+    `sign.secret must be a string of 1 to ${SECRET_LENGTH_MAX} characters, or a function that ` +
+      `returns one; got a ${typeof secret}.`,
   );
 }
 
@@ -194,7 +194,7 @@ export function requireUrl(given: unknown): URL {
   }
   if (url.username !== "" || url.password !== "") {
     throw new InvalidOptionsError(
-      "url must hold no user and password; send them in headers, as authorization.",
+      "url must not contain a user or password. Send them in the authorization header.",
     );
   }
   return url;
@@ -203,12 +203,12 @@ export function requireUrl(given: unknown): URL {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the header, without its value. */
 export function requireHeaders(given: unknown): Record<string, string> {
   if (given === null || typeof given !== "object" || Array.isArray(given)) {
-    throw new InvalidOptionsError(`headers must be an object of texts; got ${shown(given)}.`);
+    throw new InvalidOptionsError(`headers must be an object of strings; got ${shown(given)}.`);
   }
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
   if (entries.length > HEADERS_MAX) {
     throw new InvalidOptionsError(
-      `headers may have up to ${HEADERS_MAX} members; got ${entries.length}.`,
+      `headers can have at most ${HEADERS_MAX} fields; got ${entries.length}.`,
     );
   }
   return Object.fromEntries(
@@ -218,7 +218,7 @@ export function requireHeaders(given: unknown): Record<string, string> {
 
 function requireHeader(name: string, value: unknown): string {
   if (RESERVED.has(name.toLowerCase())) {
-    throw new InvalidOptionsError(`headers must not set ${name}: it is set by etask itself.`);
+    throw new InvalidOptionsError(`headers must not set ${name}: etask sets it.`);
   }
   try {
     validateHeaderName(name);
@@ -228,7 +228,7 @@ function requireHeader(name: string, value: unknown): string {
     // Node's message may contain the value, which may be a secret.
   }
   throw new InvalidOptionsError(
-    `headers.${name.slice(0, 80)} must be a header's name and a text that a header can hold, of up ` +
+    `headers.${name.slice(0, 80)} must have a valid header name and a valid string value of up ` +
       `to ${HEADER_LENGTH_MAX} characters; got a ${typeof value}.`,
   );
 }

@@ -107,6 +107,6 @@ function report({ body }: HttpAnswer, context: Pick<TaskContext, "progress">): v
 }
 
 function stillPending(next: HttpRequest, { maxMs }: PollRules): HttpStatusError {
-  const message = `${describeRequest(next)} still answered 202 after ${maxMs} ms (option poll.max).`;
+  const message = `${describeRequest(next)} still returned 202 after ${maxMs} ms (option poll.max).`;
   return new HttpStatusError(message, { status: 202, body: "", retryAfterMs: undefined });
 }

@@ -24,7 +24,7 @@ export async function readAnswer(
   now: number,
 ): Promise<unknown> {
   if (answer.status < 200 || answer.status > 299) throw statusError(answer, now);
-  const what = `answer to ${describeRequest(answer.request)}`;
+  const what = `response to ${describeRequest(answer.request)}`;
   try {
     return await parseWith(output, what, valueIn(answer, decodeAnswer));
   } catch (error) {
@@ -78,7 +78,7 @@ function decoderOf(charset = "utf-8"): TextDecoder {
 }
 
 function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {
-  return new HttpBadResponseError(`The answer to ${describeRequest(answer.request)} ${what}.`, {
+  return new HttpBadResponseError(`The response to ${describeRequest(answer.request)} ${what}.`, {
     cause,
   });
 }
@@ -100,7 +100,7 @@ function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const body = new TextDecoder().decode(answer.body).trim().slice(0, EXCERPT_LENGTH_MAX);
   const says = body === "" ? "." : `: ${body}`;
   return new HttpStatusError(
-    `${describeRequest(answer.request)} answered ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd() +
+    `${describeRequest(answer.request)} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd() +
       says,
     {
       status,

@@ -38,8 +38,9 @@ export class AgentEnd {
     this.#withinMs = durationMs("endsAgent.within", within, 1_000, WITHIN_MS_MAX);
     if (request.keep !== true) {
       throw new InvalidOptionsError(
-        "call.endsAgent needs a task that names its agent, because that agent's next life says " +
-          "how it went; this task chose it by labels, or its worker is of an older version.",
+        "call.endsAgent requires a task that selects its agent by name, because the restarted " +
+          "agent reports the outcome. This task selected it by labels, or its worker runs an " +
+          "older version.",
       );
     }
     this.#world = world;
@@ -74,7 +75,8 @@ export class AgentEnd {
     if (stopping.aborted) return;
     signal.throwIfAborted();
     throw new AgentNotBackError(
-      `The method announced the end of the agent, which is still alive after ${this.#withinMs} ms.`,
+      `The method called call.endsAgent, but the agent is still running after ${this.#withinMs} ` +
+        "ms.",
     );
   }
 

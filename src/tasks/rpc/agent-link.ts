@@ -91,7 +91,7 @@ export async function link(
     const end = await endOf(call, options, agent);
     const facts = { hasBegun: call.hasBegun, endsAgent: call.endsAgent };
     if (call.waits && context.signal.aborted) {
-      const text = `This call waited for the end of an earlier one at ${agent.text}.`;
+      const text = `This call was waiting for an earlier call to end at ${agent.text}.`;
       return { ...facts, kind: "refused", error: new AgentBusyError(text) };
     }
     if (typeof end === "string") {
@@ -211,7 +211,7 @@ function endOfStatus(agent: KnownAgent, error: ServiceError) {
 /** The error that the agent itself expressed by its status. */
 function saidBy(agent: KnownAgent, error: ServiceError): Error | undefined {
   const [code] = error.metadata?.get(CODE_TRAILER) ?? [];
-  const text = `The ${agent.text} refuses the call: ${errorTextOf(error)}`;
+  const text = `The ${agent.text} rejected the call: ${errorTextOf(error)}`;
   switch (code) {
     case "AGENT_GONE":
       return new AgentGoneError(text, true);
@@ -228,7 +228,7 @@ function saidBy(agent: KnownAgent, error: ServiceError): Error | undefined {
     default:
       if (error.code !== status.UNIMPLEMENTED) return undefined;
       return new AgentProtocolError(
-        `Whatever answers at the address of ${agent.text} is not an etask agent.`,
+        `The server at the address of ${agent.text} is not an etask agent.`,
       );
   }
 }

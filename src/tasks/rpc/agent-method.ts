@@ -87,7 +87,7 @@ export function method<Schema extends StandardSchemaV1>(
   const { input: schema, run } = definition;
   requireSchema(schema);
   if (typeof run !== "function") {
-    throw new InvalidOptionsError(`method needs run, a function; got ${shown(run)}.`);
+    throw new InvalidOptionsError(`method requires a run function; got ${shown(run)}.`);
   }
   return async (input, call) =>
     run((await parseWith(schema, `input of ${call.method}`, input)) as never, call);

@@ -107,8 +107,8 @@ export function resolveAgentOptions(given: AgentOptions): ResolvedAgentOptions {
   const tls = given.tls && readServerTls(given.tls);
   if (!tls && !isLoopback(listen.host) && given.insecure !== true) {
     throw new InvalidOptionsError(
-      `An agent on ${listen.host} can be called from other hosts: give it tls, or say insecure: ` +
-        "true where nobody else reaches it.",
+      `An agent on ${listen.host} can be called from other hosts: set tls, or set insecure: true ` +
+        "if only trusted hosts can reach it.",
     );
   }
   return {
@@ -164,15 +164,15 @@ function advertiseOf(
   if (listen.host !== "0.0.0.0" && listen.host !== "::")
     return { host: listen.host, port: undefined };
   throw new InvalidOptionsError(
-    `advertise must say at which host workers reach an agent that listens on ${listen.host}; ` +
-      `this host calls itself ${hostname()}.`,
+    "advertise must give the host at which workers can reach an agent that listens on " +
+      `${listen.host}; this machine's host name is ${hostname()}.`,
   );
 }
 
 function readServerTls(given: AgentTlsOptions): TlsFiles {
   requireKnownKeys("tls", given, ["ca", "cert", "key"]);
   if (given.cert === undefined || given.key === undefined) {
-    throw new InvalidOptionsError("tls of an agent needs cert and key.");
+    throw new InvalidOptionsError("An agent's tls option requires cert and key.");
   }
   return readTls(given);
 }
@@ -189,7 +189,9 @@ function requireMethods(methods: unknown): ReadonlyMap<string, AgentMethod> {
   requireKnownKeys("methods", methods as object, Object.keys((methods as object) ?? {}));
   const entries = Object.entries(methods as object);
   if (entries.length < 1 || entries.length > METHODS_MAX) {
-    throw new InvalidOptionsError(`methods must have 1 to ${METHODS_MAX}; got ${entries.length}.`);
+    throw new InvalidOptionsError(
+      `methods must have 1 to ${METHODS_MAX} entries; got ${entries.length}.`,
+    );
   }
   for (const [name, serve] of entries) {
     requireTaskName(name, "a method's name");

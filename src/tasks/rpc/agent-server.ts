@@ -62,7 +62,7 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
   const at = addressText(options.listen);
   server.bindAsync(at, credentials, (error, port) => {
     if (error === null) return bound.resolve(port);
-    const text = `address must be one to listen on; ${at} is not: ${error.message}`;
+    const text = `address must be one the agent can listen on; listening on ${at} failed: ${error.message}`;
     bound.reject(new InvalidOptionsError(text, { cause: error }));
   });
   const port = await bound.promise;

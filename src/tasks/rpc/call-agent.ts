@@ -62,7 +62,7 @@ async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<
 function requireSameTls(agent: KnownAgent, tls: TlsFiles | undefined): void {
   if (agent.record.tls === (tls !== undefined)) return;
   const text = agent.record.tls
-    ? "is called by TLS only: give the task tls"
-    : "is called without TLS, but the task has tls: give it to the agent, too";
+    ? "requires TLS: set tls on the task"
+    : "does not use TLS, but the task does: set tls on the agent too";
   throw new RpcDeniedError(`The ${agent.text} ${text}.`);
 }

@@ -109,7 +109,7 @@ export class CallDesk {
 
   get #whyShut(): string | undefined {
     if (this.isDrained) return "The node is drained.";
-    return this.#ending.size > 0 ? "The agent has announced its end." : undefined;
+    return this.#ending.size > 0 ? "The agent has announced that it will exit." : undefined;
   }
 
   /** Whether a call of the task has a place. */
@@ -214,11 +214,11 @@ export class CallDesk {
 
   #refusalOf({ protocol, incarnation, method, fence }: CallRequest): Refusal | undefined {
     if (protocol !== PROTOCOL) {
-      const text = `The agent speaks version ${PROTOCOL} of the protocol, the caller ${protocol}.`;
+      const text = `The agent uses protocol version ${PROTOCOL}, but the caller uses version ${protocol}.`;
       return { status: status.FAILED_PRECONDITION, code: "AGENT_PROTOCOL", text };
     }
     if (incarnation !== "" && incarnation !== this.incarnation) {
-      const text = "The call is meant for the agent's former life.";
+      const text = "The call was meant for a previous instance of the agent.";
       return { status: status.FAILED_PRECONDITION, code: "AGENT_RESTARTED", text };
     }
     if (!this.#with.methods.has(method)) {
@@ -237,12 +237,12 @@ export class CallDesk {
     const waiting = this.#waiting.get(task);
     const newest = waiting ?? running;
     if (fence < Math.max(this.#fences.highest(task), newest?.request.fence ?? 0)) return STALE;
-    if (newest?.request.fence === fence) return busy("The agent serves this attempt already.");
-    const full = `The agent serves ${this.#with.callsMax} calls, which is its limit.`;
+    if (newest?.request.fence === fence) return busy("The agent is already serving this attempt.");
+    const full = `The agent is at its limit of ${this.#with.callsMax} concurrent calls.`;
     const lack =
       this.#whyShut ??
       (this.free === 0 && !this.#before(request) ? full : undefined) ??
-      (idle && !this.room.idle ? "The agent has no room for idle tasks." : undefined);
+      (idle && !this.room.idle ? "The agent has no capacity for idle tasks." : undefined);
     if (lack) return this.#refused(request, lack);
     this.#fences.note(task, fence);
     this.#ended.remove(task);
@@ -290,7 +290,7 @@ export class CallDesk {
     if (this.#waiting.get(task) === call) {
       this.#waiting.delete(task);
       if (outcome === "late") {
-        call.drop(this.#refused(call.request, "An earlier call has not ended at the agent."));
+        call.drop(this.#refused(call.request, "An earlier call is still running on the agent."));
       }
       // Only reports that the call was not started.
       else if (call.signal.aborted) await call.run(this.#methodOf(call));
@@ -324,14 +324,15 @@ export class CallDesk {
   /** Why the method of a call that has a place must not begin. */
   async #whyNot(call: ServedCall): Promise<string | undefined> {
     const { line, book, wasAway } = this.#with;
-    if (!(await line.admits(call.request, this))) return "An earlier task waits.";
+    if (!(await line.admits(call.request, this))) return "An earlier task is waiting.";
     if (call.hasExpired) return "The task has expired.";
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
       return undefined;
     }
     const isAccepted = !this.#whyShut && (await book.accept(call.request, this.incarnation));
-    if (!isAccepted) return this.#whyShut ?? "The store did not let the agent accept the call.";
+    if (!isAccepted)
+      return this.#whyShut ?? "The agent could not record the call as accepted in the store.";
     await call.accept();
     return undefined;
   }

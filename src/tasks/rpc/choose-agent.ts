@@ -27,7 +27,7 @@ function able(agents: readonly KnownAgent[], method: string): readonly KnownAgen
   const [first] = agents;
   if (speaking.length === 0) {
     throw new AgentProtocolError(
-      `The ${first?.text} speaks version ${first?.record.protocol} of the protocol, this worker ` +
+      `The ${first?.text} uses protocol version ${first?.record.protocol}, but this worker uses ` +
         `version ${PROTOCOL}.`,
     );
   }

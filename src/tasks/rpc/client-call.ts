@@ -51,7 +51,9 @@ export class ClientCall {
     stream.on("error", (error: ServiceError) => this.#end({ kind: "status", error }));
     stream.on("end", () => this.#lost("The stream ended without a result."));
     const ms = isRecorded ? RECORDED_MS_MAX : ACCEPT_MS_MAX;
-    this.#cancelLate = clock.after(ms, () => this.break(`The call was not accepted in ${ms} ms.`));
+    this.#cancelLate = clock.after(ms, () =>
+      this.break(`The call was not accepted within ${ms} ms.`),
+    );
   }
 
   /** Resolves when the call has ended; never rejects. */

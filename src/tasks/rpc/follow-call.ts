@@ -212,7 +212,9 @@ class RecordedCall {
     if (end.code !== "AGENT_NOT_BACK") {
       throw lossOf({ text }, end.code === "AGENT_RESTARTED" ? "restarted" : "gone");
     }
-    throw new AgentNotBackError(`The task ended agent ${this.#agent}, which was not back in time.`);
+    throw new AgentNotBackError(
+      `The task shut down agent ${this.#agent}, which did not come back in time.`,
+    );
   }
 
   /** Reads a record that is known to have existed. Only the end of the attempt deletes it. */

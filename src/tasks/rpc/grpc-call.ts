@@ -79,9 +79,12 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
     return method.requestSerialize(withKnownFields(method, request, rules) as GrpcMessage);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidInputError(`The request for ${name} does not fit its service: ${why}.`, {
-      cause: error,
-    });
+    throw new InvalidInputError(
+      `The request for ${name} does not match the service definition: ${why}.`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
@@ -162,8 +165,8 @@ async function callStream(
 
 function tooMany(name: string): PayloadTooLargeError {
   return new PayloadTooLargeError(
-    `${name} answered with more than ${MESSAGES_MAX} messages or ${MESSAGE_BYTES_MAX} bytes, which ` +
-      "is all that can be collected. Take them one by one with onMessage.",
+    `${name} returned more than the limit of ${MESSAGES_MAX} messages or ${MESSAGE_BYTES_MAX} ` +
+      "bytes. Use onMessage to process them one at a time.",
   );
 }
 

@@ -67,11 +67,11 @@ export function unavailable(where: string, error: ServiceError, hints: FailureHi
   const said = errorTextOf(error);
   if (isPermissionDenied(error)) {
     return new RpcDeniedError(
-      `No connection by TLS to ${where}: check that both sides use it, and their certificates. ` +
+      `TLS connection to ${where} failed: check that both sides use TLS, and their certificates. ` +
         said,
       { cause: error },
     );
   }
-  const text = `No connection to ${where}, or it broke. ${said}`;
+  const text = `The connection to ${where} failed or was lost. ${said}`;
   return new RpcUnavailableError(text, { cause: error }, hints);
 }

@@ -121,7 +121,7 @@ function packedType(any: protobuf.Type, url: unknown): protobuf.Type {
   const name = String(url).replace(/^.*\//, "");
   const type = any.lookup(name, [protobuf.Type]);
   if (type instanceof protobuf.Type) return type;
-  throw new Error(`@type names ${name.slice(0, 200)}, which is not described there`);
+  throw new Error(`@type refers to ${name.slice(0, 200)}, which is not in the proto definition`);
 }
 
 /**

@@ -64,14 +64,15 @@ export function loadMethod(given: GrpcServiceOptions): GrpcMethod {
   if (!method) throw missing("method", given.method, Object.keys(service));
   if (!method.requestStream) return method as unknown as GrpcMethod;
   throw new InvalidOptionsError(
-    `method ${given.method} takes a stream of requests; a task can call methods that take one.`,
+    `method ${given.method} takes a stream of requests; a task can only call methods that take a ` +
+      "single request.",
   );
 }
 
 function load(given: GrpcServiceOptions): PackageDefinition {
   const { proto, descriptor, includeDirs = [] } = given;
   if ((proto === undefined) === (descriptor === undefined)) {
-    throw new InvalidOptionsError("grpcTask needs proto or descriptor, one of the two.");
+    throw new InvalidOptionsError("grpcTask requires exactly one of proto and descriptor.");
   }
   const option = proto === undefined ? "descriptor" : "proto";
   try {
@@ -92,7 +93,7 @@ function load(given: GrpcServiceOptions): PackageDefinition {
 function pathOf(option: string, path: unknown): string {
   if (path instanceof URL && path.protocol === "file:") return fileURLToPath(path);
   if (typeof path === "string" && path !== "") return resolve(path);
-  throw new InvalidOptionsError(`${option} must name a file; got ${shown(path)}.`);
+  throw new InvalidOptionsError(`${option} must be a file path; got ${shown(path)}.`);
 }
 
 /** Messages and enums have a format; services consist of methods. */
@@ -102,6 +103,6 @@ function isService(definition: object): definition is ServiceDefinition {
 
 function missing(option: string, given: string, names: readonly string[]): InvalidOptionsError {
   return new InvalidOptionsError(
-    `${option} ${shown(given)} is not described there; there is ${firstFew(names)}.`,
+    `${option} ${shown(given)} is not in the proto definition; available: ${firstFew(names)}.`,
   );
 }

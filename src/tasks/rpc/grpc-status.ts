@@ -61,7 +61,7 @@ export function statusError(where: string, error: ServiceError, verdicts: GrpcVe
     return unavailable(where, error, hints);
   }
   const facts = { status: name, final, retryAfterMs: Math.max(0, pushbackMs ?? 0) };
-  return new RpcFailedError(`${where} answered ${name}: ${errorTextOf(error)}`, facts, {
+  return new RpcFailedError(`${where} returned ${name}: ${errorTextOf(error)}`, facts, {
     cause: error,
   });
 }

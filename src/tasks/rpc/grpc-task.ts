@@ -137,5 +137,7 @@ function requireFunctions(given: object, { method, name }: GrpcTarget): void {
     throw new InvalidOptionsError(`${option} must be a function; got ${shown(value)}.`);
   }
   if (method.responseStream || !Object.hasOwn(given, "onMessage")) return;
-  throw new InvalidOptionsError(`onMessage is for streams; ${name} answers with one message.`);
+  throw new InvalidOptionsError(
+    `onMessage only applies to streaming methods; ${name} returns a single message.`,
+  );
 }

@@ -106,7 +106,7 @@ export class KnownAgent {
     );
     if (answer) return answer.error && unavailable(this.text, answer.error);
     if (this.trust === "untried" && !signal.aborted) this.trust = "suspect";
-    return new RpcUnavailableError(`The ${this.text} does not answer.`);
+    return new RpcUnavailableError(`The ${this.text} is not responding.`);
   }
 
   /** Asks the agent whether it is there, unless that is under way. */

@@ -140,9 +140,10 @@ async function untilFree(
 function nameTaken(entry: Entry): AgentNameTakenError {
   const other = agentIn(entry);
   const who = other
-    ? `process ${other.pid} on ${other.host}, called at ${other.address}`
-    : "somebody whose record cannot be read";
+    ? `process ${other.pid} on ${other.host}, at ${other.address}`
+    : "an agent whose record cannot be read";
   return new AgentNameTakenError(
-    `The name in ${entry.key} is taken by ${who}. Stop that agent, or give this one its own name.`,
+    `The name in ${entry.key} is already used by ${who}. Stop that agent, or give this one a ` +
+      "different name.",
   );
 }

@@ -51,7 +51,7 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   const isBusy = cause?.code === "AGENT_BUSY";
   if (!isBusy && !LOSSES.has(cause?.code)) throw cause;
   if (!isBusy && !call.isRecorded && (await hasEnded(call))) return untilBack(call);
-  if (!isRefused) context.calls?.requireRepeatable(`its call was cut off (${cause.message})`);
+  if (!isRefused) context.calls?.requireRepeatable(`its call was interrupted (${cause.message})`);
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
   const isOther = (other: KnownAgent) => other !== called?.agent && other.isReady(context.idle);

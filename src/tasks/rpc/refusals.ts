@@ -5,7 +5,7 @@ import type { Refusal } from "./outbox.ts";
 export const GONE: Refusal = {
   status: status.UNAVAILABLE,
   code: "AGENT_GONE",
-  text: "The agent stopped before the call had ended.",
+  text: "The agent stopped before the call finished.",
 };
 
 /** For an attempt after a newer one has called. */

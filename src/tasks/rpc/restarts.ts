@@ -105,7 +105,7 @@ export async function hasEnded({ choice, context, directory }: CallOptions): Pro
   if (directory.world.clock.now() <= restart.by) return true;
   const by = new Date(restart.by).toISOString();
   throw new AgentNotBackError(
-    `The task ended agent ${choice}, which should have been back by ${by}.`,
+    `The task shut down agent ${choice}, which should have been back by ${by}.`,
   );
 }
 

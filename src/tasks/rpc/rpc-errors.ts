@@ -115,11 +115,11 @@ export type CallAbortReason =
 
 const TEXTS: Readonly<Record<CallAbortReason, string>> = {
   ...ABORT_TEXTS,
-  preempted: "There is no room for idle tasks any more; the task goes back to its queue.",
-  disconnected: "The calling worker is gone, or has cancelled the call.",
+  preempted: "The host no longer has capacity for idle tasks; the task goes back to its queue.",
+  disconnected: "The calling worker disconnected or cancelled the call.",
   superseded: "A newer attempt of the task has started.",
   stopping: "The agent is stopping.",
-  "agent-lease-lost": "The agent lost its lease; others consider it dead.",
+  "agent-lease-lost": "The agent lost its lease and is considered dead.",
 };
 
 /** The reason with this name; if it is unknown, that the caller is gone. */

@@ -164,7 +164,8 @@ export class ServedCall {
     this.#waits = false;
     try {
       this.signal.throwIfAborted();
-      if (this.hasExpired) throw new FinalError("The task expired while its call was recorded.");
+      if (this.hasExpired)
+        throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
       const result = payloadOf(returned, RESULT_RULES);
@@ -278,18 +279,19 @@ export class ServedCall {
 const STOPS: Partial<Record<CallAbortReason, Refusal>> = {
   stopping: GONE,
   "agent-lease-lost": GONE,
-  preempted: busy("It has no room for idle tasks."),
+  preempted: busy("The agent has no capacity for idle tasks."),
 };
 
 /** The same for reasons that only the next attempt learns of, by the record. */
 const RECORDED_STOPS: Partial<Record<CallAbortReason, Refusal>> = {
-  shutdown: busy("It was stopped with its worker."),
-  "lease-lost": busy("It was stopped with its worker."),
+  shutdown: busy("The call was stopped along with its worker."),
+  "lease-lost": busy("The call was stopped along with its worker."),
   superseded: STALE,
 };
 
 function withoutWorker(cause: unknown): Error {
-  const text = "The method was told to stop, because no worker had its call for callerGrace.";
+  const text =
+    "The method was aborted because no worker reattached to its call within callerGrace.";
   return new RpcUnavailableError(text, { cause });
 }
 

@@ -18,20 +18,22 @@ export async function findTask({ name, modules }: TaskPlace): Promise<Registered
   for (const module of modules) {
     try {
       if (!existsSync(fileURLToPath(module))) {
-        reasons.push(`there is no module ${shownModule(module)}`);
+        reasons.push(`module ${shownModule(module)} was not found`);
         continue;
       }
       const exports = await importModule(module);
       const task = exportedTask(exports, name);
       if (task) return task;
-      reasons.push(`module ${shownModule(module)} does not export it, but ${tasksIn(exports)}`);
+      reasons.push(
+        `module ${shownModule(module)} does not export it (it exports ${tasksIn(exports)})`,
+      );
     } catch (error) {
       cause ??= error;
       const why = error instanceof Error ? error.message : String(error);
-      reasons.push(`module ${shownModule(module)} threw while it was loaded: ${why}`);
+      reasons.push(`module ${shownModule(module)} threw while loading: ${why}`);
     }
   }
-  if (reasons.length === 0) reasons.push("it is not known where it was defined");
+  if (reasons.length === 0) reasons.push("the module that defines it is unknown");
   throw notLoadable(name, reasons.join("; "), cause);
 }
 
@@ -47,6 +49,6 @@ export function notLoadable(name: string, reason: string, cause?: unknown): Task
 
 function tasksIn(exports: Readonly<Record<string, unknown>>): string {
   const tasks = Object.values(exports).flat().filter(isTask);
-  if (tasks.length === 0) return "no task at all";
+  if (tasks.length === 0) return "no tasks";
   return `the tasks ${firstFew(tasks.map(({ name }) => name))}`;
 }

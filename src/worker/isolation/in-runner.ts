@@ -17,7 +17,7 @@ export function markRunner(): void {
 export function refuseInRunner(): void {
   if (!(MARK in globalThis)) return;
   throw new NotInRunnerError(
-    "A worker cannot be started in an isolated runner. A runner loads the module that defines the " +
-      "task: keep what starts workers in another module.",
+    "A worker cannot be started in an isolated runner. The runner loads the module that defines " +
+      "the task, so move the code that starts workers to another module.",
   );
 }

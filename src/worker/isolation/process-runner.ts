@@ -82,12 +82,12 @@ function killGroup({ pid }: ChildProcess): void {
 function endOf(code: number | null, signal: string | null, heard: string): RunnerEnd {
   const last = lastWord(heard);
   if (last?.word === "over") {
-    return { how: `had ${shownBytes(last.bytes)} of memory`, outOfMemory: true };
+    return { how: `used ${shownBytes(last.bytes)} of memory`, outOfMemory: true };
   }
   if (signal === null) return { how: `exited with code ${code}`, outOfMemory: false };
   if (last?.word === "nearly" && ABORTS.includes(signal)) {
-    const how = `had ${shownBytes(last.bytes)} of memory or more, and its heap was full`;
+    const how = `used at least ${shownBytes(last.bytes)} of memory, and its heap was full`;
     return { how, outOfMemory: true };
   }
-  return { how: `was ended by ${signal}`, outOfMemory: false };
+  return { how: `was killed by ${signal}`, outOfMemory: false };
 }

@@ -24,8 +24,8 @@ type Progress = Extract<Report, { kind: "progress" }>;
 function noSteps(task: string, startedAt: number): TaskSteps {
   const refuse = (method: string) => (): never => {
     throw new NotInRunnerError(
-      `ctx.${method} is not there in an isolated runner. Let ${task} run with isolate: "inline", and ` +
-        "what has to be isolated as a task of its own, by ctx.run.",
+      `ctx.${method} is not available in an isolated runner. Run ${task} with isolate: "inline", ` +
+        "and move the work that needs isolation to a separate task called with ctx.run.",
     );
   };
   return {
@@ -67,8 +67,8 @@ export class RunnerContext {
       },
       get store(): never {
         throw new NotInRunnerError(
-          `ctx.store is not there in an isolated runner. Open a store in the handler of ${name}, or ` +
-            'let the task run with isolate: "inline".',
+          "ctx.store is not available in an isolated runner. Open a store in the handler of " +
+            `${name}, or run the task with isolate: "inline".`,
         );
       },
       ...noSteps(name, this.#clock.now()),

@@ -28,7 +28,7 @@ export interface GuardData {
 }
 
 const port = parentPort;
-if (!port) throw new Error("runner-guard.ts is the entry of a worker thread.");
+if (!port) throw new Error("runner-guard.ts must be run as a worker thread.");
 const { memoryBytes, shared } = workerData as GuardData;
 const board = new GuardBoard(shared);
 

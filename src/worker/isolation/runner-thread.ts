@@ -4,7 +4,7 @@ import { MessageChannel, parentPort } from "node:worker_threads";
 import type { ThreadGreeting, ToRunner } from "./protocol.ts";
 import { serveRunner } from "./serve-runner.ts";
 
-if (!parentPort) throw new Error("runner-thread.ts is the entry of a worker thread.");
+if (!parentPort) throw new Error("runner-thread.ts must be run as a worker thread.");
 // `parentPort` is open to handlers and their libraries, so the runner has a port of its own.
 const { port1: port, port2: etaskPort } = new MessageChannel();
 parentPort.postMessage({ etaskPort } satisfies ThreadGreeting, [etaskPort]);

@@ -172,17 +172,17 @@ export class Runner {
     if (this.#crash) {
       const { message } = this.#crash;
       const cause = rebuildError(this.#crash);
-      return new RunnerDiedError(`${name} threw where nothing could catch it: ${message}`, {
+      return new RunnerDiedError(`${name} threw an uncaught error: ${message}`, {
         cause,
       });
     }
     if (this.#killed === "late") return new RunnerDiedError(`${name} was not ready in time.`);
-    if (this.#killed) return new RunnerDiedError(`${name} was ended by its worker.`);
+    if (this.#killed) return new RunnerDiedError(`${name} was killed by its worker.`);
     const cause = end.cause === undefined ? {} : { cause: end.cause };
     if (!end.outOfMemory) return new RunnerDiedError(`${name} ${end.how}.`, cause);
     return new MemoryLimitError(
-      `${name} ${end.how}; it may have ${shownBytes(memoryBytes)}. Use less at a time, or give ` +
-        'the task more with isolate: { kind, memory: "1GiB" }.',
+      `${name} ${end.how}; its limit is ${shownBytes(memoryBytes)}. Use less memory, or raise ` +
+        'the limit with isolate: { kind, memory: "1GiB" }.',
       cause,
     );
   }

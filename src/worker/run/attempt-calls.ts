@@ -36,7 +36,7 @@ export class RecordChanged extends Error {
   readonly found: readonly Acceptance[];
 
   constructor(found: readonly Acceptance[]) {
-    super("A node has the task.");
+    super("The task is held by a node.");
     this.found = found;
   }
 }

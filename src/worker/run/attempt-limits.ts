@@ -34,7 +34,7 @@ export function armLimits(
   if (hardMs !== undefined) {
     run.limit(hardMs, () => {
       run.abort("timeout");
-      run.end(timeoutVerdict(judged(), `The attempt had not ended after ${hardMs} ms.`));
+      run.end(timeoutVerdict(judged(), `The attempt did not finish within ${hardMs} ms.`));
     });
   }
   if (spec?.deadlineAt !== undefined) armDeadline(run, world, judged, spec.deadlineAt);

@@ -292,7 +292,8 @@ export class Executor {
     try {
       const spec = run.spec?.id === run.attempt.id ? run.spec : await readSpec(run, this.#with);
       const { task } = run;
-      if (!task) throw new RecordMalformedError(`The task ${spec.name} is not known here.`);
+      if (!task)
+        throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);
       const { world, isolation, resultBytesMax: max } = this.#with;
       // A runner checks the input itself.
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;

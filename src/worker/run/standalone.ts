@@ -59,7 +59,7 @@ export async function runStandalone<Out>(
       cancel();
     } else if (!Number.isFinite(ms)) alone.stuck();
     else if (state.jumps++ < JUMPS_MAX) state.skippedMs += ms;
-    else throw new WaitTimeoutError(`The handler has not ended after ${JUMPS_MAX} timers.`);
+    else throw new WaitTimeoutError(`The handler did not finish after ${JUMPS_MAX} timers fired.`);
     return false;
   };
   const store = alone.openStore(clock);
@@ -89,7 +89,7 @@ function hostOf(
   };
   const nothing = () => {};
   const unused = () => {
-    throw new Error("A handler without a worker neither starts tasks nor sleeps.");
+    throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
   return {
     ...own,

@@ -62,7 +62,7 @@ export function verdictOf(judged: Judged, thrown: unknown, timedOut: boolean): O
   const error = failureOf(thrown);
   if (timedOut) {
     const why = error.code === "AGENT_BUSY" ? `: ${error.message}` : ".";
-    return timeoutVerdict(judged, `The attempt took too long${why}`, thrown);
+    return timeoutVerdict(judged, `The attempt timed out${why}`, thrown);
   }
   return isFinalFailure(thrown) ? failed(error, "invalid") : judge(judged, thrown, error, false);
 }
@@ -107,7 +107,7 @@ export function retryAtVerdict(judged: Judged, { when, reason }: RetryAt): Outco
   const record = recordOf(judged, policyOf(judged.task));
   const error: TaskFailure = {
     name: "RetryAt",
-    message: reason ?? "The handler asked for another attempt.",
+    message: reason ?? "The handler requested a retry.",
   };
   const delayMs = "at" in when ? Math.max(0, when.at - judged.now) : when.delayMs;
   const outcome = again(judged, error, false, (failures) =>

@@ -90,7 +90,9 @@ test("may start: nothing beside a task that was lost with two workers, until it 
   const { here, room } = workerWith();
   here.probation.begin([{ id: "killer", name: "t", lost: 2 }]);
   const obstacle = obstacleTo(taskOf(), here, room());
-  expect(obstacle?.text("q")).toMatch(/^starts nothing beside task killer, which was lost with 2/);
+  expect(obstacle?.text("q")).toMatch(
+    /^starts no other task alongside task killer, which was lost with 2/,
+  );
   here.probation.ended("killer");
   expect(obstacleTo(taskOf(), here, room())).toBeUndefined();
 });

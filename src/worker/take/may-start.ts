@@ -58,25 +58,25 @@ const SHUT = -1;
 
 const OVER = obstacle("over", () => "leaves it to the Beat");
 const ELSEWHERE = obstacle("elsewhere", () => "leaves it to other workers");
-const KIND_UNKNOWN = obstacle("kind-unknown", () => "does not know its kind");
-const PAUSED = obstacle("paused", (queue) => `starts nothing of queue ${queue}, which is paused`);
+const KIND_UNKNOWN = obstacle("kind-unknown", () => "does not know its task type");
+const PAUSED = obstacle(
+  "paused",
+  (queue) => `starts no tasks from queue ${queue}, which is paused`,
+);
 const PLACES_TAKEN = obstacle("places-taken", () => "has no free slot");
 const QUEUE_LIMIT = obstacle(
   "queue-limit",
-  (queue) => `runs as many tasks of queue ${queue} as it may`,
+  (queue) => `is at its concurrency limit for queue ${queue}`,
 );
-const NO_IDLE_HOST = obstacle("no-idle-host", () => "has no room for idle tasks");
-const SPARE_PLACE = obstacle(
-  "spare-place",
-  () => "keeps its last free slot for tasks that are not idle",
-);
+const NO_IDLE_HOST = obstacle("no-idle-host", () => "has no capacity for idle tasks");
+const SPARE_PLACE = obstacle("spare-place", () => "reserves its last free slot for non-idle tasks");
 
-const TAKING = obstacle("taking", (queue) => `takes what is first in queue ${queue}`);
+const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
 /** Tasks that wait for a permit are never the head of a window, so no rule below sees them. */
 export const NO_PERMIT: StartObstacle = obstacle(
   "limit",
-  (queue) => `starts no more tasks of queue ${queue} than their limits allow`,
+  (queue) => `cannot start more tasks from queue ${queue} because of their limits`,
 );
 
 /** Tasks that this worker never runs. */
@@ -211,7 +211,7 @@ function placeFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undef
 
 function besideSuspect({ id, lost = 0 }: NonNullable<Probation["suspect"]>): StartObstacle {
   const what = `task ${id}, which was lost with ${counted(lost, "worker")}`;
-  return obstacle("beside-suspect", () => `starts nothing beside ${what}`);
+  return obstacle("beside-suspect", () => `starts no other task alongside ${what}`);
 }
 
 function obstacle(code: StartObstacle["code"], text: StartObstacle["text"]): StartObstacle {

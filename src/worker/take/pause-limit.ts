@@ -23,7 +23,7 @@ export async function pauseLimit(
   const limit = limits.findLast(({ kind }) => kind === "starts") ?? limits.at(-1);
   if (!pausesLimit || !limit || retryAfterMs < PAUSE_MS_MIN) return false;
   const { name, key } = limit;
-  const reason = `The service that task ${id} called asked for it`;
+  const reason = `Requested by the service that task ${id} called`;
   const options = { for: Math.ceil(retryAfterMs), reason, ...(key !== undefined && { key }) };
   const paused = new Limits(store, world).pause(name, options);
   return paused.then(

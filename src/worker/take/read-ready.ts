@@ -13,7 +13,7 @@ import { readOr } from "../../task/task-reader.ts";
 export function readReady(entry: Entry): ReadyEntry | undefined {
   const position = parseReadyKey(entry.key);
   if (!position) {
-    const reason = "The key is not one of a ready task.";
+    const reason = "The key is not a valid key for a waiting task.";
     publish("etask:record:malformed", { key: entry.key, reason });
     return undefined;
   }
@@ -22,7 +22,7 @@ export function readReady(entry: Entry): ReadyEntry | undefined {
   const isLost = record?.limits && !isLineKey(key) && openLimits(record, record).length > 0;
   if (isLost) {
     // A worker that took it from here would ignore its limits.
-    const reason = "The task has limits and does not stand in their line.";
+    const reason = "The task has limits but is not queued under them.";
     publish("etask:record:malformed", { key, reason });
     return undefined;
   }

@@ -112,7 +112,7 @@ export class Slots {
    */
   occupy(queues: readonly string[]): () => void {
     if (queues.length > this.takeable) {
-      throw new RangeError(`${queues.length} slots asked for, ${this.takeable} are free.`);
+      throw new RangeError(`${queues.length} slots were requested, but ${this.takeable} are free.`);
     }
     for (const queue of queues) this.#occupy(queue);
     return this.#ahead.begin();

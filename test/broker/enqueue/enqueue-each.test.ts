@@ -100,7 +100,7 @@ test("delayMany: goes on after the store has failed, and makes none twice", asyn
   // The source has nothing more to give for now; the failure is told all the same.
   const cut = await cutOf(task.delayMany(source()));
   expect(cut.cause).toBe(error);
-  expect(cut.message).toMatch(/^It was cut off when \d+ tasks were accepted\. gone/);
+  expect(cut.message).toMatch(/^Enqueueing was interrupted after \d+ tasks were accepted\. gone/);
   expect(cut.count.accepted).toBeLessThan(300);
   store.trouble = undefined;
   later.resolve();
@@ -109,7 +109,7 @@ test("delayMany: goes on after the store has failed, and makes none twice", asyn
 });
 
 test.each([
-  ["an input that is refused", "x", /input\[2000\] of count does not fit its schema/],
+  ["an input that is refused", "x", /input\[2000\] of count does not match its schema/],
   ["an input that is no JSON", Number.NaN, /input\[2000\]/],
   ["an error of the source", new Error("the query was lost"), /the query was lost/],
 ])("delayMany: %s ends it, and what came before is there", async (_, bad, message) => {

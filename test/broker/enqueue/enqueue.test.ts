@@ -243,5 +243,5 @@ test("app: once it is closed it takes nothing more", async () => {
   await app.close();
   await expect(task.delay(1)).rejects.toThrow(refused("TASK_UNBOUND"));
   expect(() => app.createWorker()).toThrow(refused("INVALID_OPTIONS", "closed"));
-  await expect(app.broker.dequeue("a")).rejects.toThrow(/There is no task a/);
+  await expect(app.broker.dequeue("a")).rejects.toThrow(/Task a was not found/);
 });

@@ -112,7 +112,7 @@ test("unique: a definition's key follows from the input, and an enqueue's goes b
   expect(await app.enqueue("scan", { disk: "sdb" })).toMatchObject({ id: first.id });
   expect(await scan.delay({ disk: "sdc" })).toMatchObject({ created: true });
   expect(await scan.delay({ disk: "sdb" }, { unique: "other" })).toMatchObject({ created: true });
-  await expect(scan.delay({ disk: "" })).rejects.toThrow(/^unique must have/);
+  await expect(scan.delay({ disk: "" })).rejects.toThrow(/^unique must be a string/);
 });
 
 /** Each way in which a unique task ends or goes, and what it takes to get there. */

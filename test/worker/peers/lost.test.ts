@@ -37,6 +37,6 @@ test("worker: a name has letters, digits and _ . -", async () => {
   await using world = createWorld();
   const app = await world.app([defineHeldTask("held").task]);
   expect(() => app.createWorker({ name: "media 1" })).toThrow(
-    /^name must have 1 to 64 characters .* got "media 1"/,
+    /^name must be 1 to 64 characters .* got "media 1"/,
   );
 });

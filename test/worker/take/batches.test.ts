@@ -281,7 +281,10 @@ test.each([
   await app.createWorker().start();
   const handle = await task.delay(1);
   await world.drive(handle.settle());
-  const error = { code: "STEP_MISUSED", message: expect.stringMatching("no steps") as string };
+  const error = {
+    code: "STEP_MISUSED",
+    message: expect.stringMatching("cannot use steps") as string,
+  };
   expect(await handle.state()).toMatchObject({ state: "failed", attempt: 1, error });
 });
 

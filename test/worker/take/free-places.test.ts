@@ -32,7 +32,7 @@ test("free slots: a worker says that it starts nothing beside a suspect, and so 
   await world.until(() => calls.length === 3);
   await task.delay("next", { id: "next" });
   await world.until(async () => (await obstacles())[0] !== undefined);
-  const says = "starts nothing beside task killer, which was lost with 2 workers";
+  const says = "starts no other task alongside task killer, which was lost with 2 workers";
   expect(await obstacles()).toMatchObject([{ code: "beside-suspect", text: says }]);
   const { reasons } = await world.drive(producer.tasks.why("next"));
   expect(reasons).toEqual([

@@ -127,7 +127,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   }
 
   silent(): void {
-    this.#end("the server does not answer a ping");
+    this.#end("the server did not answer a ping");
   }
 
   /** Starts a request. Without a `body`, the stream stays open for data that are sent later. */
@@ -141,7 +141,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   /** Accepts no more requests, and closes after the last one under way. */
   leave(): void {
-    if (this.usable) this.#leave("the connection was given up", this.#waiting);
+    if (this.usable) this.#leave("the connection was abandoned", this.#waiting);
   }
 
   pump(stream: Stream): void {
@@ -241,7 +241,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
         else this.movedAt = this.#clock.monotonic();
         return;
       case FRAME.push:
-        throw new RangeError("The server sent a promise of a push, which is turned off.");
+        throw new RangeError("The server sent a PUSH_PROMISE frame, but push is disabled.");
       case FRAME.ping:
         if ((frame.flags & FLAG.ack) === 0) this.#takePing(Buffer.from(frame.payload));
         return;

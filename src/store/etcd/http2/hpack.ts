@@ -118,7 +118,7 @@ class BlockReader {
     const shortened = ((this.#block[this.#at] ?? 0) & TEXT.huffman) !== 0;
     const length = this.#number(TEXT.bits);
     const bytes = this.#block.subarray(this.#at, this.#at + length);
-    if (bytes.length < length) throw new RangeError("A header field ends too early.");
+    if (bytes.length < length) throw new RangeError("A header field is truncated.");
     this.#at += length;
     return shortened ? decodeHuffman(bytes) : Buffer.from(bytes).toString("latin1");
   }
@@ -137,7 +137,7 @@ class BlockReader {
 
   #byte(): number {
     const byte = this.#block[this.#at];
-    if (byte === undefined) throw new RangeError("A header field ends too early.");
+    if (byte === undefined) throw new RangeError("A header field is truncated.");
     this.#at += 1;
     return byte;
   }

@@ -41,7 +41,7 @@ export function readSafeInteger(reader: Reader): number {
     }
   }
   const wide = Number(BigInt.asIntN(64, readVarint(reader)));
-  if (!Number.isSafeInteger(wide)) throw new RangeError(`The integer ${wide} is not safe.`);
+  if (!Number.isSafeInteger(wide)) throw new RangeError(`${wide} is not a safe integer.`);
   return wide;
 }
 
@@ -75,7 +75,8 @@ function readVarint(reader: Reader): bigint {
   for (let shift = 0n; shift < 70n; shift += 28n) {
     let piece = 0;
     for (let bits = 0; bits < 28; bits += 7) {
-      if (reader.pos >= reader.len) throw new RangeError("The message ends within an integer.");
+      if (reader.pos >= reader.len)
+        throw new RangeError("The message ends in the middle of an integer.");
       const byte = reader.buf[reader.pos] as number;
       reader.pos += 1;
       piece |= (byte & 127) << bits;
@@ -88,7 +89,7 @@ function readVarint(reader: Reader): bigint {
 
 /** Writes a safe integer as `int64`. @throws RangeError when it is not safe. */
 export function writeSafeInteger(writer: Writer, value: number): void {
-  if (!Number.isSafeInteger(value)) throw new RangeError(`The integer ${value} is not safe.`);
+  if (!Number.isSafeInteger(value)) throw new RangeError(`${value} is not a safe integer.`);
   writer.int64(value);
 }
 
@@ -116,7 +117,7 @@ export function enumName<Name extends string>(
   value: number,
 ): Name {
   for (const name in names) if (names[name] === value) return name;
-  throw new RangeError(`${value} is the number of none of ${Object.keys(names).join(", ")}.`);
+  throw new RangeError(`${value} is not the number of any of ${Object.keys(names).join(", ")}.`);
 }
 
 /**

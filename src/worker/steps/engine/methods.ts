@@ -76,8 +76,8 @@ class Requester {
     const source = work instanceof TaskWork ? { steps: [work] } : this.#joins.get(input);
     if (source) return source;
     throw new InvalidOptionsError(
-      "The input of ctx.run is a promise, and neither one of ctx.run nor of a ctx.all of these. " +
-        "Write await before it.",
+      "The input of ctx.run is a promise that does not come from ctx.run or from a ctx.all of " +
+        "such calls. Await it first.",
     );
   }
 }
@@ -90,9 +90,9 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
     now: () => flow.history.time,
     step: (name, work, options: StepOptions = {}) => {
       if (typeof name !== "string") {
-        throw misused(`ctx.step a name first, as in ctx.step("charge", () => …)`, name);
+        throw misused('ctx.step takes a name first, as in ctx.step("charge", () => …)', name);
       }
-      if (typeof work !== "function") throw misused(`the step ${name} a function`, work);
+      if (typeof work !== "function") throw misused(`Step ${name}: fn must be a function`, work);
       requireKnownKeys("ctx.step", options, ["retry", "timeout"]);
       const create = (step: Step) => new FunctionWork(step, work, options);
       return steps.request(name, { kind: "function" }, create);
@@ -106,7 +106,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
     },
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
-      if (!isSource(inputs)) throw misused("ctx.map a list or an iterable after the task", inputs);
+      if (!isSource(inputs)) throw misused("ctx.map takes a list or an iterable of inputs", inputs);
       requireKnownKeys("ctx.map", options, MAP_OPTIONS);
       // The map waits for steps among its inputs, even if a replay does not read them again.
       for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
@@ -122,19 +122,23 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       return promise as Promise<never>;
     },
     race: (parts: unknown, extra?: unknown) => {
-      if (extra !== undefined) throw misused("ctx.race one argument; a timeout is a branch", extra);
+      if (extra !== undefined)
+        throw misused("ctx.race takes one argument; make the timeout a branch", extra);
       return steps.races.race(parts) as Promise<never>;
     },
     sleep: (name, time) => {
       if (time === undefined) {
-        throw misused('ctx.sleep a name and a time, as in ctx.sleep("cool down", "1h")', name);
+        throw misused('ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")', name);
       }
       const create = (step: Step) => new WaitWork(step, undefined, () => dueOf(time, now()));
       return steps.request(name, { kind: "time" }, create);
     },
     waitFor: (signal: Signal, options: SignalOptions = {}) => {
       if (typeof options !== "object") {
-        throw misused('ctx.waitFor its options as an object, as in { timeout: "1h" }', options);
+        throw misused(
+          'ctx.waitFor takes its options as an object, as in { timeout: "1h" }',
+          options,
+        );
       }
       requireKnownKeys("ctx.waitFor", options, ["timeout", "as"]);
       const of = signalName(signal);
@@ -163,14 +167,15 @@ function natureOf(kind: "task" | "tasks", { name }: RegisteredTask): StepNature 
 /** Waits for all parts. The steps among them count as needed together once code waits for this. */
 function all(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promise<unknown> {
   if (typeof parts !== "object" || parts === null || parts instanceof Promise) {
-    throw misused("ctx.all a list or an object, as in ctx.all([one, two])", parts);
+    throw misused("ctx.all takes a list or an object, as in ctx.all([one, two])", parts);
   }
   const given = Object.values(parts);
   const names = Object.keys(parts);
   const uncalled = names.find((_, index) => typeof given[index] === "function");
   if (uncalled !== undefined) {
     throw new InvalidOptionsError(
-      `The part ${uncalled} of ctx.all is a function, which ctx.all does not call. Call it.`,
+      `Part ${uncalled} of ctx.all is a function, which ctx.all does not call. Call it and pass ` +
+        "the promise.",
     );
   }
   const values = Promise.all(given.map((part) => (stepOf(part) ? unobserved(part) : part)));
@@ -184,7 +189,7 @@ function all(parts: unknown, stepOf: (part: unknown) => Step | undefined): Promi
 
 function requireTask(method: string, given: unknown): RegisteredTask {
   if (isTask(given)) return given;
-  throw misused(`${method} a task first, and its input after it`, given);
+  throw misused(`${method} takes a task first, then its input`, given);
 }
 
 /** A canvas stores options of the call with its input, for its parts. */
@@ -198,17 +203,17 @@ function signalName(signal: Signal): string {
   const { name } = Object(signal);
   if (typeof name === "string") return requireSignalName(name);
   const wanted = typeof signal === "string" ? signal : "approved";
-  throw misused(`ctx.waitFor a signal, as in defineSignal(${shown(wanted)})`, signal);
+  throw misused(`ctx.waitFor takes a signal, as in defineSignal(${shown(wanted)})`, signal);
 }
 
 function misused(wanted: string, got: unknown): InvalidOptionsError {
-  return new InvalidOptionsError(`Give ${wanted}; got ${shown(got)}.`);
+  return new InvalidOptionsError(`${wanted}; got ${shown(got)}.`);
 }
 
 function dueOf(time: Duration | Instant, now: number): number {
   const isInstant = time instanceof Date || (typeof time === "string" && /^\d{4}-/.test(time));
   if (typeof time === "number" && time > TEN_YEARS_MS) {
-    throw misused("a point in time as a Date, because a number is a duration", time);
+    throw misused("A number is read as a duration, so pass a point in time as a Date", time);
   }
   if (!isInstant) return now + durationMs("time", time as Duration, 0, TEN_YEARS_MS);
   const until = instantMs("time", time);

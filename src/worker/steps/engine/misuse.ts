@@ -14,7 +14,7 @@ const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
   function: () => "a function",
   task: (of) => (of === undefined ? "a task" : `a run of ${of}`),
   tasks: (of) => (of === undefined ? "several tasks" : `several runs of ${of}`),
-  time: () => "a pause",
+  time: () => "a sleep",
   signal: (of) => (of === undefined ? "a signal" : `the signal ${of}`),
 };
 
@@ -34,8 +34,8 @@ export function changed(
   const isOther = of !== undefined && is.of !== undefined && of !== is.of;
   if (kind === is.kind && !isOther) return undefined;
   return new StepMisusedError(
-    `The step ${name} was ${KINDS[kind](of)} and is ${KINDS[is.kind](is.of)} now: rename it, ` +
-      "then retry the task.",
+    `The step ${name} was recorded as ${KINDS[kind](of)} but is now ${KINDS[is.kind](is.of)}. ` +
+      "Rename the step, then retry the task.",
   );
 }
 
@@ -68,40 +68,40 @@ function sameName(name: string): StepMisusedError {
 /** The error for a step within the function of another one. */
 function withinAnother(outer: string, name: string): StepMisusedError {
   return new StepMisusedError(
-    `The function of the step ${outer} asks for the step ${name}. A step has no steps: ask for ` +
-      "both in the handler.",
+    `The step ${name} was called inside the step ${outer}. Steps cannot be nested: call both ` +
+      "from the handler.",
   );
 }
 
 /** The error for a step that the handler does not wait for. */
 export function notAwaited(name: string): StepMisusedError {
   return new StepMisusedError(
-    `The handler ended without waiting for its step ${name}. Write await before it; for work ` +
-      "that is to go on by itself, call delay() of its task in a function of ctx.step.",
+    `The handler returned without awaiting the step ${name}. Await it. To start work that ` +
+      "continues independently, call its task's delay() inside ctx.step.",
   );
 }
 
 /** The error for a step or race in a branch that has lost. */
 export function scopeClosed(what: string, branch: string): ScopeClosedError {
   return new ScopeClosedError(
-    `${what} belongs to the branch ${branch}, which has lost its race. To run a step whoever ` +
-      "wins, request it before or after ctx.race.",
+    `${what} belongs to the branch ${branch}, which lost its race. To run a step regardless of ` +
+      "the winner, call it before or after ctx.race.",
   );
 }
 
 /** The error for one step too many; `passed` of the recorded ones are no longer asked for. */
 function tooMany(name: string, passed: number): StepMisusedError {
-  const left = passed === 0 ? "" : `, and does not ask for ${passed} of those that it has any more`;
+  const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
   return new StepMisusedError(
-    `A task has at most ${STEPS_MAX} steps. The handler asks for one more, ${name}${left}.`,
+    `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}.`,
   );
 }
 
 /** The error for a handler whose steps have other names in each call. */
 export function otherEachTime(before: readonly string[], now: readonly string[]): StepMisusedError {
   return new StepMisusedError(
-    "The handler has other steps whenever it is called, and does them again and again: " +
-      `${firstFew(before, 3)} in the last call, ${firstFew(now, 3)} in this one. A step is known ` +
-      "by its name, so do not make that of the time or by chance.",
+    "The handler uses different step names on every replay, so its steps keep running again: " +
+      `${firstFew(before, 3)} last time, ${firstFew(now, 3)} this time. Step names must be ` +
+      "deterministic. Don't build them from timestamps or random values.",
   );
 }

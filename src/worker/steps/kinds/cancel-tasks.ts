@@ -16,7 +16,7 @@ const TOGETHER_MAX = 50;
 export async function cancelTasks(engine: Engine, keys: readonly string[]): Promise<void> {
   const { host, journal } = engine;
   const { store, world, attempt } = host;
-  const reason = `Task ${attempt.id} does not wait for it any longer`;
+  const reason = `Task ${attempt.id} is no longer waiting for it`;
   const cancel = (id: string) => journal.patiently(() => cancelTask(store, world, id, { reason }));
   await inLanes(keys, async (key) => {
     if (!journal.mayRun(key)) return;

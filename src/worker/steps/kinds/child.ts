@@ -26,8 +26,8 @@ export function childId(parent: string, name: string): string {
   const id = `${parent}/${name}`;
   if (isId(id)) return id;
   throw new InvalidOptionsError(
-    `The step ${name} is a task, so its id would be ${id}; an id has at most ${ID_LENGTH_MAX} ` +
-      'characters. Give the step a shorter name with the option "as".',
+    `The step ${name} runs as a task whose id would be ${id}, but an id can have at most ` +
+      `${ID_LENGTH_MAX} characters. Give the step a shorter name with the option "as".`,
   );
 }
 
@@ -48,13 +48,14 @@ export function childDraft(
   const follows = limitsFollowInput(task.limit);
   if (isChunk && follows) {
     throw new InvalidOptionsError(
-      `The limit of task ${task.name} follows from its input, so several cannot be one: leave ` +
-        "chunk out.",
+      `Task ${task.name} has a limit that depends on its input, so it cannot be chunked. Remove ` +
+        "the chunk option.",
     );
   }
   if (isChunk && (options.atMostOnce ?? task.atMostOnce)) {
     throw new InvalidOptionsError(
-      `Task ${task.name} has atMostOnce, so each input needs a task of its own: leave chunk out.`,
+      `Task ${task.name} has atMostOnce, so each input needs its own task. Remove the chunk ` +
+        "option.",
     );
   }
   const none = {
@@ -123,7 +124,7 @@ export function noRoom({ world }: StepsHost): StepState {
 
 /** Not an error object: it is rarely needed, and creating one costs as much as starting a task. */
 export function idTaken(id: string): TaskFailure {
-  const message = `Another task has the id ${id}. Give the step another name by the option "as".`;
+  const message = `The id ${id} is already used by another task. Rename the step with the option "as".`;
   return { name: "StepMisusedError", code: "STEP_MISUSED", message };
 }
 

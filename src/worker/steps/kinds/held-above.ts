@@ -58,8 +58,8 @@ export class PermitsAbove {
       const why = await look;
       if (why === undefined) continue;
       throw new StepMisusedError(
-        `The step ${name} needs the limit ${why}, so they would wait for ever. Give steps another ` +
-          "limit than the tasks above them, or running instead of unfinished, or raise the number.",
+        `Deadlock: the step ${name} needs the limit ${why}. Give steps a different limit from ` +
+          "their parent tasks, use running instead of unfinished, or raise the limit.",
       );
     }
   }
@@ -76,13 +76,13 @@ export class PermitsAbove {
     const book = new PermitBook();
     book.set(limit.name, await store.get(limitKey(limit.name)));
     const { count } = book.numberOf(limit);
-    const whose = limit.key === undefined ? "" : ` of ${keyText(limit.key)}`;
-    const lets = `${limit.name}, which lets ${count}${whose} be under way at once`;
+    const whose = limit.key === undefined ? "" : ` for the key ${keyText(limit.key)}`;
+    const lets = `${limit.name}, which allows ${count} unfinished at a time${whose}`;
     if (holders.length >= count) {
       const ids = new Set(holders.map((key) => held[key]));
-      return `${lets}. It belongs to ${[...ids].join(", ")}, which counts until it has ended`;
+      return `${lets}. It is held by ${[...ids].join(", ")} until that workflow ends`;
     }
     const isShut = await new CircleSearch(store, world.clock.now()).shuts(limit, parent.id);
-    return isShut ? `${lets}. All that are wait for each other` : undefined;
+    return isShut ? `${lets}. The tasks holding it are waiting for each other` : undefined;
   }
 }

@@ -223,7 +223,7 @@ function requireBranches(parts: unknown): [string, () => unknown][] {
   const branches = parts instanceof Promise ? [] : Object.entries(Object(parts));
   if (typeof parts !== "object" || branches.length === 0) {
     const got = parts?.constructor === Object ? "an empty object" : shown(parts);
-    throw new InvalidOptionsError(`Give ctx.race named functions, ${FORM}; got ${got}.`);
+    throw new InvalidOptionsError(`ctx.race takes named functions, ${FORM}; got ${got}.`);
   }
   for (const [name, run] of branches) {
     if (typeof run === "function") continue;
@@ -237,12 +237,12 @@ function requireBranches(parts: unknown): [string, () => unknown][] {
 
 function requireList(parts: readonly unknown[]): void {
   if (parts.length === 0) {
-    throw new InvalidOptionsError("The list of ctx.race is empty, so the race could never end.");
+    throw new InvalidOptionsError("ctx.race was given an empty list, so the race could never end.");
   }
   // A function would win at once without being called.
   const index = parts.findIndex((part) => typeof part === "function");
   if (index < 0) return;
   throw new InvalidOptionsError(
-    `Part ${index} in the list of ctx.race is a function. Give the branches names, ${FORM}.`,
+    `Part ${index} of the list passed to ctx.race is a function. Give the branches names, ${FORM}.`,
   );
 }

@@ -34,7 +34,10 @@ export function failureIn(item: ChunkItem): TaskFailure | undefined {
 export const STORED_SEPARATELY = [
   {
     stored: 1,
-    error: { name: "Error", message: "Only a newer etask can read the results of this chunk." },
+    error: {
+      name: "Error",
+      message: "The results of this chunk require a newer version of etask.",
+    },
   },
 ] as const;
 

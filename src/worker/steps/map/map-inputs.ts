@@ -131,7 +131,8 @@ export class MapInputs {
     }
     if (found.length > 0) return found;
     throw new RecordMalformedError(
-      `The inputs of the step ${this.#step.name} are missing or damaged from number ${place} on.`,
+      `The inputs of the step ${this.#step.name} are missing or damaged, starting at input ` +
+        `${place}.`,
     );
   }
 
@@ -168,15 +169,15 @@ function endOf({ first, inputs }: Page): number {
 /** The error for a step with more than {@link MANY_MAX} tasks. */
 export function tooManyTasks(name: string): StepMisusedError {
   return new StepMisusedError(
-    `The step ${name} has more than ${MANY_MAX} tasks, so none was begun. Give several inputs to ` +
-      "one, by the option chunk.",
+    `The step ${name} has more than ${MANY_MAX} tasks. None were started. Use the chunk option ` +
+      "to batch the inputs.",
   );
 }
 
 function tooLarge(name: string, count: number): StepMisusedError {
   return new StepMisusedError(
-    `The inputs of the step ${name} have more than ${INPUTS_BYTES_MAX} bytes together as JSON, ` +
-      `which were reached after ${count} tasks, so none was begun. Pass references to what is ` +
-      "large, or make several steps of it.",
+    `The inputs of the step ${name} exceeded ${INPUTS_BYTES_MAX} bytes of JSON after ${count} ` +
+      "tasks. None were started. Pass references to large data, or split the inputs across " +
+      "several steps.",
   );
 }

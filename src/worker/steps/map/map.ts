@@ -337,7 +337,9 @@ export class MapWork implements StepWork {
 function requireOptions(task: RegisteredTask, { open, failures, chunk }: MapOptions): void {
   requireInteger("chunk", chunk ?? 1, 1, MANY_MAX);
   if (chunk !== undefined && (task.isolate ?? "inline") !== "inline") {
-    throw new InvalidOptionsError(`${task.name} runs isolated, so leave out chunk for it.`);
+    throw new InvalidOptionsError(
+      `${task.name} runs isolated, so it cannot be chunked. Remove the chunk option.`,
+    );
   }
   requireOneOf("failures", failures, ["stop", "collect"]);
   requireInteger("open", open, 1, MANY_MAX);
