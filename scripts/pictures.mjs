@@ -40,7 +40,7 @@ async function openShop(store) {
 /** Writes the statistics of the last hour, as its workers would have done. */
 async function writeHour({ store }) {
   const [{ minuteStatKey }, { Statistics }, { encodeRecord }] = await Promise.all(
-    ["stat-keys", "statistics", "records"].map(
+    ["keys/stat-keys", "records/statistics", "records/records"].map(
       (name) => import(`../.cache/modules/task/${name}.js`),
     ),
   );

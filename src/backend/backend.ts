@@ -203,7 +203,7 @@ export class Backend {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
         "backend.handle expects the receipt that broker.enqueue returned; got " +
-          `${shown(receipt)}. To get a handle by id, call app.handle(id).`,
+          `${shown(receipt)}. To get a handle by id, call app.tasks.handle(id).`,
       );
     }
     const parts = {

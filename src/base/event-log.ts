@@ -91,7 +91,7 @@ const SAID: {
   "etask:task:several-apps": [
     "warn",
     "the task is registered in open apps with different stores, and delay() uses the app " +
-      "opened last; call app.enqueue(name, input) to choose the app",
+      "opened last; call app.tasks.enqueue(name, input) to choose the app",
   ],
   // Where modules are loaded again after each change, this is what people want.
   "etask:task:defined-again": [
@@ -290,7 +290,7 @@ function placesIn({ stack = "", cause, errors = [] }: Failure): readonly string[
   const places = stack.split("\n").filter((line) => /^\s+at /.test(line));
   const own = places.filter((line) => !NOT_THE_USERS.test(line));
   const caused = cause === undefined ? [] : [`caused by ${headOf(cause)}`, ...placesIn(cause)];
-  const parts = errors.flatMap((each) => [`one of them: ${headOf(each)}`, ...placesIn(each)]);
+  const parts = errors.flatMap((each) => [`inner error: ${headOf(each)}`, ...placesIn(each)]);
   return [...own.slice(0, PLACES_MAX).map((line) => line.trim()), ...parts, ...caused];
 }
 

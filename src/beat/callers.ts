@@ -23,15 +23,10 @@ import { listAll } from "../coordination/follower.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
-import {
-  calleeOf,
-  callKey,
-  callRange,
-  LABEL_CALLS_RANGE,
-  parseCallKey,
-} from "../task/call-keys.ts";
+import { calleeOf, callRange, LABEL_CALLS_RANGE, parseCallKey } from "../task/call-keys.ts";
 import { decodeCall } from "../task/decode.ts";
 import { decodeAgent, decodeUnreachable } from "../task/decode-members.ts";
+import { formOf } from "../task/form.ts";
 import { AGENTS_RANGE, agentOfKey } from "../task/keyspace.ts";
 import type { AgentRecord } from "../task/member-records.ts";
 import { nodeOfKey, UNREACHABLE_RANGE } from "../task/node-keys.ts";
@@ -217,6 +212,6 @@ async function partOf(store: Store, entry: Entry, now: number): Promise<Part | u
   }
   const isIts =
     calleeOf(state.calls) === callee &&
-    callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
+    formOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
   return isIts ? promotePart(entry, task, now) : dropDuePart(entry, read);
 }

@@ -21,9 +21,9 @@ export function calleeOf(choice: AgentChoice): string {
   return `${LABELS_MARK}${digest.slice(0, DIGEST_LENGTH)}`;
 }
 
-/** `call/{callee}/{order}/{id}` */
-export function callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
-  return `call/${calleeOf(choice)}/${callOrder(at)}/${id}`;
+/** `call/{callee}/{order}{mark}/{id}`; see `Form.callKey`. */
+export function callKey(choice: AgentChoice, at: ReadyPosition, id: string, mark: string): string {
+  return `call/${calleeOf(choice)}/${callOrder(at)}${mark}/${id}`;
 }
 
 /** The place of a task in the line of its agent, as text that sorts. */
@@ -98,4 +98,4 @@ export interface WaitingCall {
   readonly id: string;
 }
 
-const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})\/(.+)$/;
+const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})[^/]?\/(.+)$/;

@@ -3,6 +3,7 @@
  * task's features, so that only versions of etask that know them all handle the task (`apart.ts`).
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "./apart.ts";
+import { type AgentChoice, callKey } from "./call-keys.ts";
 import { deadlineKey, dueKey, expireKey } from "./keyspace.ts";
 import { type ReadyPosition, readyKeyIn, shardOf } from "./ready-keys.ts";
 import { type Counts, type RecordEncoder, recordEncoder } from "./records.ts";
@@ -26,6 +27,14 @@ export class Form {
   /** The key under which it waits for a time. */
   dueKey(dueAt: number, id: string): string {
     return dueKey(dueAt, this.#marked(id));
+  }
+
+  /**
+   * The key under which it waits for an agent. A Beat deletes the entry of a task that it cannot
+   * read, but leaves one with a mark. Those that know these entries can all read version 2.
+   */
+  callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
+    return callKey(choice, at, id, this.#level.version > 2 ? this.#level.mark : "");
   }
 
   /** The key by which the Beat checks it when the time has passed. */

@@ -15,7 +15,7 @@
  * entries and state together. Throttle and debounce keys do not follow from the state, and
  * `deadline/` only says when to check a task, so neither is here.
  */
-import { callKey, callOrder, expectedKey } from "./call-keys.ts";
+import { callOrder, expectedKey } from "./call-keys.ts";
 import { claimKey } from "./claim-keys.ts";
 import { briefFailure, type TaskFailure } from "./failure.ts";
 import { type Form, formOf } from "./form.ts";
@@ -115,7 +115,7 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
   if (calls === undefined) return [];
   const labels = typeof calls === "string" ? undefined : calls;
   const value = () => encodeRecord({ ...labels } satisfies CallRecord);
-  return [{ key: callKey(calls, positionOf(task, state), task.id), value }];
+  return [{ key: formOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
 }
 
 /**

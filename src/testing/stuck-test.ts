@@ -23,8 +23,8 @@ export async function whyAwaited(apps: readonly App[]): Promise<string> {
     const tree = await app.tasks.tree(id);
     const { task } = tree ? deepestOpen(tree) : {};
     if (!task) continue;
-    const [{ code, text }] = (await app.tasks.why(task.id)).reasons;
-    const remedy = / the signal /.test(text)
+    const [{ code, text, remedy: command }] = (await app.tasks.why(task.id)).reasons;
+    const remedy = command?.startsWith("etask tasks signal ")
       ? "Send it with task.signal(…), or give ctx.waitFor a timeout."
       : (REMEDIES[code] ?? "");
     texts.push(`Task ${task.name} (${task.id}) has not ended: ${text}. ${remedy}`.trim());

@@ -83,7 +83,7 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
     'broker.enqueue("x", {})',
     (app) => app.broker.enqueue?.("x", {}),
     'request must be an object { name, input, options }; got "x". The broker expects a ' +
-      "request built by task.delay. To enqueue a task by name, call app.enqueue(",
+      "request built by task.delay. To enqueue a task by name, call app.tasks.enqueue(",
   ],
   [
     "broker.enqueue({ name })",

@@ -202,3 +202,16 @@ test("rule 6: with atMostOnce a call survives its worker, and fails if its agent
   await cut?.retry();
   expect((await cluster.begun(3)).call.task).toBe(cut?.id);
 });
+
+test("rule 6: a task with atMostOnce waits for its node where older Beats leave it alone", async () => {
+  const work = define({ atMostOnce: true });
+  await using cluster = await openCluster([work]);
+  await cluster.startWorker();
+  const { id } = await work.delay({ node: "n" });
+  await cluster.reason(id, "agent-away");
+  const keys = await cluster.keys("call/");
+  const readByOlder = /^call\/([^/]+)\/(x?\d[0-9A-Z]{26})\/(.+)$/;
+  expect(keys.map((key) => readByOlder.test(key))).toEqual([false]);
+  await cluster.startAgent("n");
+  expect((await cluster.begun(1)).call.task).toBe(id);
+});

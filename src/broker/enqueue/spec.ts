@@ -52,7 +52,7 @@ function requireRequest(given: unknown, at = ""): void {
   if (typeof name === "string" && typeof options?.settings?.queue === "string") return;
   throw new InvalidOptionsError(
     `${wrongIn(given, `request${at}`)}. The broker expects a request built by task.delay. ` +
-      "To enqueue a task by name, call app.enqueue(name, input, options).",
+      "To enqueue a task by name, call app.tasks.enqueue(name, input, options).",
   );
 }
 
