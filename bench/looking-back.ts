@@ -3,8 +3,8 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { createApp, defineTask } from "etask";
 import { createDashboard } from "etask/dashboard";
 import { put } from "../src/store/part.ts";
-import { heartbeatKey } from "../src/task/keyspace.ts";
-import { encodeRecord } from "../src/task/records.ts";
+import { heartbeatKey } from "../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../src/task/records/records.ts";
 
 const SPAN_MS = 300_000;
 const HEARTBEATS = 30;

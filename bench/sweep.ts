@@ -12,8 +12,8 @@ import { runSweeper } from "../src/beat/sweeper.ts";
 import type { Part } from "../src/store/part.ts";
 import { put } from "../src/store/part.ts";
 import type { Store } from "../src/store/store.ts";
-import { expireKey, taskKey } from "../src/task/keyspace.ts";
-import { encodeRecord } from "../src/task/records.ts";
+import { expireKey, taskKey } from "../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../src/task/records/records.ts";
 import { startEtcd } from "../test/support/etcd-server.ts";
 import { readOptions } from "../test/support/program-options.ts";
 

@@ -7,9 +7,9 @@ import { createMemoryStorage } from "../src/store/memory/index.ts";
 import { type Part, put } from "../src/store/part.ts";
 import { prefixRange } from "../src/store/range.ts";
 import type { Entry } from "../src/store/store.ts";
-import { WITH_STEPS } from "../src/task/form.ts";
-import { expireKey } from "../src/task/keyspace.ts";
-import { encodeRecord } from "../src/task/records.ts";
+import { expireKey } from "../src/task/keys/keyspace.ts";
+import { WITH_STEPS } from "../src/task/records/form.ts";
+import { encodeRecord } from "../src/task/records/records.ts";
 import { empty, input } from "./tasks.ts";
 
 const OTHERS = 1_000;

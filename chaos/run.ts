@@ -16,12 +16,12 @@ import { EPOCH_MS } from "../sim/engine/life-clock.ts";
 import type { Finding } from "../sim/oracle/finding.ts";
 import { HistoryCheck } from "../sim/oracle/history-check.ts";
 import { StartCheck } from "../sim/oracle/start-check.ts";
-import { createApp } from "../src/app.ts";
+import { createApp } from "../src/app/app.ts";
 import { systemClock } from "../src/base/clock.ts";
 import { VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
-import { currentState } from "../src/task/current.ts";
-import { isFinal } from "../src/task/state.ts";
+import { currentState } from "../src/task/records/current.ts";
+import { isFinal } from "../src/task/records/state.ts";
 import { Actor } from "./actors/actor.ts";
 import { type CastSize, castOf } from "./actors/cast.ts";
 import { QUEUES } from "./actors/producer.ts";
@@ -142,7 +142,7 @@ class Run {
       [...agentFaults(agents, this.#place), ...processFaults(agents)],
       ...this.#place.hands,
     ].map((faults) => faults.filter(allowed));
-    await this.#lookAfter(storm.rage(hands, stormMs));
+    await this.#runTimedIndex(storm.rage(hands, stormMs));
     this.#calmAt = systemClock.monotonic();
     const drainMs = await this.#drain();
     this.#tell(drainMs === undefined ? "not everything has ended" : "everything has ended");
@@ -184,7 +184,7 @@ class Run {
    * Waits for the end of the faults while an operator works: a restarted process becomes ready only
    * when the store has room again.
    */
-  async #lookAfter(raging: Promise<void>): Promise<void> {
+  async #runTimedIndex(raging: Promise<void>): Promise<void> {
     let over = false;
     const end = () => {
       over = true;
@@ -193,11 +193,11 @@ class Run {
     await systemClock.sleep(this.#options.stormMs);
     while (!over) {
       // Members may be away until their faults are repaired.
-      await this.#place.lookAfter(this.#recorder.position).catch(() => {});
+      await this.#place.runTimedIndex(this.#recorder.position).catch(() => {});
       await systemClock.sleep(LOOK_MS);
     }
     await raging;
-    await this.#place.lookAfter(this.#recorder.position);
+    await this.#place.runTimedIndex(this.#recorder.position);
   }
 
   #tell(what: string): void {

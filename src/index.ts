@@ -1,8 +1,9 @@
 /** Apps, tasks, workers, and everything to follow and control them. */
 
-export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app.ts";
-export type { Agents } from "./app-agents.ts";
-export type { TaskItems, Tasks, Workers } from "./app-nouns.ts";
+export type { Agents } from "./app/agents.ts";
+export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
+export type { TaskItems, Tasks, Workers } from "./app/nouns.ts";
+export type { RetryEndedOptions } from "./app/retry-ended.ts";
 export {
   Backend,
   type BackendWatchOptions,
@@ -81,7 +82,6 @@ export { Queues } from "./broker/queues.ts";
 export type { RetryManyOptions, RetryManyReport } from "./broker/retry-many.ts";
 export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
-export type { RetryEndedOptions } from "./retry-ended.ts";
 export {
   type DeclaredSchedule,
   defineSchedule,
@@ -114,16 +114,6 @@ export {
 export { StoreUrlError } from "./store/store-url.ts";
 export type { StoreUpkeep, StoreUsage } from "./store/upkeep.ts";
 export type { ManyOptions, ManyProgress, ManyReport } from "./task/act-on-many.ts";
-export type { AtOption, PastMoment } from "./task/as-of.ts";
-export {
-  type BatchContext,
-  type BatchDefinition,
-  type BatchedTaskContext,
-  type BatchHandler,
-  type BatchOutput,
-  batched,
-} from "./task/batch.ts";
-export type { BatchLimits, BatchOptions } from "./task/batch-limits.ts";
 export type {
   ClaimOptions,
   DebounceOptions,
@@ -131,7 +121,16 @@ export type {
   ThrottleOptions,
   UniqueOptions,
 } from "./task/claim.ts";
-export type { TaskContext } from "./task/context.ts";
+export {
+  type BatchContext,
+  type BatchDefinition,
+  type BatchedTaskContext,
+  type BatchHandler,
+  type BatchOutput,
+  batched,
+} from "./task/define/batch.ts";
+export type { BatchLimits, BatchOptions } from "./task/define/batch-limits.ts";
+export type { TaskContext } from "./task/define/context.ts";
 export type {
   CancelOptions,
   CancelReceipt,
@@ -142,8 +141,8 @@ export type {
   RedriveReceipt,
   Reschedule,
   TaskControl,
-} from "./task/control.ts";
-export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/enqueue-options.ts";
+} from "./task/define/control.ts";
+export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/define/enqueue-options.ts";
 export {
   EnqueueCutError,
   type EnqueuedCount,
@@ -151,7 +150,67 @@ export {
   IdTakenError,
   type MissingTask,
   TaskUnboundError,
-} from "./task/enqueuer.ts";
+} from "./task/define/enqueuer.ts";
+export type { Settlement, TaskHandle, WaitOptions } from "./task/define/handle.ts";
+export { InvalidInputError } from "./task/define/input.ts";
+export type { IsolateKind, IsolateOptions } from "./task/define/isolate.ts";
+export type { LimitOptions, LimitsOption } from "./task/define/limit-options.ts";
+export type {
+  AttemptCall,
+  AttemptReport,
+  EnqueueCall,
+  Enqueued,
+  EnqueuedKind,
+  Middleware,
+  MoreHeaders,
+} from "./task/define/middleware.ts";
+export {
+  type Directive,
+  type RetryAt,
+  retryAt,
+  type Snooze,
+  snooze,
+} from "./task/define/outcome.ts";
+export { TaskDuplicateError, UnknownTaskError } from "./task/define/registry.ts";
+export type {
+  Backoff,
+  ErrorClass,
+  Jitter,
+  RetryOptions,
+  StoredRetryOptions,
+} from "./task/define/retry-policy.ts";
+export {
+  defineSignal,
+  type Heard,
+  type MapOptions,
+  type RaceWinner,
+  type RunOptions,
+  ScopeClosedError,
+  type SendSignalOptions,
+  type Signal,
+  type SignalOptions,
+  type StepContext,
+  StepFailedError,
+  StepMisusedError,
+  type StepOptions,
+  type StepResults,
+  type TaskSteps,
+} from "./task/define/steps.ts";
+export {
+  BaseTask,
+  defineTask,
+  type Handler,
+  type TaskDefinition,
+  type TaskExtension,
+} from "./task/define/task.ts";
+export type { TimeoutOptions } from "./task/define/timeout.ts";
+export type {
+  AnyTask,
+  ArgumentsOf,
+  HandleOf,
+  InputOf,
+  ResultOf,
+} from "./task/define/typed-by-name.ts";
 export {
   type AbortReason,
   AttemptAbortedError,
@@ -171,63 +230,16 @@ export {
   TaskRunningError,
   TimeoutError,
 } from "./task/failure.ts";
-export type { Settlement, TaskHandle, WaitOptions } from "./task/handle.ts";
 export { ChangedSinceError, type IfRevision } from "./task/if-revision.ts";
-export { InvalidInputError } from "./task/input.ts";
-export type { IsolateKind, IsolateOptions } from "./task/isolate.ts";
-export type { LimitOptions, LimitsOption } from "./task/limit-options.ts";
 export type { LimitKind, LimitNumber } from "./task/limit-record.ts";
 export type { LogLine, LogOptions, LogPage } from "./task/log.ts";
-export { SchemaVersionError } from "./task/meta.ts";
-export type {
-  AttemptCall,
-  AttemptReport,
-  EnqueueCall,
-  Enqueued,
-  EnqueuedKind,
-  Middleware,
-  MoreHeaders,
-} from "./task/middleware.ts";
-export { type Directive, type RetryAt, retryAt, type Snooze, snooze } from "./task/outcome.ts";
-export type { Page } from "./task/page.ts";
-export type { AttemptOutcome, FailReason } from "./task/records.ts";
-export { TaskDuplicateError, UnknownTaskError } from "./task/registry.ts";
-export type {
-  Backoff,
-  ErrorClass,
-  Jitter,
-  RetryOptions,
-  StoredRetryOptions,
-} from "./task/retry-policy.ts";
-export type { FinalState, TaskState } from "./task/state.ts";
+export type { AtOption, PastMoment } from "./task/read/as-of.ts";
+export type { Page } from "./task/read/page.ts";
+export type { AttemptView, CancelView, ProgressView, TaskView } from "./task/read/view.ts";
+export { SchemaVersionError } from "./task/records/meta.ts";
+export type { AttemptOutcome, FailReason } from "./task/records/records.ts";
+export type { FinalState, TaskState } from "./task/records/state.ts";
 export type { StepKind } from "./task/step-record.ts";
-export {
-  defineSignal,
-  type Heard,
-  type MapOptions,
-  type RaceWinner,
-  type RunOptions,
-  ScopeClosedError,
-  type SendSignalOptions,
-  type Signal,
-  type SignalOptions,
-  type StepContext,
-  StepFailedError,
-  StepMisusedError,
-  type StepOptions,
-  type StepResults,
-  type TaskSteps,
-} from "./task/steps.ts";
-export {
-  BaseTask,
-  defineTask,
-  type Handler,
-  type TaskDefinition,
-  type TaskExtension,
-} from "./task/task.ts";
-export type { TimeoutOptions } from "./task/timeout.ts";
-export type { AnyTask, ArgumentsOf, HandleOf, InputOf, ResultOf } from "./task/typed-by-name.ts";
-export type { AttemptView, CancelView, ProgressView, TaskView } from "./task/view.ts";
 export {
   MemoryLimitError,
   NotInRunnerError,

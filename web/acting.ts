@@ -19,19 +19,19 @@ const TWICE_MS = 500;
 const underWay = new Set<string>();
 
 /** Executes an action and reports its outcome. A double click counts once. */
-export async function act(deed: Act, done: string): Promise<void> {
-  const key = JSON.stringify(deed);
+export async function act(request: Act, done: string): Promise<void> {
+  const key = JSON.stringify(request);
   if (underWay.has(key)) return;
   underWay.add(key);
-  const acted = await send(deed);
+  const acted = await send(request);
   if (acted) say(acted, done);
   setTimeout(() => underWay.delete(key), TWICE_MS);
 }
 
 /** Executes an action of a form, which says itself why it was refused: that is returned. */
-export async function actOrSay(deed: Act, done: string): Promise<string | undefined> {
+export async function actOrSay(request: Act, done: string): Promise<string | undefined> {
   try {
-    const acted = await client.value.act(deed);
+    const acted = await client.value.act(request);
     if (acted.refused.length === 0) say(acted, done);
     return acted.refused[0]?.why;
   } catch (error) {
@@ -40,14 +40,14 @@ export async function actOrSay(deed: Act, done: string): Promise<string | undefi
 }
 
 /** Asks how many items would be affected, with the first of them, before anything is done. */
-export function tryOut(deed: Act): Promise<Acted | undefined> {
-  return send({ ...deed, dryRun: true } as Act);
+export function tryOut(request: Act): Promise<Acted | undefined> {
+  return send({ ...request, dryRun: true } as Act);
 }
 
 /**
  * Executes an action on many items, a thousand at a time, until all are done or the user stops it.
  */
-export async function actOnAll(deed: Act, done: string): Promise<void> {
+export async function actOnAll(request: Act, done: string): Promise<void> {
   let [count, isStopped] = [0, false];
   const refused: Acted["refused"][number][] = [];
   const stop = () => {
@@ -55,7 +55,7 @@ export async function actOnAll(deed: Act, done: string): Promise<void> {
   };
   let cursor: string | undefined;
   do {
-    const acted = await send({ ...deed, ...(cursor && { cursor }) } as Act);
+    const acted = await send({ ...request, ...(cursor && { cursor }) } as Act);
     if (!acted) return;
     count += acted.done;
     refused.push(...acted.refused);
@@ -72,9 +72,9 @@ function say({ done: count, refused: [first], ids: [id] }: Acted, done: string):
     : { text: `${what} ${done}.` };
 }
 
-async function send(deed: Act): Promise<Acted | undefined> {
+async function send(request: Act): Promise<Acted | undefined> {
   try {
-    return await client.value.act(deed);
+    return await client.value.act(request);
   } catch (error) {
     notice.value = { text: messageOf(error), bad: true };
     return undefined;

@@ -103,14 +103,14 @@ export function useAnswer<Each extends Name>(
     show(NOTHING);
   }
   const isOfSame = asked !== undefined && "ids" in asked && asked.ids !== undefined;
-  useLook(name, asked, (answer, error) => show({ answer: answer as Answer, error, isOfSame }));
+  useView(name, asked, (answer, error) => show({ answer: answer as Answer, error, isOfSame }));
   return shown;
 }
 
 const NOTHING = { answer: undefined, error: undefined };
 
 /** Receives every answer; for some requests, these contain only what is new. */
-export function useLook(name: Name, query: object | undefined, heard: Look["heard"]): void {
+export function useView(name: Name, query: object | undefined, heard: Look["heard"]): void {
   useEffect(() => {
     if (!query) return undefined;
     const look = { name, query, heard };

@@ -4,9 +4,9 @@
  */
 import type { Around, Input } from "../../sim/world/handlers.ts";
 import type { Clock } from "../../src/base/clock.ts";
-import type { AgentChoice } from "../../src/task/call-keys.ts";
-import { isSnooze } from "../../src/task/outcome.ts";
-import type { BaseTask } from "../../src/task/task.ts";
+import { isSnooze } from "../../src/task/define/outcome.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
+import type { AgentChoice } from "../../src/task/keys/call-keys.ts";
 import { type AgentCall, type AgentOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { askService, type Call } from "./calls.ts";
 

@@ -9,8 +9,8 @@ import {
   type Pace,
 } from "../../sim/world/handlers.ts";
 import type { Clock } from "../../src/base/clock.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import type { BaseTask, RegisteredTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import type { BaseTask, RegisteredTask } from "../../src/task/define/task.ts";
 import { defineRemote } from "./agents.ts";
 import { defineCall } from "./calls.ts";
 import type { Journal } from "./journal.ts";

@@ -7,7 +7,7 @@ import type { Chance } from "../../sim/engine/chance.ts";
 import { type Act, perform, planAct, type Uses } from "../../sim/world/acts.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
 import { type SharedLimits, withLimit } from "../../sim/world/limits.ts";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { AGENTS, LABELS, type RemoteInput } from "./agents.ts";
 import { CALL_LIMIT, type CallInput } from "./calls.ts";

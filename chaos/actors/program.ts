@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import { join } from "node:path";
 import { chanceFor } from "../../sim/engine/chance.ts";
 import { planLimits } from "../../sim/world/limits.ts";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type { Events } from "../../src/base/events.ts";

@@ -1,9 +1,9 @@
 /** Compares the calls that agents have recorded with the tasks' limits, expiries and results. */
 import type { Finding, Invariant } from "../../sim/oracle/finding.ts";
 import { type Acceptance, acceptanceIn } from "../../src/task/acceptances.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import type { SpecRecord } from "../../src/task/records.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { FORMATS_MAX } from "../actors/agents.ts";
 import type { Call } from "../actors/calls.ts";
 import type { Recorded } from "../recorder.ts";

@@ -1,7 +1,7 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
 import type { Finding, Invariant } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-model.ts";
 import type { Heard } from "../observer.ts";

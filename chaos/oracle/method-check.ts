@@ -3,10 +3,10 @@
  * task, and one that has announced the end of its agent must not be called again.
  */
 import type { Finding } from "../../sim/oracle/finding.ts";
-import { taskOfRestart } from "../../src/task/call-keys.ts";
-import { decodeState } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { taskOfRestart } from "../../src/task/keys/call-keys.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { decodeState } from "../../src/task/records/decode.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Call } from "../actors/calls.ts";
 import type { Recorded } from "../recorder.ts";
 

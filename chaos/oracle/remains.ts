@@ -5,7 +5,7 @@ import {
   isHeartbeatKey,
   workerKey,
   workerOfHandKey,
-} from "../../src/task/keyspace.ts";
+} from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { isDamaged } from "../record-faults.ts";
 import type { Recorded } from "../recorder.ts";

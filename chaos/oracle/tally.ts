@@ -1,8 +1,9 @@
 /** Counts the contents of a run's history, so that the report shows how much was checked. */
-import { decodeSpec, decodeState } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import { parsePermitKey } from "../../src/task/limit-keys.ts";
-import { isFinal } from "../../src/task/state.ts";
+
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { parsePermitKey } from "../../src/task/keys/limit-keys.ts";
+import { decodeSpec, decodeState } from "../../src/task/records/decode.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import { decodeStep } from "../../src/task/step-record.ts";
 import type { Recorded } from "../recorder.ts";
 

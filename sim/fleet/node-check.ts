@@ -1,8 +1,8 @@
 /** The invariants of calls, judged by what methods do and what the store records. */
 import type { WatchBatch } from "../../src/store/store.ts";
 import { acceptanceIn } from "../../src/task/acceptances.ts";
-import { agentOfKey } from "../../src/task/keyspace.ts";
-import { nodeOfKey } from "../../src/task/node-keys.ts";
+import { agentOfKey } from "../../src/task/keys/keyspace.ts";
+import { nodeOfKey } from "../../src/task/keys/node-keys.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 import type { Finding } from "../oracle/finding.ts";

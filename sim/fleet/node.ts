@@ -1,6 +1,6 @@
 /** A simulated node with its agent, through all of its lives; and the tasks that call it. */
 import type { Clock } from "../../src/base/clock.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { Agent } from "../../src/tasks/rpc/agent.ts";
 import type { AgentCall } from "../../src/tasks/rpc/agent-method.ts";
 import { resolveAgentOptions } from "../../src/tasks/rpc/agent-options.ts";

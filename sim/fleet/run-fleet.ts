@@ -5,8 +5,8 @@
 import { isEtaskError } from "../../src/base/errors.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { acceptanceIn } from "../../src/task/acceptances.ts";
-import { isHeartbeatKey, taskKey } from "../../src/task/keyspace.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { isHeartbeatKey, taskKey } from "../../src/task/keys/keyspace.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import { AgentDirectory } from "../../src/tasks/rpc/agent-directory.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";

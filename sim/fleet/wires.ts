@@ -13,7 +13,7 @@ import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 
 interface Server {
   readonly life: Life;
@@ -41,7 +41,7 @@ export class Wires {
     this.#chance = chance;
     const look = () => {
       for (const stream of this.#streams) if (stream.isBroken()) stream.break();
-      scheduler.after(LOOK_MS, look, { wakes: false });
+      scheduler.after(POLL_MS, look, { wakes: false });
     };
     look();
   }

@@ -1,4 +1,4 @@
-import type { FixedLimit } from "../../src/task/enqueue-options.ts";
+import type { FixedLimit } from "../../src/task/define/enqueue-options.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
@@ -38,7 +38,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/permit-asks.ts",
+        file: "src/worker/take/limits/permit-asks.ts",
         find: "writes: [del(wantKey(permit))]",
         replace: "writes: []",
       },
@@ -53,7 +53,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     source: "seed 36 of this simulation",
     edits: [
       {
-        file: "src/worker/take/permit-asks.ts",
+        file: "src/worker/take/limits/permit-asks.ts",
         find: "if (!world.permits.wants.any()) return;",
         replace: "return;",
       },

@@ -1,4 +1,4 @@
-import type { FixedLimit } from "../../src/task/enqueue-options.ts";
+import type { FixedLimit } from "../../src/task/define/enqueue-options.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
@@ -62,7 +62,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "Trigger.dev #4540 (slots leak on some of the exit paths)",
     edits: [
       {
-        file: "src/task/index-entries.ts",
+        file: "src/task/records/index-entries.ts",
         find: 'const keys = state === "running" ? [...permits, ...kept] : kept;',
         replace: "const keys = [...permits, ...kept];",
       },
@@ -79,7 +79,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered when limits were designed",
     edits: [
       {
-        file: "src/task/index-entries.ts",
+        file: "src/task/records/index-entries.ts",
         find: 'const keys = state === "running" ? [...permits, ...kept] : kept;',
         replace: 'const keys = state === "running" ? [...permits, ...kept] : [];',
       },
@@ -337,7 +337,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       "Solid Queue #689 (a job that is blocked just when a permit becomes free stays blocked)",
     edits: [
       {
-        file: "src/worker/take/aside.ts",
+        file: "src/worker/take/limits/aside.ts",
         find: "if (waits) this.#open(pool);",
         replace: "if (waits) this.#close(pool);",
       },
@@ -374,7 +374,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "queues with a single list for all customers",
     edits: [
       {
-        file: "src/worker/take/line-turns.ts",
+        file: "src/worker/take/limits/line-turns.ts",
         find: "    this.#turnsHad += 1;\n",
         replace: "    if (fair) return;\n    this.#turnsHad += 1;\n",
       },

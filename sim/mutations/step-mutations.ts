@@ -12,7 +12,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "Celery #5237, BullMQ #1752 (results expire before the join sees them)",
     edits: [
       {
-        file: "src/task/index-entries.ts",
+        file: "src/task/records/index-entries.ts",
         find: "  if (state.expireAt === undefined || parent) return entries;",
         replace: "  if (state.expireAt === undefined) return entries;",
       },

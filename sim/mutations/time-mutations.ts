@@ -145,7 +145,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     source: "celery-singleton #15; unicef/hope #6382 (locks survive for hours)",
     edits: [
       {
-        file: "src/task/index-entries.ts",
+        file: "src/task/records/index-entries.ts",
         find: "ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)]",
         replace: "[...uniqueEntry(task), ...(ended ? [] : permitEntries(task, state))]",
       },

@@ -7,9 +7,9 @@
  * whatever the writing code believed.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { decodeLog, decodeProgress } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { decodeLog, decodeProgress } from "../../src/task/records/decode.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Origin } from "../world/handlers.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";

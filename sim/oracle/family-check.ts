@@ -4,10 +4,10 @@
  * start after its end.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { currentState } from "../../src/task/current.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { currentState } from "../../src/task/records/current.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 import { isNoted, type TaskStep } from "./task-step.ts";

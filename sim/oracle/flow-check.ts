@@ -5,10 +5,10 @@
  * has something to do, who has started which step, what is remembered, and what handlers were told.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import type { StateRecord } from "../../src/task/records.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
+import type { StateRecord } from "../../src/task/records/records.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/step-record.ts";
 import type { Row } from "../world/flows.ts";
 import type { Ledger } from "../world/ledger.ts";

@@ -1,16 +1,6 @@
 import type { Revision, WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { parseAcceptanceKey, parseCallKey } from "../../src/task/call-keys.ts";
 import { claimOf } from "../../src/task/claim.ts";
-import { currentState } from "../../src/task/current.ts";
-import {
-  decodeClaim,
-  decodeExpire,
-  decodeHand,
-  decodeReady,
-  decodeSpec,
-  decodeState,
-} from "../../src/task/decode.ts";
-import { decodeWorker } from "../../src/task/decode-members.ts";
+import { parseAcceptanceKey, parseCallKey } from "../../src/task/keys/call-keys.ts";
 import {
   expireKey,
   handKey,
@@ -21,11 +11,21 @@ import {
   parseTaskKey,
   queueOfKey,
   workerOfKey,
-} from "../../src/task/keyspace.ts";
-import type { WorkerRecord } from "../../src/task/member-records.ts";
-import { decodeQueue } from "../../src/task/queue-record.ts";
-import type { StateRecord } from "../../src/task/records.ts";
-import { isFinal, mayFollow } from "../../src/task/state.ts";
+} from "../../src/task/keys/keyspace.ts";
+import { currentState } from "../../src/task/records/current.ts";
+import {
+  decodeClaim,
+  decodeExpire,
+  decodeHand,
+  decodeReady,
+  decodeSpec,
+  decodeState,
+} from "../../src/task/records/decode.ts";
+import { decodeWorker } from "../../src/task/records/decode-members.ts";
+import type { WorkerRecord } from "../../src/task/records/member-records.ts";
+import { decodeQueue } from "../../src/task/records/queue-record.ts";
+import type { StateRecord } from "../../src/task/records/records.ts";
+import { isFinal, mayFollow } from "../../src/task/records/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";
 

@@ -1,8 +1,8 @@
 import type { Entry, WatchBatch } from "../../src/store/store.ts";
-import { currentState } from "../../src/task/current.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { parseTaskKey, scheduleOfKey } from "../../src/task/keyspace.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { parseTaskKey, scheduleOfKey } from "../../src/task/keys/keyspace.ts";
+import { currentState } from "../../src/task/records/current.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Input } from "../world/handlers.ts";
 import type { Ledger, Order } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";

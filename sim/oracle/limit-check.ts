@@ -6,11 +6,11 @@
  * reserved permits may run that many tasks without permits of their own, but no more.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { decodePermit } from "../../src/task/decode-limit.ts";
-import { parsePermitKey, poolOf } from "../../src/task/limit-keys.ts";
+import { parsePermitKey, poolOf } from "../../src/task/keys/limit-keys.ts";
 import type { LimitRecord, PermitRecord } from "../../src/task/limit-record.ts";
-import type { StateRecord } from "../../src/task/records.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { decodePermit } from "../../src/task/records/decode-limit.ts";
+import type { StateRecord } from "../../src/task/records/records.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";

@@ -1,8 +1,8 @@
 import type { WatchEvent } from "../../src/store/store.ts";
-import { decodeLimit } from "../../src/task/decode-limit.ts";
-import { isHeartbeatKey } from "../../src/task/keyspace.ts";
-import { LIMITS_RANGE, limitOfKey } from "../../src/task/limit-keys.ts";
+import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
+import { LIMITS_RANGE, limitOfKey } from "../../src/task/keys/limit-keys.ts";
 import type { LimitNumber, LimitRecord, LimitSettings } from "../../src/task/limit-record.ts";
+import { decodeLimit } from "../../src/task/records/decode-limit.ts";
 
 interface Since {
   readonly revision: number;

@@ -1,7 +1,7 @@
 /** All checks, which run after every revision and at the end. */
 import type { WatchBatch } from "../../src/store/store.ts";
-import { currentState } from "../../src/task/current.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { currentState } from "../../src/task/records/current.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Ledger } from "../world/ledger.ts";
 import { AttemptCheck } from "./attempt-check.ts";
 import { BlameCheck } from "./blame-check.ts";

@@ -1,6 +1,6 @@
 import type { WatchBatch } from "../../src/store/store.ts";
-import { isLineKey } from "../../src/task/limit-keys.ts";
-import { readyOrder } from "../../src/task/ready-keys.ts";
+import { isLineKey } from "../../src/task/keys/limit-keys.ts";
+import { readyOrder } from "../../src/task/keys/ready-keys.ts";
 import type { Finding } from "./finding.ts";
 
 /**

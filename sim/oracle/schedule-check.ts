@@ -2,8 +2,8 @@ import { CLOCKS_APART_MS } from "../../src/base/clock.ts";
 import { tickId } from "../../src/schedule/run-part.ts";
 import { decodeSchedule, type ScheduleRecord } from "../../src/schedule/schedule-record.ts";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { isHeartbeatKey, parseTaskKey, scheduleOfKey } from "../../src/task/keyspace.ts";
+import { isHeartbeatKey, parseTaskKey, scheduleOfKey } from "../../src/task/keys/keyspace.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { Finding } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 

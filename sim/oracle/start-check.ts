@@ -6,12 +6,12 @@
  * host is, tasks with limits (`limit-check.ts`), and those whose time to start may be over.
  */
 import type { WatchBatch } from "../../src/store/store.ts";
-import { decodeWorker } from "../../src/task/decode-members.ts";
-import { isHeartbeatKey, queueOfKey, workerOfKey } from "../../src/task/keyspace.ts";
-import type { WorkerRecord } from "../../src/task/member-records.ts";
-import { decodeQueue, type QueueRecord } from "../../src/task/queue-record.ts";
-import type { SpecRecord } from "../../src/task/records.ts";
-import { isFinal } from "../../src/task/state.ts";
+import { isHeartbeatKey, queueOfKey, workerOfKey } from "../../src/task/keys/keyspace.ts";
+import { decodeWorker } from "../../src/task/records/decode-members.ts";
+import type { WorkerRecord } from "../../src/task/records/member-records.ts";
+import { decodeQueue, type QueueRecord } from "../../src/task/records/queue-record.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { Finding } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";

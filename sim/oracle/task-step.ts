@@ -1,6 +1,6 @@
 /** What the checks of a history get to see of a task. */
 import type { Revision } from "../../src/store/store.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records.ts";
+import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
 
 /** One task as of a revision. */
 export interface TaskNow {

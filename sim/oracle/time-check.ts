@@ -1,8 +1,8 @@
 import type { WatchBatch } from "../../src/store/store.ts";
 import { claimOf } from "../../src/task/claim.ts";
-import { currentState } from "../../src/task/current.ts";
-import { decodeSpec } from "../../src/task/decode.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { currentState } from "../../src/task/records/current.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";

@@ -1,9 +1,9 @@
 import type { WatchBatch } from "../../src/store/store.ts";
-import { decodeHand } from "../../src/task/decode.ts";
-import { decodeWorker } from "../../src/task/decode-members.ts";
-import { handKey } from "../../src/task/keyspace.ts";
-import { poolOf } from "../../src/task/limit-keys.ts";
-import { readyLevel, readyOrder } from "../../src/task/ready-keys.ts";
+import { handKey } from "../../src/task/keys/keyspace.ts";
+import { poolOf } from "../../src/task/keys/limit-keys.ts";
+import { readyLevel, readyOrder } from "../../src/task/keys/ready-keys.ts";
+import { decodeHand } from "../../src/task/records/decode.ts";
+import { decodeWorker } from "../../src/task/records/decode-members.ts";
 import type { Finding } from "./finding.ts";
 import { LimitNumbers } from "./limit-numbers.ts";
 import type { TaskStep } from "./task-step.ts";

@@ -1,5 +1,5 @@
 import type { Revision, WatchBatch } from "../../src/store/store.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import type { Ledger, Sighting } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";
 import type { TaskStep } from "./task-step.ts";

@@ -6,12 +6,12 @@
  * killed none of its code runs any more, not even clean-up; requests that it had sent may still
  * arrive.
  */
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { BaseTask } from "../../src/task/task.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";

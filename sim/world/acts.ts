@@ -1,5 +1,5 @@
 /** What users do with a queue, as data, and how a process executes it. */
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type {
@@ -10,9 +10,9 @@ import type {
 import type { QueueOptions } from "../../src/broker/queues/queue-settings.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
-import type { EditOptions } from "../../src/task/control.ts";
-import type { DelayOptions } from "../../src/task/enqueue-options.ts";
-import type { SendSignalOptions } from "../../src/task/steps.ts";
+import type { EditOptions } from "../../src/task/define/control.ts";
+import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
+import type { SendSignalOptions } from "../../src/task/define/steps.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type Means, planStages, SIGNAL } from "./flows.ts";
 import { type Input, KINDS, MOVES } from "./handlers.ts";

@@ -1,5 +1,5 @@
 /** Plans written by hand: two or three processes, a few acts, and the relevant faults. */
-import type { DelayOptions } from "../../src/task/enqueue-options.ts";
+import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import { type Act, PADDING } from "./acts.ts";

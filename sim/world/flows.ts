@@ -3,9 +3,9 @@
  * steps depend on which was first.
  */
 import type { Clock } from "../../src/base/clock.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type Around, type Input, MOVES, type Move } from "./handlers.ts";
 

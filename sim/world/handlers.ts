@@ -1,9 +1,9 @@
 import type { Clock } from "../../src/base/clock.ts";
-import { batched } from "../../src/task/batch.ts";
-import type { TaskContext } from "../../src/task/context.ts";
+import { batched } from "../../src/task/define/batch.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { retryAt, snooze } from "../../src/task/define/outcome.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { retryAt, snooze } from "../../src/task/outcome.ts";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** What a handler does in one call. */

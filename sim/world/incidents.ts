@@ -1,6 +1,6 @@
 import { LEAP_MS } from "../../src/beat/steady-clock.ts";
 import { del } from "../../src/store/part.ts";
-import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keyspace.ts";
+import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import type { Chance } from "../engine/chance.ts";
 import type { Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";

@@ -6,8 +6,8 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type { Events } from "../../src/base/events.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { COMPACTION_KEY } from "../../src/task/diagnosis-keys.ts";
-import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keyspace.ts";
+import { COMPACTION_KEY } from "../../src/task/keys/diagnosis-keys.ts";
+import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keys/keyspace.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -44,7 +44,7 @@ const PEACE_MS_MAX = 400_000;
 const CLEAN_MS_MAX = 600_000;
 const STOP_MS_MAX = 120_000;
 /** Interval at which conditions are checked. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const LATE_TICK_MS = 3_000;
 /** A watch that fell silent for good is replaced after three heartbeats (`live-watch.ts`). */
 const SILENT_MS_MAX = 40_000;
@@ -149,7 +149,7 @@ class World {
     const end = this.#scheduler.now + ms;
     const over = () => this.#over();
     while (this.#scheduler.now < end && !over() && !holds()) {
-      await this.#scheduler.run(Math.min(end, this.#scheduler.now + LOOK_MS), over);
+      await this.#scheduler.run(Math.min(end, this.#scheduler.now + POLL_MS), over);
       this.#lookAtPlaces();
     }
     return holds();

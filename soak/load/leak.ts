@@ -1,4 +1,4 @@
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 
 const PAUSE_MS = 1_000;

@@ -18,11 +18,11 @@ import type { LoopWorld } from "../base/loop.ts";
 import { shellWord } from "../base/shell-word.ts";
 import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
-import { canRun, kindOf } from "../task/canvas-names.ts";
-import { type LiveWorker, readWorkers } from "../task/live-workers.ts";
-import { DEFAULT_QUEUE } from "../task/names.ts";
-import { readTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+import { canRun, kindOf } from "../task/keys/canvas-names.ts";
+import { DEFAULT_QUEUE } from "../task/keys/names.ts";
+import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const EVENT = "etask:task:unattended";
 const MOMENT_MS = 2_000;
@@ -48,7 +48,7 @@ export class Attendance {
   #said: ReadonlySet<string> = new Set();
   /** Tasks that a worker has seen but does not take. */
   readonly #noticed = new Set<string>();
-  #cancelLook: CancelTimer | undefined;
+  #cancelCheck: CancelTimer | undefined;
 
   /** `awaited`: the tasks that somebody waits for now, longest wait first. */
   constructor(
@@ -72,8 +72,8 @@ export class Attendance {
 
   /** Somebody has started to wait. */
   begin(): void {
-    if (this.#cancelLook || !isHeard(EVENT)) return;
-    this.#cancelLook = this.#world.clock.after(MOMENT_MS, async () => {
+    if (this.#cancelCheck || !isHeard(EVENT)) return;
+    this.#cancelCheck = this.#world.clock.after(MOMENT_MS, async () => {
       const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
       const still = [...awaited].filter((id) => this.#before.has(id));
       for (const id of still) this.#noticed.delete(id);
@@ -81,18 +81,18 @@ export class Attendance {
       const occupants = occupantsOf(this.#workers());
       const stuck = new Map([...occupants].filter(([id, by]) => this.#occupants.get(id) === by));
       this.#occupants = occupants;
-      await this.#look(still, stuck).catch(() => {});
-      this.#cancelLook = undefined;
+      await this.#check(still, stuck).catch(() => {});
+      this.#cancelCheck = undefined;
       if (awaited.size > 0) this.begin();
     });
   }
 
   /** Stops all checks. */
   close(): void {
-    this.#cancelLook?.();
+    this.#cancelCheck?.();
   }
 
-  async #look(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
+  async #check(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
     const waiting: TaskView[] = [];
     for (const id of ids) {
       const task = await readTask(this.#store, id);

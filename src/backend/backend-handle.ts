@@ -1,30 +1,31 @@
 import type { Clock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { awaited, limitWait, waitMs } from "../base/wait-limit.ts";
-import type { Revision, Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
 import type {
   CancelOptions,
   CancelReceipt,
   ManualRetryOptions,
   Reschedule,
   TaskControl,
-} from "../task/control.ts";
+} from "../task/define/control.ts";
+import type { Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import {
   TaskCancelledError,
   TaskExpiredError,
   TaskFailedError,
   TaskNotFoundError,
 } from "../task/failure.ts";
-import type { Settlement, TaskHandle, WaitOptions } from "../task/handle.ts";
+import { TASK_KEYS_MAX, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
-import type { StateRecord } from "../task/records.ts";
-import { isFinal } from "../task/state.ts";
-import type { SendSignalOptions, Signal } from "../task/steps.ts";
-import { readTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+import { joinTask, readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
+import type { StateRecord } from "../task/records/records.ts";
+import { isFinal } from "../task/records/state.ts";
 import type { Attendance } from "./attendance.ts";
 import type { Waiters } from "./waiters.ts";
-import { watchTask } from "./watch-task.ts";
 
 const WAIT_OPTIONS = ["timeout", "signal"];
 
@@ -174,5 +175,48 @@ function settlementOf({ state, result, error }: StateRecord): Settlement {
         state: "failed",
         error: error ?? { name: "Error", message: "No error was recorded." },
       };
+  }
+}
+
+/**
+ * A task as it is now, and after each revision that changed it. Ends when `signal` aborts.
+ *
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
+ */
+async function* watchTask(
+  store: Store,
+  id: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<TaskView, void> {
+  while (!signal?.aborted) {
+    try {
+      yield* watchOnce(store, id, signal);
+      return;
+    } catch (error) {
+      if (!(error instanceof HistoryLostError)) throw error;
+    }
+  }
+}
+
+async function* watchOnce(
+  store: Store,
+  id: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<TaskView, void> {
+  const range = taskRange(id);
+  const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
+  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
+  const view = (): TaskView => {
+    const task = joinTask([...known.values()], after);
+    if (!task) throw new TaskNotFoundError(id);
+    return viewOf(task);
+  };
+  yield view();
+  for await (const { events } of store.watch(range, signal ? { after, signal } : { after })) {
+    for (const [index, event] of events.entries()) {
+      if (event.type === "put") known.set(event.key, event.entry);
+      else known.delete(event.key);
+      if (events[index + 1]?.modRevision !== event.modRevision) yield view();
+    }
   }
 }

@@ -1,8 +1,8 @@
 import type { Revision, Store } from "../store/store.ts";
 import type { ManyWork } from "../task/act-on-many.ts";
-import { currentRevision } from "../task/current-revision.ts";
-import { readTask, type StoredTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 import { requireFilter, resolveListOptions, type TaskFilter } from "./list-options.ts";
 import { listTasks } from "./list-tasks.ts";
 

@@ -1,8 +1,8 @@
 import { onAbort } from "../base/aborted.ts";
 import type { Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import { logRange } from "../task/keys/log-keys.ts";
 import { type LogLine, type LogPage, readLog } from "../task/log.ts";
-import { logRange } from "../task/log-keys.ts";
 import type { Waiters } from "./waiters.ts";
 
 /**

@@ -9,12 +9,12 @@ import {
   requireOneOf,
   requireText,
 } from "../base/options.ts";
-import type { AtOption } from "../task/as-of.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { requireId, requireIdPrefix, requireQueue, requireTaskName } from "../task/names.ts";
-import { TASK_STATES, type TaskState } from "../task/state.ts";
-import type { StoredTask } from "../task/task-reader.ts";
-import type { TaskView } from "../task/view.ts";
+import { requireId, requireIdPrefix, requireQueue, requireTaskName } from "../task/keys/names.ts";
+import type { AtOption } from "../task/read/as-of.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import type { TaskView } from "../task/read/view.ts";
+import { TASK_STATES, type TaskState } from "../task/records/state.ts";
 
 /** Selects the tasks that meet all given conditions. */
 export interface TaskFilter {

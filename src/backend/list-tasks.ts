@@ -3,10 +3,10 @@ import { RANGE_LIMIT_MAX } from "../store/limits.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { inRange } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { afterTask, TASK_KEYS_MAX, taskKey, tasksRange } from "../task/keyspace.ts";
-import { KEYS_READ_MAX, readTasks } from "../task/read-tasks.ts";
-import { joinTask, readTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+import { afterTask, TASK_KEYS_MAX, taskKey, tasksRange } from "../task/keys/keyspace.ts";
+import { KEYS_READ_MAX, readTasks } from "../task/read/read-tasks.ts";
+import { joinTask, readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { ListRequest } from "./list-options.ts";
 import { type RareTasks, rareTasks } from "./rare-states.ts";
 

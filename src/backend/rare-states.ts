@@ -4,13 +4,13 @@
  */
 import { PageReader } from "../store/page-reader.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { currentRevision } from "../task/current-revision.ts";
-import { decodeReady } from "../task/decode.ts";
-import { taskKey } from "../task/keyspace.ts";
-import { readyRange } from "../task/ready-keys.ts";
-import { listHeld } from "../task/running-view.ts";
-import type { TaskState } from "../task/state.ts";
-import { readOr } from "../task/task-reader.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
+import { readyRange } from "../task/keys/ready-keys.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import { listHeld } from "../task/read/running-view.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeReady } from "../task/records/decode.ts";
+import type { TaskState } from "../task/records/state.ts";
 
 /** If more are waiting, an ordinary listing finds enough of them. */
 const WAITING_MAX = 1_000;

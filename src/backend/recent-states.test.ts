@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { WatchEvent } from "../store/store.ts";
-import { taskKey } from "../task/keyspace.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
 import { RecentStates } from "./recent-states.ts";
 
 function put(id: string, part: "spec" | "state", modRevision: number, bytes = 1): WatchEvent {

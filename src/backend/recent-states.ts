@@ -1,5 +1,5 @@
 import type { Entry, Revision, WatchEvent } from "../store/store.ts";
-import { parseTaskKey } from "../task/keyspace.ts";
+import { parseTaskKey } from "../task/keys/keyspace.ts";
 
 const TASKS_MAX = 4_096;
 const BYTES_MAX = 4 * 1_048_576;

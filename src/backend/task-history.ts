@@ -2,9 +2,9 @@
 import type { Clock } from "../base/clock.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
-import { taskRange } from "../task/keyspace.ts";
-import { joinTask, readTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+import { taskRange } from "../task/keys/keyspace.ts";
+import { joinTask, readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 
 /** A store may have to look through all changes of this time to find those of one task. */
 const REVISIONS_MAX = 200_000;

@@ -8,21 +8,20 @@ import { inLanes } from "../base/lanes.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange, prefixEnd } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { decodeDue, decodeReady } from "../task/decode.ts";
 import {
   dueRange,
   failedRange,
   idOfDueKey,
   mayHaveSteps,
   parseFailedKey,
-} from "../task/keyspace.ts";
-import { linesRange } from "../task/limit-keys.ts";
-import { rareRange, readyOrder, readyRange, shardsOf } from "../task/ready-keys.ts";
-import { listHeld, listRunning } from "../task/running-view.ts";
-import { isFinal } from "../task/state.ts";
-import { readOr, readTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
-import { newestEntries } from "./newest-entries.ts";
+} from "../task/keys/keyspace.ts";
+import { linesRange } from "../task/keys/limit-keys.ts";
+import { rareRange, readyOrder, readyRange, shardsOf } from "../task/keys/ready-keys.ts";
+import { listHeld, listRunning } from "../task/read/running-view.ts";
+import { readOr, readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
+import { decodeDue, decodeReady } from "../task/records/decode.ts";
+import { isFinal } from "../task/records/state.ts";
 
 export { cursorFrom } from "./latest-tasks.ts";
 
@@ -33,7 +32,7 @@ const WORKFLOWS_MAX = 1_000;
  * Most scheduled tasks among which they are sought, the next ones first: the Beat looks after a
  * workflow that sleeps without a time at least once an hour.
  */
-const DUE_LOOKS_MAX = 10_000;
+const DUE_READS_MAX = 10_000;
 const DUE_PAGE = 1_000;
 
 /** Which tasks of a state to show. */
@@ -200,7 +199,7 @@ async function openWorkflows(
   const reader = new PageReader(store);
   let { start, end } = dueRange(INSTANT_MS_MAX);
   let complete = false;
-  for (let looked = 0; looked < DUE_LOOKS_MAX && !complete; ) {
+  for (let looked = 0; looked < DUE_READS_MAX && !complete; ) {
     const { entries, more } = await reader.range({ start, end }, { limit: DUE_PAGE });
     for (const entry of entries) {
       // What has not begun brings its spec.
@@ -264,4 +263,35 @@ function wrongCursor(cursor: string): InvalidOptionsError {
   return new InvalidOptionsError(
     `cursor must come from a previous page of this list; got ${cursor.slice(0, 60)}.`,
   );
+}
+
+const SPAN_MS_FIRST = 60_000;
+const SPAN_FACTOR = 8;
+const SPAN_KEYS_MAX = 500;
+
+/**
+ * The newest entries of an index by time, newest first: at least `limit`, if there are that many.
+ * Stores read in ascending order only, so this reads periods backwards, and shorter ones where
+ * there are many entries.
+ */
+async function newestEntries(
+  store: Store,
+  rangeOf: (sinceMs: number, untilMs: number) => KeyRange,
+  untilMs: number,
+  limit: number,
+): Promise<Entry[]> {
+  const found: Entry[] = [];
+  let spanMs = SPAN_MS_FIRST;
+  for (let until = untilMs; until > 0 && found.length < limit; ) {
+    const since = Math.max(0, until - spanMs);
+    const { entries, more } = await store.range(rangeOf(since, until), { limit: SPAN_KEYS_MAX });
+    if (more && spanMs > 1) {
+      spanMs = Math.ceil(spanMs / SPAN_FACTOR);
+      continue;
+    }
+    found.push(...entries.toReversed());
+    until = since;
+    spanMs *= SPAN_FACTOR;
+  }
+  return found;
 }

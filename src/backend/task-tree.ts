@@ -10,13 +10,16 @@ import { inLanes } from "../base/lanes.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { currentState } from "../task/current.ts";
-import { currentRevision } from "../task/current-revision.ts";
 import type { TaskFailure } from "../task/failure.ts";
-import { inOrder } from "../task/mail.ts";
-import type { StateRecord } from "../task/records.ts";
-import { isFinal, type TaskState } from "../task/state.ts";
-import { signalInKey, signalsRange } from "../task/step-keys.ts";
+import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
+import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
+import { currentState } from "../task/records/current.ts";
+import { inOrder } from "../task/records/mail.ts";
+import type { StateRecord } from "../task/records/records.ts";
+import { isFinal, type TaskState } from "../task/records/state.ts";
 import {
   CHUNK_STEP,
   type PassedSteps,
@@ -28,9 +31,6 @@ import {
   type StepKind,
   type StepRecord,
 } from "../task/step-record.ts";
-import { sizeOf, type TaskBelow, tasksBelow } from "../task/steps-of.ts";
-import { readTask, type StoredTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;

@@ -36,12 +36,12 @@ import {
   type StoreError,
   StoreRefusedError,
 } from "../store/store-errors.ts";
-import { currentRevision } from "../task/current-revision.ts";
-import { decodeState } from "../task/decode.ts";
-import { parseTaskKey, taskKey, tasksRange } from "../task/keyspace.ts";
-import type { StateRecord } from "../task/records.ts";
-import { isFinal } from "../task/state.ts";
-import { readOr } from "../task/task-reader.ts";
+import { parseTaskKey, taskKey, tasksRange } from "../task/keys/keyspace.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeState } from "../task/records/decode.ts";
+import type { StateRecord } from "../task/records/records.ts";
+import { isFinal } from "../task/records/state.ts";
 import { RecentStates } from "./recent-states.ts";
 
 const LINGER_MS = 10_000;

@@ -20,9 +20,9 @@ import {
   type TaskPart,
   taskRange,
   tasksRange,
-} from "../task/keyspace.ts";
-import { joinTask } from "../task/task-reader.ts";
-import { type TaskView, viewOf } from "../task/view.ts";
+} from "../task/keys/keyspace.ts";
+import { joinTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 4_096;

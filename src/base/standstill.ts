@@ -19,7 +19,7 @@ export class Standstill {
     this.#tickedAt = clock.monotonic();
     let cancel = () => {};
     const tick = () => {
-      this.#look();
+      this.#check();
       cancel = clock.after(TICK_MS, tick);
     };
     tick();
@@ -28,7 +28,7 @@ export class Standstill {
 
   /** Whether it stood still within the last second. */
   get lately(): boolean {
-    this.#look();
+    this.#check();
     return this.#clock.monotonic() - this.#backAt < LATELY_MS;
   }
 
@@ -36,7 +36,7 @@ export class Standstill {
     this.#stop();
   }
 
-  #look(): void {
+  #check(): void {
     const now = this.#clock.monotonic();
     if (now - this.#tickedAt > AWAY_MS) this.#backAt = now;
     this.#tickedAt = now;

@@ -9,12 +9,18 @@ import { Wakeup } from "../base/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del, put, type Write } from "../store/part.ts";
 import type { Entry, WatchBatch } from "../store/store.ts";
-import { decodeAgent, decodeAway } from "../task/decode-members.ts";
-import { AGENTS_RANGE, AWAY_RANGE, agentOfAway, agentOfKey, awayKey } from "../task/keyspace.ts";
-import type { AwayRecord } from "../task/member-records.ts";
-import { NODES_RANGE, nodeOfKey } from "../task/node-keys.ts";
-import { encodeRecord } from "../task/records.ts";
-import { readOr } from "../task/task-reader.ts";
+import {
+  AGENTS_RANGE,
+  AWAY_RANGE,
+  agentOfAway,
+  agentOfKey,
+  awayKey,
+} from "../task/keys/keyspace.ts";
+import { NODES_RANGE, nodeOfKey } from "../task/keys/node-keys.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeAgent, decodeAway } from "../task/records/decode-members.ts";
+import type { AwayRecord } from "../task/records/member-records.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { Household } from "./leadership.ts";
 

@@ -1,7 +1,7 @@
 import { PageReader, type RangeSource } from "../store/page-reader.ts";
 import { afterKey } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { PRIORITY_MAX } from "../task/names.ts";
+import { PRIORITY_MAX } from "../task/keys/names.ts";
 import type { TimedIndex } from "./timed-index.ts";
 
 /** Entries handed out at once. Urgent ones that come due meanwhile wait for these. */

@@ -1,8 +1,8 @@
 /** The Beat as others see it: what it leaves in the store for whoever watches over it. */
 import { decodeJson } from "../base/json.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { DOUBT_KEY } from "../task/diagnosis-keys.ts";
-import { heartbeatKey, LEADER_KEY } from "../task/keyspace.ts";
+import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
+import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
 import { isOverdue, readDenied, type Situation } from "./denied-compaction.ts";
 import { HEARTBEAT_MS } from "./heartbeat.ts";
 import { OWN_LEADERS } from "./leadership.ts";

@@ -20,17 +20,17 @@ import { type LoopWorld, pause } from "../base/loop.ts";
 import { readKernelFile } from "../host/meter/read-text.ts";
 import { put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { DOUBT_KEY } from "../task/diagnosis-keys.ts";
-import { heartbeatKey } from "../task/keyspace.ts";
-import { readWorkers } from "../task/live-workers.ts";
-import { encodeRecord } from "../task/records.ts";
+import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
+import { heartbeatKey } from "../task/keys/keyspace.ts";
+import { readWorkers } from "../task/read/live-workers.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { askAhead } from "../task/time-question.ts";
 import { LEAP_MS } from "./steady-clock.ts";
 
 /** How long a Beat whose clock may be ahead does not lead. */
 export const DOUBT_MS = 60_000;
 const ASKED_MAX = 9;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** Identifies the boot of a host, and how long ago it was. */
 export interface BootTime {
@@ -84,7 +84,7 @@ export async function rest(world: LoopWorld, signal: AbortSignal): Promise<void>
   const { clock } = world;
   const [wall, monotonic] = [clock.now(), clock.monotonic()];
   for (let pastMs = 0; pastMs < DOUBT_MS && !signal.aborted; ) {
-    await pause(world, LOOK_MS, signal);
+    await pause(world, POLL_MS, signal);
     pastMs = clock.monotonic() - monotonic;
     if (clock.now() - wall < pastMs - LEAP_MS) return;
   }

@@ -23,7 +23,7 @@ import { pause } from "../base/loop.ts";
 import type { Revision } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
 import { type StoreUpkeep, usedShare } from "../store/upkeep.ts";
-import { currentRevision } from "../task/current-revision.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
 import { noteAllowed, noteDenied } from "./denied-compaction.ts";
 import type { Household } from "./leadership.ts";

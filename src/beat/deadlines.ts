@@ -20,23 +20,23 @@
  */
 import { inLanes } from "../base/lanes.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
-import { claimWrites, DEBOUNCE_LOOK_MS } from "../broker/moves/claim-part.ts";
+import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
-import { lookAfterMail } from "../broker/moves/signal.ts";
+import { wakeForMail } from "../broker/moves/signal.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { taskAsRead } from "../task/change.ts";
-import { parseClaimDeadlineKey } from "../task/claim-keys.ts";
 import { deadlineAgain } from "../task/deadline-entries.ts";
-import { decodeClaim } from "../task/decode.ts";
-import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keyspace.ts";
-import { isId } from "../task/names.ts";
+import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
+import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
+import { isId } from "../task/keys/names.ts";
+import { overKey } from "../task/keys/step-keys.ts";
 import { overWrite } from "../task/over.ts";
-import { isFinal } from "../task/state.ts";
-import { overKey } from "../task/step-keys.ts";
-import { readOr, readRecords, type TaskRecords } from "../task/task-reader.ts";
+import { readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
+import { decodeClaim } from "../task/records/decode.ts";
+import { isFinal } from "../task/records/state.ts";
 import type { Household } from "./leadership.ts";
-import { lookAfter } from "./timed-index.ts";
+import { runTimedIndex } from "./timed-index.ts";
 
 /** Checks deadlines until `signal` aborts; throws what the store throws. */
 export function runDeadlines(beat: Household, signal: AbortSignal): Promise<void> {
@@ -49,7 +49,7 @@ export function runDeadlines(beat: Household, signal: AbortSignal): Promise<void
       return dealtWith.every(Boolean);
     },
   };
-  return lookAfter(beat.store, beat, index, signal);
+  return runTimedIndex(beat.store, beat, index, signal);
 }
 
 /** Returns whether the entry was handled; false if the task has just changed. */
@@ -68,7 +68,7 @@ async function judge(beat: Household, entry: Entry, now: number): Promise<boolea
   if (overdue) return endOverdue(store, task, overdue, endsAt, [del(entry.key)]);
   const ended = task?.state?.steps === 1 && isFinal(task.state.state) && task.state.at === at;
   if (ended) return noteEnd(store, entry, read, at);
-  const mailAt = mayHaveSteps(entry.key) ? await lookAfterMail(store, read, now) : undefined;
+  const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
   const [result] = await store.commit([passPart(entry, read, now, mailAt)]);
   return result?.applied === true;
 }
@@ -104,7 +104,7 @@ async function judgeClaim(
   if (found && record && record.until === at) {
     const holder = await holderOf(store, found, now);
     if (!holder) writes.push(del(claim));
-    else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_LOOK_MS }));
+    else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
   }
   const [result] = await store.commit([{ guards: asRead, writes }]);
   return result?.applied === true;

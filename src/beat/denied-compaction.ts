@@ -20,9 +20,9 @@ import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { COMPACTION_KEY } from "../task/diagnosis-keys.ts";
-import { encodeRecord } from "../task/records.ts";
-import { readOr } from "../task/task-reader.ts";
+import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { encodeRecord } from "../task/records/records.ts";
 
 /** An etcd that is set to keep 5 minutes compacts history that is up to 10 minutes old. */
 const PATIENCE_MS = 15 * 60_000;

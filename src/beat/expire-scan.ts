@@ -2,7 +2,7 @@ import { MINUTE_MS } from "../base/minute.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { expireBetween, expireOf, expireRange, expireTime } from "../task/keyspace.ts";
+import { expireBetween, expireOf, expireRange, expireTime } from "../task/keys/keyspace.ts";
 
 /**
  * The entries under `expire/` from one minute until before another, page by page.

@@ -13,8 +13,8 @@
  */
 import { pause } from "../base/loop.ts";
 import { put } from "../store/part.ts";
-import { heartbeatKey } from "../task/keyspace.ts";
-import { encodeRecord } from "../task/records.ts";
+import { heartbeatKey } from "../task/keys/keyspace.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { type BootTime, bootTime } from "./clock-doubt.ts";
 import type { Leadership } from "./leadership.ts";
 

@@ -19,9 +19,9 @@
  */
 import { readExpire } from "../broker/moves/sweep.ts";
 import type { Entry, Revision } from "../store/store.ts";
-import { expireTime } from "../task/keyspace.ts";
-import type { QueueRecord } from "../task/queue-record.ts";
-import type { ExpireRecord } from "../task/records.ts";
+import { expireTime } from "../task/keys/keyspace.ts";
+import type { QueueRecord } from "../task/records/queue-record.ts";
+import type { ExpireRecord } from "../task/records/records.ts";
 
 /**
  * Size of a task beyond the values of its records: keys, the expire entry, the store's own data and

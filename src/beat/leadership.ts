@@ -1,6 +1,6 @@
 import type { LoopWorld } from "../base/loop.ts";
 import type { Store } from "../store/store.ts";
-import type { Middleware } from "../task/middleware.ts";
+import type { Middleware } from "../task/define/middleware.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
 
 /** The store to look after, and what its loops need. */

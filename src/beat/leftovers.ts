@@ -4,7 +4,7 @@
  * A key under `over/` names such a task and also keeps its steps from starting, so it does not
  * matter how soon they are cancelled (`broker/moves/cancel-steps.ts`). Several trees take turns, a
  * commit each, so a small one does not wait for a large one. Steps that were told to stop are
- * checked every {@link LOOK_MS}; when none is active any more, the key is removed.
+ * checked every {@link POLL_MS}; when none is active any more, the key is removed.
  *
  * If the process dies, the next leader starts with all existing keys. Every write is guarded by the
  * state of the ended task, so any number of these loops is harmless.
@@ -16,13 +16,13 @@ import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Entry, WatchBatch } from "../store/store.ts";
+import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
 import { decodeOver, overDeletes } from "../task/over.ts";
-import { idOfOverKey, OVER_RANGE } from "../task/step-keys.ts";
-import { readOr } from "../task/task-reader.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { Household } from "./leadership.ts";
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** Most trees that have a turn at once. */
 const TREES_AT_ONCE = 8;
 /** Pause after each turn, so that other work gets its share of the store. */
@@ -102,7 +102,7 @@ class Leftovers implements ActingSink {
       tree.left = value;
     }
     if (tree.left.length > 0) {
-      tree.dueAt = clock.monotonic() + LOOK_MS;
+      tree.dueAt = clock.monotonic() + POLL_MS;
       return;
     }
     const record = readOr(entry, decodeOver) ?? { at: 0 };

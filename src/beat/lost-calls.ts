@@ -17,18 +17,18 @@ import {
   judgeCall,
   listAcceptances,
 } from "../task/acceptances.ts";
-import { acceptanceKey } from "../task/call-keys.ts";
 import { taskAsRead } from "../task/change.ts";
-import { editionOf } from "../task/current.ts";
-import { taskKey, workerKey } from "../task/keyspace.ts";
-import { listLiveAgents } from "../task/live-agents.ts";
+import { acceptanceKey } from "../task/keys/call-keys.ts";
+import { taskKey, workerKey } from "../task/keys/keyspace.ts";
 import { progressWrite } from "../task/progress.ts";
-import { isFinal } from "../task/state.ts";
-import { readRecords, type StoredTask } from "../task/task-reader.ts";
+import { listLiveAgents } from "../task/read/live-agents.ts";
+import { readRecords, type StoredTask } from "../task/read/task-reader.ts";
+import { editionOf } from "../task/records/current.ts";
+import { isFinal } from "../task/records/state.ts";
 import type { Household } from "./leadership.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
-const LOOK_MS = 2_000;
+const POLL_MS = 2_000;
 const QUIET_MS = 10_000;
 /** How long an agent without a key may be cut off, as in `tasks/rpc/whereabouts.ts`. */
 const ABSENT_MS = 20_000;
@@ -43,7 +43,7 @@ export async function runLostCalls(beat: Household, signal: AbortSignal): Promis
   for (let ms = QUIET_MS; !signal.aborted; ) {
     await pause(beat, ms, signal);
     const all = signal.aborted ? [] : await listAcceptances(store);
-    ms = all.length > 0 ? LOOK_MS : QUIET_MS;
+    ms = all.length > 0 ? POLL_MS : QUIET_MS;
     const agents = all.length > 0 ? await listLiveAgents(store) : [];
     const lives = new Map(agents.map(({ name, record }) => [name, record.incarnation]));
     const now = clock.monotonic();

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { openMemoryStore } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
-import { LOST_RANGE, lostKey } from "../task/keyspace.ts";
-import { encodeRecord } from "../task/records.ts";
+import { LOST_RANGE, lostKey } from "../task/keys/keyspace.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { createSeededRandom } from "../testing/seeded-random.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
 import { runLostWorkers } from "./lost-workers.ts";

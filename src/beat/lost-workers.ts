@@ -1,10 +1,10 @@
-/** Removes the traces of lost workers, see `broker/moves/note-loss.ts`. */
+/** Removes the traces of lost workers, see `broker/moves/rescue-worker.ts`. */
 import { pause } from "../base/loop.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del } from "../store/part.ts";
-import { decodeLost } from "../task/decode-members.ts";
-import { LOST_RANGE } from "../task/keyspace.ts";
-import { readOr } from "../task/task-reader.ts";
+import { LOST_RANGE } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeLost } from "../task/records/decode-members.ts";
 import type { Household } from "./leadership.ts";
 
 const PAUSE_MS = 3_600_000;

@@ -14,9 +14,9 @@ import { commitBulk } from "../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
-import { decodePermit } from "../task/decode-limit.ts";
-import { PERMITS_RANGE, parsePermitKey } from "../task/limit-keys.ts";
-import { readOr } from "../task/task-reader.ts";
+import { PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodePermit } from "../task/records/decode-limit.ts";
 import type { Household } from "./leadership.ts";
 
 const SWEEP_MS = 60_000;

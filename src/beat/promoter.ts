@@ -18,15 +18,15 @@ import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.t
 import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { currentState } from "../task/current.ts";
-import { decodeDue } from "../task/decode.ts";
-import { DEFAULT_RETENTION } from "../task/enqueue-options.ts";
-import { dueRange, dueTime, idOfDueKey } from "../task/keyspace.ts";
-import { DEFAULT_PRIORITY, isId } from "../task/names.ts";
-import type { SpecRecord, StateRecord } from "../task/records.ts";
-import { readOr, readRecords } from "../task/task-reader.ts";
+import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
+import { dueRange, dueTime, idOfDueKey } from "../task/keys/keyspace.ts";
+import { DEFAULT_PRIORITY, isId } from "../task/keys/names.ts";
+import { readOr, readRecords } from "../task/read/task-reader.ts";
+import { currentState } from "../task/records/current.ts";
+import { decodeDue } from "../task/records/decode.ts";
+import type { SpecRecord, StateRecord } from "../task/records/records.ts";
 import type { Household } from "./leadership.ts";
-import { lookAfter } from "./timed-index.ts";
+import { runTimedIndex } from "./timed-index.ts";
 
 const READS_AT_ONCE = 32;
 
@@ -39,7 +39,7 @@ export function runPromoter(beat: Household, signal: AbortSignal): Promise<void>
     priorityOf: (entry: Entry) => readOr(entry, decodeDue)?.priority ?? DEFAULT_PRIORITY,
     handle: (entries: readonly Entry[], now: number) => promote(beat.store, entries, now),
   };
-  return lookAfter(beat.store, beat, index, signal);
+  return runTimedIndex(beat.store, beat, index, signal);
 }
 
 /** Returns whether all of them were handled. */

@@ -28,8 +28,8 @@ import { COMMIT_BYTES_MAX } from "../store/limits.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { type StoreUsage, usedShare } from "../store/upkeep.ts";
-import { ADMISSION_KEY } from "../task/keyspace.ts";
-import { encodeRecord } from "../task/records.ts";
+import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import type { Leadership } from "./leadership.ts";
 
 const CLOSE_SHARE = 0.8;

@@ -10,9 +10,9 @@ import { pause } from "../base/loop.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
-import { readMinutes } from "../task/read-statistics.ts";
-import { encodeRecord } from "../task/records.ts";
-import { hourStatKey, hourStatsBefore, minuteStatRange } from "../task/stat-keys.ts";
+import { hourStatKey, hourStatsBefore, minuteStatRange } from "../task/keys/stat-keys.ts";
+import { readMinutes } from "../task/read/read-statistics.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import type { Household } from "./leadership.ts";
 
 const HOUR_MS = 3_600_000;

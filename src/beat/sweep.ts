@@ -6,12 +6,12 @@ import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { readBelongings } from "../task/belongings.ts";
-import { decodeState } from "../task/decode.ts";
-import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keyspace.ts";
-import { isId } from "../task/names.ts";
+import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
+import { isId } from "../task/keys/names.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeState } from "../task/records/decode.ts";
+import { isFinal } from "../task/records/state.ts";
 import { DELETIONS_MAX, removeSteps } from "../task/remove-steps.ts";
-import { isFinal } from "../task/state.ts";
-import { readOr } from "../task/task-reader.ts";
 
 /**
  * Most deletions in one commit, as many writes as other large commits have. Other writers wait for

@@ -27,7 +27,7 @@
 import { pause } from "../base/loop.ts";
 import { MINUTE_MS, minuteOf } from "../base/minute.ts";
 import type { Entry } from "../store/store.ts";
-import { expireTime } from "../task/keyspace.ts";
+import { expireTime } from "../task/keys/keyspace.ts";
 import { scanExpire } from "./expire-scan.ts";
 import type { Household } from "./leadership.ts";
 import { sweepEntries } from "./sweep.ts";

@@ -19,7 +19,7 @@
  *    repeated. The clock jumps ahead, or no Beat ran for a while: instants that are more than 10 s
  *    late were missed, and the schedule's policy says which of them to make up for.
  *
- * While a run waits for earlier ones, their states are read every {@link LOOK_MS}. This includes
+ * While a run waits for earlier ones, their states are read every {@link POLL_MS}. This includes
  * `cancelOther`: the newest instant waits while earlier runs are cancelled. If this leader dies in
  * between, the next one cancels them again, which is harmless.
  *
@@ -52,17 +52,17 @@ import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
+import { aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
-import type { TaskHeaders } from "../task/headers.ts";
-import { SCHEDULES_RANGE, scheduleOfKey } from "../task/keyspace.ts";
-import { aroundEnqueue } from "../task/middleware.ts";
-import { readOr } from "../task/task-reader.ts";
+import { SCHEDULES_RANGE, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { Household } from "./leadership.ts";
 
 const SLEEP_MS_MAX = 1_000;
 /** Interval at which runs are checked that others wait for. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const REFUSED_MS = 1_000;
 const MIDDLEWARE_MS_MAX = 2_000;
 /** Steps of one schedule before others have their turn, and schedules handled in parallel. */
@@ -72,7 +72,7 @@ const SCHEDULES_AT_ONCE = 64;
 interface Followed {
   readonly stored: StoredSchedule;
   /** Monotonic time of the next check of runs that others wait for. */
-  readonly lookAt: number;
+  readonly pollAt: number;
   /** Nothing is done before this monotonic time. */
   readonly notBefore: number;
 }
@@ -130,7 +130,7 @@ class Ticker implements ActingSink {
     // The watch also delivers this ticker's own writes, later.
     if (!isScheduleName(name) || (known && known.stored.revision >= entry.modRevision)) return;
     if (readOr(entry, decodeSchedule)) {
-      this.#schedules.set(name, { stored: storedOf(name, entry), lookAt: 0, notBefore: 0 });
+      this.#schedules.set(name, { stored: storedOf(name, entry), pollAt: 0, notBefore: 0 });
     } else this.#schedules.delete(name);
   }
 
@@ -143,15 +143,15 @@ class Ticker implements ActingSink {
   #remember(stored: StoredSchedule, when: Partial<Followed> = {}): Followed | undefined {
     const known = this.#schedules.get(stored.name);
     if (!known || known.stored.revision > stored.revision) return known;
-    const followed = { lookAt: 0, notBefore: 0, ...when, stored };
+    const followed = { pollAt: 0, notBefore: 0, ...when, stored };
     this.#schedules.set(stored.name, followed);
     return followed;
   }
 
-  #mayStep({ stored: { record }, lookAt, notBefore }: Followed): boolean {
+  #mayStep({ stored: { record }, pollAt, notBefore }: Followed): boolean {
     const [now, wall] = [this.#world.clock.monotonic(), this.#world.clock.now()];
     if (now < notBefore || record.paused) return false;
-    return isDue(record, wall) || (hasBuffered(record) && now >= lookAt);
+    return isDue(record, wall) || (hasBuffered(record) && now >= pollAt);
   }
 
   /**
@@ -161,12 +161,12 @@ class Ticker implements ActingSink {
     const { clock } = this.#world;
     const [wall, now] = [clock.now(), clock.monotonic()];
     let ms = SLEEP_MS_MAX;
-    for (const { stored, lookAt, notBefore } of this.#schedules.values()) {
+    for (const { stored, pollAt, notBefore } of this.#schedules.values()) {
       const { nextTick, paused } = stored.record;
       if (paused) continue;
       const waits = [
         ...(nextTick === undefined ? [] : [nextTick - wall]),
-        ...(hasBuffered(stored.record) ? [lookAt - now] : []),
+        ...(hasBuffered(stored.record) ? [pollAt - now] : []),
       ];
       if (waits.length > 0) ms = Math.min(ms, Math.max(notBefore - now, Math.min(...waits)));
     }
@@ -198,7 +198,7 @@ class Ticker implements ActingSink {
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);
       const gone = cancels && (await this.#cancel(name, runsInTheWay(record, runs)));
-      return this.#remember(stored, { lookAt: clock.monotonic() + (gone ? 0 : LOOK_MS) });
+      return this.#remember(stored, { pollAt: clock.monotonic() + (gone ? 0 : POLL_MS) });
     }
     const result =
       step.kind === "run"

@@ -2,16 +2,16 @@ import { expect, test } from "vitest";
 import { createMemoryStorage, type MemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
 import type { Entry } from "../store/store.ts";
-import { dueKey, dueRange, dueTime, idOfDueKey } from "../task/keyspace.ts";
+import { dueKey, dueRange, dueTime, idOfDueKey } from "../task/keys/keyspace.ts";
 import { createSeededRandom } from "../testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../testing/virtual-clock.ts";
-import { lookAfter, type TimedIndex } from "./timed-index.ts";
+import { runTimedIndex, type TimedIndex } from "./timed-index.ts";
 
 /** Handles the index until the returned function is called. */
 function look(storage: MemoryStorage, clock: VirtualClock, index: TimedIndex) {
   const ended = new AbortController();
   const world = { clock, random: createSeededRandom(1) };
-  const looking = lookAfter(storage.open(), world, index, ended.signal);
+  const looking = runTimedIndex(storage.open(), world, index, ended.signal);
   return () => {
     ended.abort();
     return looking;

@@ -21,7 +21,7 @@ import { Wakeup } from "../base/wakeup.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { currentRevision } from "../task/current-revision.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import { Backlog } from "./backlog.ts";
 
 const SCAN_MS = 5_000;
@@ -51,7 +51,7 @@ export interface TimedIndex {
 }
 
 /** Handles the index until `signal` aborts; throws what the store throws. */
-export async function lookAfter(
+export async function runTimedIndex(
   store: Store,
   world: LoopWorld,
   index: TimedIndex,
@@ -64,7 +64,7 @@ export async function lookAfter(
     watchNear(store, world, index, outlook, until),
   );
   try {
-    while (!signal.aborted) await lookOnce(store, world, index, outlook, signal);
+    while (!signal.aborted) await pollOnce(store, world, index, outlook, signal);
   } finally {
     ended.abort();
     await watching;
@@ -88,7 +88,7 @@ class Outlook {
   }
 }
 
-async function lookOnce(
+async function pollOnce(
   store: Store,
   { clock, random }: LoopWorld,
   index: TimedIndex,
@@ -112,8 +112,8 @@ async function lookOnce(
     next = await nextTime(store, index, now + 1, now);
   }
   outlook.next = next;
-  const lookMs = outlook.from > now ? SCAN_MS : AGAIN_MS;
-  outlook.wakeAt = Math.min(next ?? NEVER, now + lookMs * (0.75 + random.next() / 2));
+  const pollMs = outlook.from > now ? SCAN_MS : AGAIN_MS;
+  outlook.wakeAt = Math.min(next ?? NEVER, now + pollMs * (0.75 + random.next() / 2));
   await outlook.wakeup.waitFor(Math.max(1, outlook.wakeAt - clock.now()), clock, signal);
 }
 

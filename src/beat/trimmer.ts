@@ -3,7 +3,7 @@ import { MINUTE_MS } from "../base/minute.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
 import { afterKey } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { expireBetween } from "../task/keyspace.ts";
+import { expireBetween } from "../task/keys/keyspace.ts";
 import { pages } from "./expire-scan.ts";
 import { type Held, heldBy, type KeepLedger } from "./keep-ledger.ts";
 import { sweepEntries } from "./sweep.ts";

@@ -13,8 +13,6 @@ import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
 import { decodeSchedule, type ScheduleRecord } from "../schedule/schedule-record.ts";
 import type { Store } from "../store/store.ts";
-import { currentState } from "../task/current.ts";
-import { decodeDue } from "../task/decode.ts";
 import {
   idOfDueKey,
   laterDueRange,
@@ -22,9 +20,11 @@ import {
   SCHEDULES_RANGE,
   scheduleOfKey,
   tasksRange,
-} from "../task/keyspace.ts";
-import { sequenceFloor } from "../task/ready-keys.ts";
-import { readOr, readTask, type StoredTask } from "../task/task-reader.ts";
+} from "../task/keys/keyspace.ts";
+import { sequenceFloor } from "../task/keys/ready-keys.ts";
+import { readOr, readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { currentState } from "../task/records/current.ts";
+import { decodeDue } from "../task/records/decode.ts";
 
 /** Most entries read of each range. */
 const READ_MAX = 1_000;

@@ -5,7 +5,6 @@ import { TurnByKey } from "../base/turn-by-key.ts";
 import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
-import { storeAsOf } from "../task/as-of.ts";
 import { changeTask, removeTask } from "../task/change.ts";
 import { claimOf } from "../task/claim.ts";
 import type {
@@ -17,17 +16,18 @@ import type {
   Reschedule,
   SignalArguments,
   TaskControl,
-} from "../task/control.ts";
-import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/enqueuer.ts";
-import type { TaskHandle, WaitOptions } from "../task/handle.ts";
-import type { TaskHeaders } from "../task/headers.ts";
+} from "../task/define/control.ts";
+import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
+import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
+import { parseWith } from "../task/define/input.ts";
+import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/define/middleware.ts";
+import { Registry } from "../task/define/registry.ts";
 import type { IfRevision } from "../task/if-revision.ts";
-import { parseWith } from "../task/input.ts";
-import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/middleware.ts";
-import { requireId } from "../task/names.ts";
-import { Registry } from "../task/registry.ts";
-import { inputOf } from "../task/task-payloads.ts";
-import type { StoredTask } from "../task/task-reader.ts";
+import { requireId } from "../task/keys/names.ts";
+import { storeAsOf } from "../task/read/as-of.ts";
+import { inputOf } from "../task/read/task-payloads.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
 import { Consumer, type TakenTask } from "./consumer.ts";
 import {
   type BeginNew,

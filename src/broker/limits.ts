@@ -9,13 +9,13 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { requireInteger, requireKnownKeys } from "../base/options.ts";
 import type { Store } from "../store/store.ts";
-import { type AtOption, storeAsOf } from "../task/as-of.ts";
+import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
 import type { IfRevision } from "../task/if-revision.ts";
-import { keyText } from "../task/key-text.ts";
-import { limitNumberIn, storedLimitKey } from "../task/limit-options.ts";
+import { keyText } from "../task/keys/key-text.ts";
+import { requireTaskName } from "../task/keys/names.ts";
 import type { LimitKind, LimitSettings } from "../task/limit-record.ts";
-import { requireTaskName } from "../task/names.ts";
-import type { Page } from "../task/page.ts";
+import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
+import type { Page } from "../task/read/page.ts";
 import {
   changeLimit,
   type LimitChange,

@@ -8,10 +8,8 @@ import { listAll } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
-import { decodeDrain, decodeNode, decodeUnreachable } from "../task/decode-members.ts";
-import { agentKey, awayKey } from "../task/keyspace.ts";
-import { type AgentRecord, agentIn, listAwayAgents, listLiveAgents } from "../task/live-agents.ts";
-import { requireLabels, requireTaskName } from "../task/names.ts";
+import { agentKey, awayKey } from "../task/keys/keyspace.ts";
+import { requireLabels, requireTaskName } from "../task/keys/names.ts";
 import {
   DRAINS_RANGE,
   drainKey,
@@ -19,14 +17,21 @@ import {
   nodeKey,
   nodeOfKey,
   UNREACHABLE_RANGE,
-} from "../task/node-keys.ts";
-import { encodeRecord } from "../task/records.ts";
-import { readOr } from "../task/task-reader.ts";
+} from "../task/keys/node-keys.ts";
+import {
+  type AgentRecord,
+  agentIn,
+  listAwayAgents,
+  listLiveAgents,
+} from "../task/read/live-agents.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeDrain, decodeNode, decodeUnreachable } from "../task/records/decode-members.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 
 /** How long a drain waits for the agent to confirm that it accepts no more calls. */
 const CONFIRM_MS = 5_000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const WAIT_MS_MAX = 30 * 86_400_000;
 
 /**
@@ -169,7 +174,7 @@ async function untilAgent(
   ms: number,
   holds: (agent: AgentRecord) => boolean | undefined,
 ): Promise<boolean> {
-  for (const until = clock.monotonic() + ms; ; await clock.sleep(LOOK_MS)) {
+  for (const until = clock.monotonic() + ms; ; await clock.sleep(POLL_MS)) {
     const entry = await store.get(agentKey(name));
     const agent = entry && agentIn(entry);
     if (!agent || holds(agent)) return true;

@@ -1,7 +1,7 @@
 import type { Part, Write } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
-import { isLineKey } from "../task/limit-keys.ts";
+import { isLineKey } from "../task/keys/limit-keys.ts";
 
 /**
  * Remembers when a commit through it last put a task into a queue. A worker of the same app learns

@@ -18,9 +18,9 @@ import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { changeTask } from "../task/change.ts";
-import type { ManualRetryOptions } from "../task/control.ts";
-import { currentRevision } from "../task/current-revision.ts";
+import type { ManualRetryOptions } from "../task/define/control.ts";
 import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import type { Edit } from "./moves/edit.ts";
 import { redrivePart } from "./moves/redrive.ts";
 import {
@@ -71,7 +71,7 @@ const PAGE = 500;
 const KEYS_READ_MAX = 200_000;
 
 /** The environment of {@link retryMany}. */
-export interface RetryManyWorld {
+interface RetryManyWorld {
   readonly store: Store;
   readonly clock: LoopWorld["clock"];
   readonly nextSequence: IdSource;

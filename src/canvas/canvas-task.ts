@@ -1,13 +1,17 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { hash } from "../base/hash.ts";
-import { bindLike } from "../task/bindings.ts";
-import { CANVAS } from "../task/canvas-names.ts";
-import type { TaskContext } from "../task/context.ts";
-import { type DelayOptions, TASK_OPTIONS, type TaskOptions } from "../task/enqueue-options.ts";
-import type { TaskHandle } from "../task/handle.ts";
-import { resolveStoredRetry, type StoredRetryOptions } from "../task/retry-policy.ts";
-import { BaseTask, type RegisteredTask } from "../task/task.ts";
+import { bindLike } from "../task/define/bindings.ts";
+import type { TaskContext } from "../task/define/context.ts";
+import {
+  type DelayOptions,
+  TASK_OPTIONS,
+  type TaskOptions,
+} from "../task/define/enqueue-options.ts";
+import type { TaskHandle } from "../task/define/handle.ts";
+import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
+import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
+import { CANVAS } from "../task/keys/canvas-names.ts";
 import { claimText, definitionOf, type SharedOptions, sharedIn } from "./part.ts";
 import { type CanvasInput, type Plan, play } from "./plan.ts";
 

@@ -14,11 +14,11 @@
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
-import { limitsFollowInput } from "../task/limit-options.ts";
-import { requireTaskName } from "../task/names.ts";
+import { limitsFollowInput } from "../task/define/limit-options.ts";
+import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
+import { isTask } from "../task/define/task-module.ts";
+import { requireTaskName } from "../task/keys/names.ts";
 import { STEPS_MAX } from "../task/step-record.ts";
-import type { BaseTask, RegisteredTask } from "../task/task.ts";
-import { isTask } from "../task/task-module.ts";
 import { CanvasTask } from "./canvas-task.ts";
 import { schemaOfAll, schemaOfEach } from "./input-schema.ts";
 import { ownIn, type SharedOptions } from "./part.ts";

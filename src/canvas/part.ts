@@ -1,11 +1,15 @@
 /** One task of a canvas: what the plan says of it, and how it becomes a step. */
 import type { Duration } from "../base/duration.ts";
-import { type DelayOptions, TASK_OPTIONS, type TaskOptions } from "../task/enqueue-options.ts";
-import { type LimitsOption, limitsFollowInput } from "../task/limit-options.ts";
-import type { StoredRetryOptions } from "../task/retry-policy.ts";
-import type { BaseTask, RegisteredTask } from "../task/task.ts";
-import type { TimeoutOptions } from "../task/timeout.ts";
-import { changesOf, isListed, needsName } from "../task/variant.ts";
+import {
+  type DelayOptions,
+  TASK_OPTIONS,
+  type TaskOptions,
+} from "../task/define/enqueue-options.ts";
+import { type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
+import type { StoredRetryOptions } from "../task/define/retry-policy.ts";
+import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
+import type { TimeoutOptions } from "../task/define/timeout.ts";
+import { changesOf, isListed, needsName } from "../task/define/variant.ts";
 
 /** A single task, with the options from its definition that its worker needs. */
 export interface TaskPlan {

@@ -10,12 +10,12 @@ import { isUtf8 } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { AppOptions, Telemetry } from "../app.ts";
+import type { AppOptions, Telemetry } from "../app/app.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { firstFew } from "../base/first-few.ts";
 import { shown } from "../base/options.ts";
 import type { DeclaredSchedule, Middleware } from "../index.ts";
-import { importModule, isTask } from "../task/task-module.ts";
+import { importModule, isTask } from "../task/define/task-module.ts";
 
 /** A task as `createApp` accepts it. */
 export type AppTask = NonNullable<AppOptions["tasks"]>[number];

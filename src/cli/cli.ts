@@ -1,6 +1,6 @@
 import { readdirSync } from "node:fs";
-import { type App, type AppOptions, createApp } from "../app.ts";
-import { DEFAULT_STORE, defaultStoreFor, otherStoreWarning } from "../app-store.ts";
+import { type App, type AppOptions, createApp } from "../app/app.ts";
+import { DEFAULT_STORE, defaultStoreFor, otherStoreWarning } from "../app/default-store.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Logger } from "../base/event-log.ts";

@@ -2,8 +2,8 @@
 import { type Command, Option } from "commander";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { ManyOptions, ManyReport, TaskFilter, TaskState } from "../index.ts";
-import { requireId } from "../task/names.ts";
-import { TASK_STATES } from "../task/state.ts";
+import { requireId } from "../task/keys/names.ts";
+import { TASK_STATES } from "../task/records/state.ts";
 import { durationArgument, pageOf } from "./arguments.ts";
 import type { Cli } from "./cli.ts";
 import { EXIT } from "./failure.ts";

@@ -30,7 +30,7 @@ import {
 } from "../store/conformance/index.ts";
 import { put } from "../store/part.ts";
 import { prefixRange } from "../store/range.ts";
-import { SELFTEST_RANGE, selftestKey } from "../task/diagnosis-keys.ts";
+import { SELFTEST_RANGE, selftestKey } from "../task/keys/diagnosis-keys.ts";
 import { messageOf } from "./failure.ts";
 
 const CASE_MS_MAX = 30_000;

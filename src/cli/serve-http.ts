@@ -1,5 +1,5 @@
 import type { Logger as Pino } from "pino";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
 import type { ProbeAddress } from "../probe/index.ts";

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import type { DelayOptions, ScheduleSettings } from "../index.ts";
-import { OPTION_TABLE, type OptionFlag, type OptionRow } from "../task/enqueue-options.ts";
+import { OPTION_TABLE, type OptionFlag, type OptionRow } from "../task/define/enqueue-options.ts";
 import { collectOption, durationArgument, headersOf, wholeNumber } from "./arguments.ts";
 
 /** Converts the value of a flag for the API; all other values are text, or `true`. */

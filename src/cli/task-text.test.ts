@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { TaskView } from "../index.ts";
-import { viewOf } from "../task/view.ts";
+import { viewOf } from "../task/read/view.ts";
 import { Output } from "./output.ts";
 import { noneText, sayTask, taskTable } from "./task-text.ts";
 

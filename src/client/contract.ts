@@ -12,8 +12,8 @@ import type { NodeView } from "../broker/nodes.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
 import type { LogLine } from "../task/log.ts";
-import type { TaskState } from "../task/state.ts";
-import type { TaskView } from "../task/view.ts";
+import type { TaskView } from "../task/read/view.ts";
+import type { TaskState } from "../task/records/state.ts";
 import type { AgentFacts } from "../tasks/rpc/list-agents.ts";
 import type { LostWorkerRow, WorkerRow } from "./worker-answer.ts";
 

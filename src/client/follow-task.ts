@@ -1,5 +1,5 @@
 /** For your own web pages: follows the one task for which a token was made. */
-import type { TaskState } from "../task/state.ts";
+import type { TaskState } from "../task/records/state.ts";
 import type { FollowOptions } from "./events.ts";
 import { joinStream } from "./task-streams.ts";
 

@@ -33,7 +33,7 @@ import { type FollowOptions, followEvents } from "./events.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
 
-export type { TaskState } from "../task/state.ts";
+export type { TaskState } from "../task/records/state.ts";
 export type * from "./contract.ts";
 export { RIGHTS } from "./contract.ts";
 export type { FollowOptions } from "./events.ts";

@@ -1,7 +1,7 @@
 /** The answer of `GET api/workers`. */
 import type { Arrived } from "../base/arrived.ts";
 import type { LostWorkerView, WorkerView } from "../broker/queues/worker-view.ts";
-import type { TaskState } from "../task/state.ts";
+import type { TaskState } from "../task/records/state.ts";
 
 /** A task that a worker runs. */
 export interface HeldTask {

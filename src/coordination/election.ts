@@ -44,8 +44,8 @@ export async function standForElection(
   lead: (session: Session, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   while (!signal.aborted) {
-    const { key, ttlMs: lookMs } = options;
-    await untilGone(store, world.clock, { key, lookMs }, signal);
+    const { key, ttlMs: pollMs } = options;
+    await untilGone(store, world.clock, { key, pollMs }, signal);
     if (signal.aborted) return;
     const session = await tryToWin(store, world, options);
     if (!session) continue;

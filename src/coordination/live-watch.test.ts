@@ -5,7 +5,7 @@ import { put } from "../store/part.ts";
 import { type KeyRange, prefixRange } from "../store/range.ts";
 import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
 import { StoreUnavailableError } from "../store/store-errors.ts";
-import { heartbeatKey } from "../task/keyspace.ts";
+import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
 import { heartbeatOf, SILENCE_MS, watchLive } from "./live-watch.ts";
 

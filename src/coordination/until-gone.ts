@@ -5,12 +5,12 @@ import { follow } from "./follower.ts";
 
 /**
  * Resolves when a key does not exist, or when `signal` aborts. In case a watch fell silent, the key
- * is also read every `lookMs`.
+ * is also read every `pollMs`.
  */
 export async function untilGone(
   store: Store,
   clock: Clock,
-  { key, lookMs }: { readonly key: string; readonly lookMs: number },
+  { key, pollMs }: { readonly key: string; readonly pollMs: number },
   signal: AbortSignal,
 ): Promise<void> {
   const gone = new AbortController();
@@ -24,7 +24,7 @@ export async function untilGone(
   };
   while (!gone.signal.aborted && !signal.aborted) {
     const round = new AbortController();
-    const cancel = clock.after(lookMs, () => round.abort());
+    const cancel = clock.after(pollMs, () => round.abort());
     try {
       const ends = AbortSignal.any([signal, gone.signal, round.signal]);
       await follow(store, keyRange(key), sink, ends);

@@ -6,8 +6,8 @@
  */
 import { inLanes } from "../base/lanes.ts";
 import type { DeadLetter, Store } from "../index.ts";
-import { readTask } from "../task/task-reader.ts";
-import { viewOf } from "../task/view.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { viewOf } from "../task/read/view.ts";
 import type { Redaction } from "./redaction.ts";
 
 /** Most groups that are ever shown at once. */

@@ -8,7 +8,7 @@
  * express().use("/admin/etask", dashboard.node);
  * ```
  */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, requireText, shown } from "../base/options.ts";

@@ -4,7 +4,7 @@ import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Server } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { cutAtClose } from "./close-watch.ts";
+import { systemClock } from "../base/clock.ts";
 
 type Message = IncomingMessage | Http2ServerRequest;
 type Reply = ServerResponse | Http2ServerResponse;
@@ -121,4 +121,33 @@ async function send(answer: Response, response: ServerResponse): Promise<void> {
   response.flushHeaders();
   // A reader that disconnects early is no error.
   await pipeline(Readable.fromWeb(answer.body as never), response).catch(() => {});
+}
+
+/* Cuts the streams of a Node server that closes, which would otherwise wait for them. */
+
+/** Node has no event for a call of `close`, so each server with streams is polled. */
+const POLL_MS = 500;
+
+const streamsOf = new WeakMap<Server, Set<ServerResponse>>();
+
+/**
+ * Destroys the response once the server has stopped listening. Ending it would not be enough: a
+ * reader that has stalled never takes the end. Returns a function that cancels this.
+ */
+function cutAtClose(server: Server, response: ServerResponse): () => void {
+  const streams = streamsOf.get(server) ?? watch(server);
+  streams.add(response);
+  return () => void streams.delete(response);
+}
+
+function watch(server: Server): Set<ServerResponse> {
+  const streams = new Set<ServerResponse>();
+  const poll = () => {
+    if (server.listening && streams.size > 0) return void systemClock.after(POLL_MS, poll);
+    streamsOf.delete(server);
+    for (const response of streams) response.destroy();
+  };
+  streamsOf.set(server, streams);
+  systemClock.after(POLL_MS, poll);
+  return streams;
 }

@@ -6,28 +6,31 @@
  * from the page itself or from programs. Other sites cannot send such requests, so neither a
  * session nor a CSRF token is needed.
  */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock as clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events.ts";
 import { VERSION } from "../base/version.ts";
 import { type Act, type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
-import { currentRevision } from "../task/current-revision.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
-import type { Deed } from "./acts/act.ts";
-import { OTHER_DEEDS } from "./acts/others.ts";
+import type { ActionHandler } from "./acts/act.ts";
+import { OTHER_ACTION_HANDLERS } from "./acts/others.ts";
 import { readAct } from "./acts/request.ts";
-import { TASK_DEEDS } from "./acts/tasks.ts";
+import { TASK_ACTION_HANDLERS } from "./acts/tasks.ts";
 import { readAsset, readPage } from "./assets.ts";
 import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
-import type { Look, Viewed, Viewer } from "./viewer.ts";
+import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
-const LOOKS_MAX = 10;
+const READS_MAX = 10;
 
-const DEEDS: Readonly<Record<Act["action"], Deed<never>>> = { ...TASK_DEEDS, ...OTHER_DEEDS };
+const ACTION_HANDLERS: Readonly<Record<Act["action"], ActionHandler<never>>> = {
+  ...TASK_ACTION_HANDLERS,
+  ...OTHER_ACTION_HANDLERS,
+};
 
 /** Answers all requests to a dashboard. */
 export class Responder {
@@ -64,7 +67,7 @@ export class Responder {
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
     if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor, isWatched);
     return json(
-      (await this.#viewer.look(lookOf(name, searchParams, visitor), request.signal)).text,
+      (await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal)).text,
     );
   }
 
@@ -72,9 +75,9 @@ export class Responder {
    * Streams everything that a page shows over one connection, because browsers limit their number.
    */
   #follow(asked: readonly string[], visitor: Visitor, isWatched: boolean): Response {
-    if (asked.length === 0 || asked.length > LOOKS_MAX) {
+    if (asked.length === 0 || asked.length > READS_MAX) {
       throw new InvalidOptionsError(
-        `look must be given 1 to ${LOOKS_MAX} times, such as look=overview; got ${asked.length}.`,
+        `look must be given 1 to ${READS_MAX} times, such as look=overview; got ${asked.length}.`,
       );
     }
     if (this.#streams >= STREAMS_MAX) return json(TOO_MANY, 429);
@@ -84,7 +87,7 @@ export class Responder {
       let past: Viewed | undefined;
       return async (signal: AbortSignal) => {
         if (past) return past;
-        const viewed = await this.#viewer.glance(lookOf(name, given, visitor), signal);
+        const viewed = await this.#viewer.glance(queryOf(name, given, visitor), signal);
         if (given.has("at")) past = viewed;
         if (viewed.after !== undefined) given.set("after", String(viewed.after));
         return viewed;
@@ -120,13 +123,16 @@ export class Responder {
     requireOwnPage(request);
     if (visitor.rights.size === 0) throw new Forbidden("You have read-only access.");
     const given = await readAct(request);
-    const deed = DEEDS[given.action];
-    requireRight(visitor, deed.right);
+    const handler = ACTION_HANDLERS[given.action];
+    requireRight(visitor, handler.right);
     // This permission is also needed if the change is part of another action, such as a new run.
     if ("change" in given && given.change) requireRight(visitor, "edit");
     const { user } = visitor;
     const redaction = this.#viewer.redactionFor(visitor);
-    const acted = await deed.act({ app: this.#app, clock, by: user, ...redaction }, given as never);
+    const acted = await handler.act(
+      { app: this.#app, clock, by: user, ...redaction },
+      given as never,
+    );
     const isDry = "dryRun" in given && given.dryRun === true;
     const { done: count, ids } = acted;
     if (isDry) return acted;
@@ -144,7 +150,7 @@ export function failedAnswer(error: unknown): Response {
 }
 
 /** @throws NotFound, Forbidden */
-function lookOf(name: string, query: URLSearchParams, visitor: Visitor): Look {
+function queryOf(name: string, query: URLSearchParams, visitor: Visitor): ViewRequest {
   const view = Object.hasOwn(VIEWS, name) ? VIEWS[name] : undefined;
   if (!view) throw new NotFound(`There is no api/${name}.`);
   requireRight(visitor, view.right);

@@ -8,7 +8,7 @@
  */
 
 import { createHmac, timingSafeEqual } from "node:crypto";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { bearerOf } from "../base/bearer.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { type Duration, durationMs } from "../base/duration.ts";
@@ -19,8 +19,8 @@ import { appOnUse } from "../base/require-app.ts";
 import type { FollowedTask } from "../client/follow-task.ts";
 import type { TaskView } from "../index.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
-import { requireId } from "../task/names.ts";
-import { isFinal } from "../task/state.ts";
+import { requireId } from "../task/keys/names.ts";
+import { isFinal } from "../task/records/state.ts";
 import { readAsset } from "./assets.ts";
 import { eventStream, shortLived, streamHeaders } from "./live.ts";
 import { type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";

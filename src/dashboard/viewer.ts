@@ -7,7 +7,7 @@
  * watch. Memory does not grow with the number of tasks. Once nobody waits for an answer any more,
  * nothing more is read for it.
  */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { onAbort } from "../base/aborted.ts";
 import type { Clock } from "../base/clock.ts";
 import type { Visitor } from "./access.ts";
@@ -24,7 +24,7 @@ const PACE_MS_DEFAULT = 1_000;
 const PACE_MS_MAX = 30_000;
 
 /** A request to a viewer. */
-export interface Look {
+export interface ViewRequest {
   readonly name: string;
   readonly view: View;
   readonly query: URLSearchParams;
@@ -67,7 +67,7 @@ export class Viewer {
    * The current answer, or a slightly older one if it is expensive. `signal` aborts when the user
    * no longer waits for it; likewise below.
    */
-  look(look: Look, signal?: AbortSignal): Promise<Viewed> {
+  look(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
     return waitFor(
       this.#read(look, () => look.view.fresh ?? 0),
       signal,
@@ -75,7 +75,7 @@ export class Viewer {
   }
 
   /** The answer for a follower, who asks again and again. */
-  glance(look: Look, signal?: AbortSignal): Promise<Viewed> {
+  glance(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
     const { pace = PACE_MS_DEFAULT, fresh = 0 } = look.view;
     const kept = this.#read(look, ({ tookMs }) => {
       // The past does not change any more.
@@ -96,7 +96,7 @@ export class Viewer {
     for (const [key, { madeAt }] of this.#kept) if (madeAt > 0) this.#kept.delete(key);
   }
 
-  #read(look: Look, ageMsMax: (known: Kept) => number): Kept {
+  #read(look: ViewRequest, ageMsMax: (known: Kept) => number): Kept {
     const { name, query, visitor } = look;
     const payloads = visitor.rights.has("payloads");
     // Without a `redact`, all users with the same permissions see the same.
@@ -128,7 +128,7 @@ export class Viewer {
   }
 
   async #make(
-    { view, query, visitor }: Look,
+    { view, query, visitor }: ViewRequest,
     payloads: boolean,
     signal: AbortSignal,
   ): Promise<Viewed> {

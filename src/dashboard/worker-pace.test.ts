@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Statistics } from "../task/statistics.ts";
+import { Statistics } from "../task/records/statistics.ts";
 import { paceOf } from "./worker-pace.ts";
 
 /** The statistics of a worker whose tasks take as long as given, with one failure. */

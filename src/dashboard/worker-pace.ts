@@ -1,6 +1,6 @@
 /** How much a worker does, and how fast it is beside the others, from the workers' statistics. */
 import type { KindDone, WorkerPace } from "../client/worker-answer.ts";
-import type { KindStatistics } from "../task/statistics.ts";
+import type { KindStatistics } from "../task/records/statistics.ts";
 
 const KINDS_MAX = 10;
 /** With fewer attempts, chance decides how long they take. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { LiveWorker } from "../task/live-workers.ts";
+import type { LiveWorker } from "../task/read/live-workers.ts";
 import { clockFindings } from "./clocks.ts";
 
 const NOW = Date.UTC(2030, 0, 1);

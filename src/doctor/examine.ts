@@ -1,19 +1,19 @@
 import { statfs } from "node:fs/promises";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import type { Clock } from "../base/clock.ts";
+import { firstFew } from "../base/first-few.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { viewWork } from "../broker/queues/work-view.ts";
 import type { Store } from "../index.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
-import { SCHEMA_VERSION } from "../task/meta.ts";
+import { SCHEMA_VERSION } from "../task/records/meta.ts";
 import { checkBeat } from "./beat.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkEtcd } from "./etcd.ts";
-import { error, type Finding, ok } from "./finding.ts";
+import { error, type Finding, ok, warning } from "./finding.ts";
 import { nodeFindings } from "./nodes.ts";
 import { probeStore } from "./probe.ts";
 import { listenForRecords, readSomeTasks, recordFindings } from "./records.ts";
-import { checkSchedules } from "./schedules.ts";
 import { checkSpace } from "./space.ts";
 import { checkKinds, checkRunning, queueFindings } from "./work.ts";
 import { checkWrittenAhead } from "./written-ahead.ts";
@@ -86,4 +86,22 @@ async function checkDisk(directory: string): Promise<Finding> {
   const message = `${free} free on the disk that holds ${directory}`;
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
   return error("disk", message, "Free up disk space: tasks cannot be stored on a full disk.");
+}
+
+/** Most schedules that are checked. */
+const SCHEDULES_MAX = 1_000;
+
+/**
+ * Reports running schedules that the code no longer declares: after a rename they would run twice.
+ */
+async function checkSchedules({ schedules }: App): Promise<Finding> {
+  const { items } = await schedules.list({ limit: SCHEDULES_MAX });
+  const dropped = items.filter(({ nextRun, declared }) => nextRun && declared?.droppedAt);
+  const names = dropped.map(({ name }) => name);
+  if (names.length === 0) return ok("schedules", "no schedules left over from older code");
+  return warning(
+    "schedules",
+    `removed from the code but still running: ${firstFew(names, 5)}`,
+    `If you renamed or removed them on purpose, run: etask schedules remove ${names.slice(0, 5).join(" ")}`,
+  );
 }

@@ -2,7 +2,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Random } from "../base/random.ts";
 import type { Store } from "../index.ts";
 import { keyAbsent, put } from "../store/part.ts";
-import { probeKey } from "../task/diagnosis-keys.ts";
+import { probeKey } from "../task/keys/diagnosis-keys.ts";
 import { type Finding, ok, warning } from "./finding.ts";
 
 const ROUNDS = 5;

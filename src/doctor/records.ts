@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { counted } from "../base/counted.ts";
 import type { Events } from "../base/events.ts";
 import { firstFew } from "../base/first-few.ts";

@@ -1,6 +1,6 @@
 import { type CompactionView, viewCompaction } from "../beat/beat-view.ts";
 import type { Store, StoreUsage } from "../index.ts";
-import { ADMISSION_KEY } from "../task/keyspace.ts";
+import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
 const WATCHFUL_SHARE = 0.5;

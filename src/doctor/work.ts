@@ -3,11 +3,11 @@ import { firstFew } from "../base/first-few.ts";
 import { inLanes } from "../base/lanes.ts";
 import type { LiveWorker, RunningList } from "../broker/queues/work-view.ts";
 import type { QueueView, Store } from "../index.ts";
-import { readTask } from "../task/task-reader.ts";
-import { WAITING_LOOKS_MAX, waitingKinds } from "../worker/waiting-kinds.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { WAITING_READS_MAX, waitingKinds } from "../worker/waiting-kinds.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
-const GONE_LOOKS_MAX = 200;
+const GONE_READS_MAX = 200;
 
 /** Lists the workers, and reports queues with waiting tasks that nobody takes from. */
 export function queueFindings(
@@ -58,8 +58,8 @@ export async function checkKinds(
   // Queues without any worker have a finding of their own.
   const worked = queues.filter((each) => each.waiting > 0 && each.workers > 0);
   const unknown = (await inLanes(worked, ({ queue }) => unknownIn(store, workers, queue))).flat();
-  const scope = worked.some(({ waiting }) => waiting > WAITING_LOOKS_MAX)
-    ? ` (checked the first ${WAITING_LOOKS_MAX} tasks of each queue)`
+  const scope = worked.some(({ waiting }) => waiting > WAITING_READS_MAX)
+    ? ` (checked the first ${WAITING_READS_MAX} tasks of each queue)`
     : "";
   if (unknown.length === 0) {
     return [ok("kinds", `no waiting task has a type unknown to its queue's workers${scope}`)];
@@ -98,7 +98,7 @@ export async function checkRunning(
   const live = new Set(workers.map(({ id }) => id));
   const suspects = tasks.filter(({ worker }) => !live.has(worker));
   const looked = await inLanes(
-    suspects.slice(0, GONE_LOOKS_MAX),
+    suspects.slice(0, GONE_READS_MAX),
     async ({ id, worker, attempt }) => {
       const state = (await readTask(store, id))?.state;
       const same = state?.worker === worker && state.attempt === attempt;
@@ -111,7 +111,7 @@ export async function checkRunning(
     const scope = complete ? "" : " (more are running)";
     return [ok("running", `${counted(tasks.length, "running task")}${each}${scope}`)];
   }
-  const all = complete && suspects.length <= GONE_LOOKS_MAX;
+  const all = complete && suspects.length <= GONE_READS_MAX;
   const count = `${all ? "" : "at least "}${counted(left.length, "task")}`;
   const message = `${count} left behind by dead workers: ${firstFew(left, 3)}`;
   return workers.some(({ concurrency }) => concurrency > 0)

@@ -1,5 +1,5 @@
 /** Names what a clock that was ahead has postponed, each with the command that corrects it. */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { isFromAhead } from "../base/clock.ts";
 import { counted } from "../base/counted.ts";
 import { ageText, durationText } from "../base/duration.ts";

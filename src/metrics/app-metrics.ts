@@ -1,6 +1,6 @@
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import type { Clock } from "../base/clock.ts";
-import { DEFAULT_QUEUE } from "../task/names.ts";
+import { DEFAULT_QUEUE } from "../task/keys/names.ts";
 import { type Measured, single } from "./measured.ts";
 import { ProcessMetrics } from "./process-metrics.ts";
 import { StoreGauges } from "./store-gauges.ts";

@@ -10,7 +10,7 @@
  * });
  * ```
  */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { requireApp } from "../base/require-app.ts";

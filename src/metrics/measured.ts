@@ -1,4 +1,4 @@
-import type { TimeCounts } from "../task/statistics.ts";
+import type { TimeCounts } from "../task/records/statistics.ts";
 import type { MetricName } from "./names.ts";
 
 /** One series: the values of the metric's labels in their order, and the measured value. */

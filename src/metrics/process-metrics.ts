@@ -9,7 +9,7 @@ import {
   Statistics,
   TimeCounter,
   type TimeCounts,
-} from "../task/statistics.ts";
+} from "../task/records/statistics.ts";
 import { type Measured, type Series, single } from "./measured.ts";
 import type { MetricName } from "./names.ts";
 

@@ -3,7 +3,7 @@
  * sums would be too high.
  */
 
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import type { Clock } from "../base/clock.ts";
 import { INSTANT_MS_MAX } from "../base/date.ts";
 import { inLanes } from "../base/lanes.ts";
@@ -17,9 +17,9 @@ import {
   dueRange,
   failedRange,
   heartbeatKey,
-} from "../task/keyspace.ts";
-import { OBSTACLE_CODES } from "../task/member-records.ts";
-import { OTHERS } from "../task/statistics.ts";
+} from "../task/keys/keyspace.ts";
+import { OBSTACLE_CODES } from "../task/records/member-records.ts";
+import { OTHERS } from "../task/records/statistics.ts";
 import { type Measured, type Series, single } from "./measured.ts";
 import type { MetricName } from "./names.ts";
 

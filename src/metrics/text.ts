@@ -2,7 +2,7 @@
  * Prometheus' text format, version 0.0.4:
  * https://prometheus.io/docs/instrumenting/exposition_formats
  */
-import { TIME_BUCKETS_S, type TimeCounts } from "../task/statistics.ts";
+import { TIME_BUCKETS_S, type TimeCounts } from "../task/records/statistics.ts";
 import type { Measured } from "./measured.ts";
 import { METRICS, type MetricSpec } from "./names.ts";
 

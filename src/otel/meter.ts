@@ -10,14 +10,14 @@ import {
   type MeterProvider,
   type Observable,
 } from "@opentelemetry/api";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock } from "../base/clock.ts";
 import { listen } from "../base/events.ts";
 import { VERSION } from "../base/version.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { type Measured, single } from "../metrics/measured.ts";
 import { METRICS, type MetricName, type MetricSpec } from "../metrics/names.ts";
-import { TIME_BUCKETS_S } from "../task/statistics.ts";
+import { TIME_BUCKETS_S } from "../task/records/statistics.ts";
 
 /** Series of gauges, by name and labels. */
 type Gauges = Map<string, { readonly name: MetricName; readonly attributes: Attributes }>;

@@ -5,7 +5,7 @@
  * Clients may ask as often as they like. The store is read sparingly, and an answer never waits for
  * it longer than the client would.
  */
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import type { Clock } from "../base/clock.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { remember } from "../base/remember.ts";
@@ -13,8 +13,8 @@ import { SparingReader } from "../base/sparing-reader.ts";
 import { within } from "../base/within.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { CONTENT_TYPE, metricText } from "../metrics/text.ts";
-import { ADMISSION_KEY } from "../task/keyspace.ts";
-import { requireQueue } from "../task/names.ts";
+import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
+import { requireQueue } from "../task/keys/names.ts";
 import { answerText, type WebAnswer } from "./http.ts";
 import { readScale, type Scale, soonMs } from "./scale.ts";
 

@@ -8,7 +8,7 @@
  * ```
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock } from "../base/clock.ts";
 import { requireApp } from "../base/require-app.ts";
 import { Answers } from "./answers.ts";

@@ -1,4 +1,4 @@
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/duration.ts";
 import {
   runningInSlots,

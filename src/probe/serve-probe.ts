@@ -4,7 +4,7 @@
  */
 
 import type { Worker as Thread } from "node:worker_threads";
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { addressText } from "../base/address-text.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { createDeferred } from "../base/deferred.ts";

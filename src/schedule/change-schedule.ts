@@ -7,7 +7,7 @@ import { PastStore } from "../store/past-store.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { ChangedSinceError, type IfRevision, requireUnchanged } from "../task/if-revision.ts";
-import { scheduleKey } from "../task/keyspace.ts";
+import { scheduleKey } from "../task/keys/keyspace.ts";
 import { ScheduleConflictError, ScheduleNotFoundError } from "./schedule-errors.ts";
 import { decodeSchedule, encodeSchedule, type ScheduleRecord } from "./schedule-record.ts";
 

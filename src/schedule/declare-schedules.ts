@@ -29,7 +29,7 @@ import { digestOf } from "../base/digest.ts";
 import { publish } from "../base/events.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import type { Store } from "../store/store.ts";
-import type { RegisteredTask } from "../task/task.ts";
+import type { RegisteredTask } from "../task/define/task.ts";
 import {
   changeSchedule,
   readSchedule,

@@ -13,14 +13,14 @@ import { commitBulk } from "../coordination/commit-bulk.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keyspace.ts";
-import { readOr } from "../task/task-reader.ts";
+import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import { type StoredSchedule, storedOf } from "./change-schedule.ts";
 import { isScheduleName } from "./resolve-schedule.ts";
 import { decodeSchedule, encodeSchedule } from "./schedule-record.ts";
 
 /** Most schedules that are checked. */
-const LOOKS_MAX = 1_000;
+const READS_MAX = 1_000;
 
 /** Marks and reports the schedules for which `isDropped` is true. Does not delay their runs. */
 export async function noteDropped(
@@ -42,7 +42,7 @@ export async function noteDropped(
 }
 
 async function readSome(store: Store): Promise<StoredSchedule[]> {
-  const { entries } = await new PageReader(store).range(SCHEDULES_RANGE, { limit: LOOKS_MAX });
+  const { entries } = await new PageReader(store).range(SCHEDULES_RANGE, { limit: READS_MAX });
   return entries.flatMap((entry) => {
     const name = scheduleOfKey(entry.key);
     return isScheduleName(name) && readOr(entry, decodeSchedule) ? [storedOf(name, entry)] : [];

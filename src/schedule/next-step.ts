@@ -2,7 +2,7 @@
  * Decides the next step of a schedule: a pure function of its record, the states of its last runs
  * and the time. The ticker takes steps until there is none left.
  */
-import type { ClaimKind } from "../task/claim-keys.ts";
+import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { nextInstant, reckonedAtOf } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
 import { tickId, withRun } from "./run-part.ts";

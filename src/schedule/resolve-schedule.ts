@@ -5,19 +5,19 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../base/options.ts";
 import { payloadOf } from "../base/payload.ts";
 import { type ClaimOptions, resolveClaim } from "../task/claim.ts";
-import type { ClaimKind } from "../task/claim-keys.ts";
 import {
   type DelayOptions,
   type KeyedOptions,
   resolveDelayOptions,
   SCHEDULED_TASK_OPTIONS,
   type TaskOptions,
-} from "../task/enqueue-options.ts";
-import { parseWith } from "../task/input.ts";
-import { resolveLimits, withOnceMore } from "../task/limit-options.ts";
-import { requireTaskName } from "../task/names.ts";
-import type { RegisteredTask } from "../task/task.ts";
-import { withChanges } from "../task/variant.ts";
+} from "../task/define/enqueue-options.ts";
+import { parseWith } from "../task/define/input.ts";
+import { resolveLimits, withOnceMore } from "../task/define/limit-options.ts";
+import type { RegisteredTask } from "../task/define/task.ts";
+import { withChanges } from "../task/define/variant.ts";
+import type { ClaimKind } from "../task/keys/claim-keys.ts";
+import { requireTaskName } from "../task/keys/names.ts";
 import { parseCron } from "./cron.ts";
 import { nextTick, type RhythmRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";

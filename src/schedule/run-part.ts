@@ -6,9 +6,9 @@ import { encodeSpec, withHeaders } from "../broker/enqueue/spec.ts";
 import type { Holder } from "../broker/moves/claim-holder.ts";
 import { debouncePart } from "../broker/moves/debounce.ts";
 import { keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
-import type { TaskHeaders } from "../task/headers.ts";
-import { ADMISSION_KEY, scheduleKey, taskKey } from "../task/keyspace.ts";
-import type { EnqueueCall } from "../task/middleware.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
+import type { EnqueueCall } from "../task/define/middleware.ts";
+import { ADMISSION_KEY, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import {
   claimOfRuns,

@@ -1,8 +1,8 @@
 /** The last runs of a schedule, with the states of their tasks. */
 import type { Store } from "../store/store.ts";
-import { currentState } from "../task/current.ts";
-import { isFinal, type TaskState } from "../task/state.ts";
-import { readTask } from "../task/task-reader.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { currentState } from "../task/records/current.ts";
+import { isFinal, type TaskState } from "../task/records/state.ts";
 import type { RunRecord } from "./schedule-record.ts";
 
 /** A run with the present state of its task. */

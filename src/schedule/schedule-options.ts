@@ -1,7 +1,7 @@
 import type { Instant } from "../base/date.ts";
 import type { Duration } from "../base/duration.ts";
-import type { DelayOptions, OptionFor } from "../task/enqueue-options.ts";
-import type { BaseTask } from "../task/task.ts";
+import type { DelayOptions, OptionFor } from "../task/define/enqueue-options.ts";
+import type { BaseTask } from "../task/define/task.ts";
 import type { Overlap } from "./schedule-record.ts";
 
 /** How to treat runs when the clock is put forward or back. */

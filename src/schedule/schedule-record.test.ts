@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { encodeRecord } from "../task/records.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { jitterOf, tickId, withRun } from "./run-part.ts";
 import { decodeSchedule, type RunRecord, type ScheduleRecord } from "./schedule-record.ts";
 

@@ -1,10 +1,10 @@
 /** `schedule/{name}`: the stored record of a schedule. */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/claim.ts";
-import type { ClaimKind } from "../task/claim-keys.ts";
-import { isLimitRecords } from "../task/decode-limit.ts";
-import { formOf } from "../task/form.ts";
+import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../task/limit-record.ts";
-import type { PauseRecord } from "../task/queue-record.ts";
+import { isLimitRecords } from "../task/records/decode-limit.ts";
+import { formOf } from "../task/records/form.ts";
+import type { PauseRecord } from "../task/records/queue-record.ts";
 import {
   COMMON,
   type Decoder,
@@ -15,9 +15,9 @@ import {
   isObject,
   type Kinds,
   type RecordOf,
-} from "../task/record-members.ts";
-import type { TaskSettings } from "../task/records.ts";
-import { TASK_STATES, type TaskState } from "../task/state.ts";
+} from "../task/records/record-members.ts";
+import type { TaskSettings } from "../task/records/records.ts";
+import { TASK_STATES, type TaskState } from "../task/records/state.ts";
 import type { RhythmRecord } from "./rhythm.ts";
 
 /** Most runs that wait for an earlier one to end. */

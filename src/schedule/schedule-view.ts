@@ -1,9 +1,9 @@
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
-import { keyText } from "../task/key-text.ts";
-import type { RetentionRecord, RetryRecord, TimeoutRecord } from "../task/records.ts";
-import type { TaskState } from "../task/state.ts";
-import { type SettingsView, settingsView } from "../task/view.ts";
+import { keyText } from "../task/keys/key-text.ts";
+import { type SettingsView, settingsView } from "../task/read/view.ts";
+import type { RetentionRecord, RetryRecord, TimeoutRecord } from "../task/records/records.ts";
+import type { TaskState } from "../task/records/state.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import type { DstRecord } from "./cron-ticks.ts";
 import type { RunNow } from "./runs.ts";

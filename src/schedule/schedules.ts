@@ -10,15 +10,15 @@ import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
-import { type AtOption, storeAsOf } from "../task/as-of.ts";
-import type { TaskHandle } from "../task/handle.ts";
-import type { TaskHeaders } from "../task/headers.ts";
+import type { TaskHandle } from "../task/define/handle.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
+import { aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
+import type { RegisteredTask } from "../task/define/task.ts";
 import type { IfRevision } from "../task/if-revision.ts";
-import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keyspace.ts";
-import { aroundEnqueue, type Middleware } from "../task/middleware.ts";
-import type { Page } from "../task/page.ts";
-import type { RegisteredTask } from "../task/task.ts";
-import { readOr } from "../task/task-reader.ts";
+import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
+import type { Page } from "../task/read/page.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import {
   changeSchedule,
   readSchedule,

@@ -1,11 +1,14 @@
 import { type Clock, systemClock } from "../base/clock.ts";
+import { type Events, isHeard, publish } from "../base/events.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { unloadable } from "../base/package-folder.ts";
 import { type Random, systemRandom } from "../base/random.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
-import { MeasuredStore } from "./measured-store.ts";
+import type { Part } from "./part.ts";
+import { PassingStore } from "./passing-store.ts";
+import type { KeyRange } from "./range.ts";
 import { createResolvingStore } from "./resolving-store.ts";
-import type { Store } from "./store.ts";
+import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.ts";
 import { parseStoreUrl, type StoreLocation } from "./store-url.ts";
 // Imported even if only a thread opens an embedded store: the main thread must know how to exit.
 import "./embedded/exit-gate.ts";
@@ -80,4 +83,41 @@ async function openDriver(
 
 function refuse(error: unknown): never {
   throw unloadable(error);
+}
+
+type Called = Events["etask:store:called"]["call"];
+
+/** Publishes the duration of each call while `etask:store:called` has subscribers. */
+class MeasuredStore extends PassingStore {
+  readonly #clock: Clock;
+
+  constructor(below: Store, clock: Clock) {
+    super(below);
+    this.#clock = clock;
+  }
+
+  override get(key: string): Promise<Entry | undefined> {
+    return this.#measured("get", this.below.get(key));
+  }
+
+  override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    return this.#measured("range", this.below.range(range, options));
+  }
+
+  override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    return this.#measured("commit", this.below.commit(parts));
+  }
+
+  #measured<T>(call: Called, answer: Promise<T>): Promise<T> {
+    if (!isHeard("etask:store:called")) return answer;
+    const beganAt = this.#clock.monotonic();
+    const tell = (ok: boolean) => {
+      publish("etask:store:called", { call, ms: this.#clock.monotonic() - beganAt, ok });
+    };
+    answer.then(
+      () => tell(true),
+      () => tell(false),
+    );
+    return answer;
+  }
 }

@@ -4,7 +4,7 @@
  * A step's id is its parent's id, a slash and a name without a slash, so the ids of all ancestors
  * follow from that of the topmost task.
  */
-import type { ReadyRecord } from "./records.ts";
+import type { ReadyRecord } from "./records/records.ts";
 
 /**
  * Most ancestors that are checked when a step is taken: the topmost and the nearest ones. Few trees

@@ -32,15 +32,15 @@ import {
   expectedKey,
   parseAcceptanceKey,
   restartKey,
-} from "./call-keys.ts";
-import { decodeAcceptance, decodeAgent, decodeRestart } from "./decode-members.ts";
-import { agentKey, taskKey, workerKey } from "./keyspace.ts";
-import type { AcceptanceRecord, CallLoss, MethodEnd } from "./member-records.ts";
-import { drainKey } from "./node-keys.ts";
-import { encodeRecord } from "./records.ts";
-import { readOr } from "./task-reader.ts";
+} from "./keys/call-keys.ts";
+import { agentKey, taskKey, workerKey } from "./keys/keyspace.ts";
+import { drainKey } from "./keys/node-keys.ts";
+import { readOr } from "./read/task-reader.ts";
+import { decodeAcceptance, decodeAgent, decodeRestart } from "./records/decode-members.ts";
+import type { AcceptanceRecord, CallLoss, MethodEnd } from "./records/member-records.ts";
+import { encodeRecord } from "./records/records.ts";
 
-export type { AcceptanceRecord, CallLoss, MethodEnd } from "./member-records.ts";
+export type { AcceptanceRecord, CallLoss, MethodEnd } from "./records/member-records.ts";
 
 /** A record with its agent and its task, as of the revision of its last write. */
 export interface Acceptance {

@@ -10,8 +10,8 @@
 import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
 import { inLanes } from "../base/lanes.ts";
 import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../base/options.ts";
-import { requireId } from "./names.ts";
-import type { TaskView } from "./view.ts";
+import { requireId } from "./keys/names.ts";
+import type { TaskView } from "./read/view.ts";
 
 const PAGE = 500;
 /** Tries before a task that keeps changing is skipped. */

@@ -11,8 +11,8 @@
  * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`, and from
  * `may-touch.ts` which process may handle which task.
  */
-import { hasFamily } from "./current.ts";
-import type { Counts, ReadyRecord } from "./records.ts";
+import { hasFamily } from "./records/current.ts";
+import type { Counts, ReadyRecord } from "./records/records.ts";
 
 /** The members of a task that determine its level. */
 export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce">;

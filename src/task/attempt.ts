@@ -1,11 +1,11 @@
 import { type Guard, keyUnchanged } from "../store/part.ts";
 import type { Revision } from "../store/store.ts";
 import type { Acceptance } from "./acceptances.ts";
-import { briefOf, type IndexedTask } from "./index-entries.ts";
-import { taskKey } from "./keyspace.ts";
+import { taskKey } from "./keys/keyspace.ts";
+import type { ReadyPosition } from "./keys/ready-keys.ts";
 import type { LimitRecord } from "./limit-record.ts";
-import type { ReadyPosition } from "./ready-keys.ts";
-import type { ReadyRecord, StateRecord } from "./records.ts";
+import { briefOf, type IndexedTask } from "./records/index-entries.ts";
+import type { ReadyRecord, StateRecord } from "./records/records.ts";
 
 /** One attempt at a task, held by one worker since the revision `fence`. */
 export interface Attempt {

@@ -5,13 +5,13 @@
  */
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { currentState } from "./current.ts";
-import { tasksRange } from "./keyspace.ts";
-import { logKeys } from "./log-keys.ts";
-import { groupsOf } from "./read-tasks.ts";
-import { isFinal } from "./state.ts";
-import { bellKey, mailBelowRange, overKey, ownerInKey, stepsBelowRange } from "./step-keys.ts";
-import { amongThese, type TaskBelow } from "./steps-of.ts";
+import { tasksRange } from "./keys/keyspace.ts";
+import { logKeys } from "./keys/log-keys.ts";
+import { bellKey, mailBelowRange, overKey, ownerInKey, stepsBelowRange } from "./keys/step-keys.ts";
+import { groupsOf } from "./read/read-tasks.ts";
+import { amongThese, type TaskBelow } from "./read/steps-of.ts";
+import { currentState } from "./records/current.ts";
+import { isFinal } from "./records/state.ts";
 
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;

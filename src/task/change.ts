@@ -5,7 +5,6 @@ import { requireKnownKeys } from "../base/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { currentState } from "./current.ts";
 import { deadlineDeletes } from "./deadline-entries.ts";
 import {
   TaskEndedError,
@@ -14,14 +13,15 @@ import {
   TaskRunningError,
 } from "./failure.ts";
 import { type IfRevision, requireUnchanged } from "./if-revision.ts";
-import { entriesOf } from "./index-entries.ts";
-import { attemptKeys, taskKey } from "./keyspace.ts";
-import { logKeys } from "./log-keys.ts";
-import type { StateRecord } from "./records.ts";
+import { attemptKeys, taskKey } from "./keys/keyspace.ts";
+import { logKeys } from "./keys/log-keys.ts";
+import { removingKey } from "./keys/step-keys.ts";
+import { readTask, type StoredTask, type TaskRecords } from "./read/task-reader.ts";
+import { currentState } from "./records/current.ts";
+import { entriesOf } from "./records/index-entries.ts";
+import type { StateRecord } from "./records/records.ts";
+import { isFinal } from "./records/state.ts";
 import { removeSteps } from "./remove-steps.ts";
-import { isFinal } from "./state.ts";
-import { removingKey } from "./step-keys.ts";
-import { readTask, type StoredTask, type TaskRecords } from "./task-reader.ts";
 
 /** Holds while the task's state is as it was read. */
 export function stateAsRead({

@@ -1,7 +1,12 @@
 import { expect, test } from "vitest";
 import { type ClaimOptions, checkClaims, claimOf, resolveClaim } from "./claim.ts";
-import { claimDeadlineKey, claimKey, parseClaimDeadlineKey, parseClaimKey } from "./claim-keys.ts";
-import type { SpecRecord } from "./records.ts";
+import {
+  claimDeadlineKey,
+  claimKey,
+  parseClaimDeadlineKey,
+  parseClaimKey,
+} from "./keys/claim-keys.ts";
+import type { SpecRecord } from "./records/records.ts";
 
 test("claim: without a word there is none", () => {
   expect(resolveClaim({}, {}, 1)).toBeUndefined();

@@ -13,9 +13,9 @@ import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/options.ts";
 import { del, type Write } from "../store/part.ts";
-import { CLAIM_KINDS, type ClaimKind, claimKey } from "./claim-keys.ts";
-import { LIMIT_KEY_LENGTH_MAX, storedKey } from "./key-text.ts";
-import type { SpecRecord } from "./records.ts";
+import { CLAIM_KINDS, type ClaimKind, claimKey } from "./keys/claim-keys.ts";
+import { LIMIT_KEY_LENGTH_MAX, storedKey } from "./keys/key-text.ts";
+import type { SpecRecord } from "./records/records.ts";
 
 /**
  * A fixed key, or a function that derives it from the input; if that returns `undefined`, the

@@ -1,9 +1,9 @@
 /** Entries by which the Beat checks a task at a given time, see `beat/deadlines.ts`. */
 import { del, put, type Write } from "../store/part.ts";
-import { type Form, formOf } from "./form.ts";
-import { deadlineKeyAt } from "./keyspace.ts";
-import type { SpecRecord } from "./records.ts";
-import type { StoredTask } from "./task-reader.ts";
+import { deadlineKeyAt } from "./keys/keyspace.ts";
+import type { StoredTask } from "./read/task-reader.ts";
+import { type Form, formOf } from "./records/form.ts";
+import type { SpecRecord } from "./records/records.ts";
 
 /** The entries by which the Beat finds a task that has not started or ended in time. */
 export function deadlineWrites(spec: SpecRecord, form: Form = formOf(spec)): Write[] {

@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { WaitTimeoutError } from "../base/errors.ts";
 import { NotJsonError } from "../base/payload.ts";
-import { decodeState } from "./decode.ts";
 import {
   AttemptAbortedError,
   failureOf,
@@ -11,7 +10,8 @@ import {
   rebuildError,
   TaskFailedError,
 } from "./failure.ts";
-import { encodeRecord } from "./records.ts";
+import { decodeState } from "./records/decode.ts";
+import { encodeRecord } from "./records/records.ts";
 
 function proxy(): object {
   const refuse = () => {

@@ -1,5 +1,5 @@
 /** Limits as they are stored; `limit-options.ts` has them as users write them. */
-import type { Kinds, RecordOf } from "./record-members.ts";
+import type { Kinds, RecordOf } from "./records/record-members.ts";
 
 /**
  * The kind of a limit, which determines how long a task holds its permit:

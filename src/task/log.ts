@@ -8,10 +8,10 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
 import type { Store } from "../store/store.ts";
-import { decodeLog } from "./decode.ts";
-import { LOG_SLOTS, logRange } from "./log-keys.ts";
-import type { LogRecord } from "./records.ts";
-import { readOr } from "./task-reader.ts";
+import { LOG_SLOTS, logRange } from "./keys/log-keys.ts";
+import { readOr } from "./read/task-reader.ts";
+import { decodeLog } from "./records/decode.ts";
+import type { LogRecord } from "./records/records.ts";
 
 /** Approximate largest entry of a log, in bytes. */
 export const LOG_CHUNK_BYTES_MAX = 32_768;

@@ -7,11 +7,11 @@ import { follow } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
-import { acceptanceKey, expectedKey } from "./call-keys.ts";
-import { taskKey, workerKey } from "./keyspace.ts";
-import type { NodeRecord, UnreachableRecord } from "./member-records.ts";
-import { drainKey, nodeKey, unreachableKey } from "./node-keys.ts";
-import { encodeRecord } from "./records.ts";
+import { acceptanceKey, expectedKey } from "./keys/call-keys.ts";
+import { taskKey, workerKey } from "./keys/keyspace.ts";
+import { drainKey, nodeKey, unreachableKey } from "./keys/node-keys.ts";
+import type { NodeRecord, UnreachableRecord } from "./records/member-records.ts";
+import { encodeRecord } from "./records/records.ts";
 
 /** No id or name begins with this. */
 const NOBODY = "~";

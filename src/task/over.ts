@@ -6,9 +6,9 @@
 import { decodeJson } from "../base/json.ts";
 import { del, put, type Write } from "../store/part.ts";
 import { deadlineWrite } from "./deadline-entries.ts";
-import { WITH_STEPS } from "./form.ts";
-import { COMMON, checked, type RecordOf } from "./record-members.ts";
-import { overKey } from "./step-keys.ts";
+import { overKey } from "./keys/step-keys.ts";
+import { WITH_STEPS } from "./records/form.ts";
+import { COMMON, checked, type RecordOf } from "./records/record-members.ts";
 
 const OVER = {
   /** When the task ended. */

@@ -3,8 +3,8 @@ import { shown } from "../base/options.ts";
 import { type PayloadRules, payloadOf } from "../base/payload.ts";
 import { type Part, put, type Write } from "../store/part.ts";
 import { type Attempt, attemptHolds } from "./attempt.ts";
-import { taskKey } from "./keyspace.ts";
-import { encodeRecord, type ProgressRecord } from "./records.ts";
+import { taskKey } from "./keys/keyspace.ts";
+import { encodeRecord, type ProgressRecord } from "./records/records.ts";
 
 /**
  * A percentage as it is stored: clamped to 0 to 100, rounded to 4 decimals.

@@ -16,9 +16,9 @@ import { afterKey, type KeyRange } from "../store/range.ts";
 import { readingSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { keysOf, readBelongings, stepEnded } from "./belongings.ts";
-import { WITH_STEPS } from "./form.ts";
-import { bellKey, mailRange, overKey, removingKey, stepRange } from "./step-keys.ts";
-import { tasksBelow } from "./steps-of.ts";
+import { bellKey, mailRange, overKey, removingKey, stepRange } from "./keys/step-keys.ts";
+import { tasksBelow } from "./read/steps-of.ts";
+import { WITH_STEPS } from "./records/form.ts";
 
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;

@@ -2,7 +2,7 @@
 import { digestOf } from "../base/digest.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
-import type { SpecRecord } from "./records.ts";
+import type { SpecRecord } from "./records/records.ts";
 import type { StepKind } from "./step-record.ts";
 
 /** Longest name of a step. */

@@ -3,9 +3,15 @@ import { decodeJson } from "../base/json.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { COMMON, checked, type Guards, type Kinds, type RecordOf } from "./record-members.ts";
-import { isRaceKey, racesRange, stepKey, stepRange } from "./step-keys.ts";
-import { readOr } from "./task-reader.ts";
+import { isRaceKey, racesRange, stepKey, stepRange } from "./keys/step-keys.ts";
+import { readOr } from "./read/task-reader.ts";
+import {
+  COMMON,
+  checked,
+  type Guards,
+  type Kinds,
+  type RecordOf,
+} from "./records/record-members.ts";
 
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";

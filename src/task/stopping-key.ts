@@ -1,4 +1,4 @@
-import type { HandRecord } from "./records.ts";
+import type { HandRecord } from "./records/records.ts";
 
 /**
  * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all hands

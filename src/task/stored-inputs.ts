@@ -1,8 +1,8 @@
 /** Inputs that have no task yet, in pages: `mail/{id}#/{step}/{first}`. */
 import { RecordMalformedError } from "../base/errors.ts";
 import { decodeJson } from "../base/json.ts";
-import { WITH_STEPS } from "./form.ts";
-import type { TakenInput } from "./taken-input.ts";
+import type { TakenInput } from "./define/taken-input.ts";
+import { WITH_STEPS } from "./records/form.ts";
 
 const HEAD = WITH_STEPS.encode({ inputs: [] }).toString().slice(0, -2);
 

@@ -8,14 +8,14 @@ import { decodeJson } from "../base/json.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { del, keyCreatedAt, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { idOfSignalKey, signalKey, workerKey } from "./keyspace.ts";
-import type { LiveWorker } from "./live-workers.ts";
-import { encodeRecord } from "./records.ts";
+import { idOfSignalKey, signalKey, workerKey } from "./keys/keyspace.ts";
+import type { LiveWorker } from "./read/live-workers.ts";
+import { encodeRecord } from "./records/records.ts";
 
 const QUESTION = "~clock";
 /** Longest wait for answers; live workers answer within milliseconds. */
 const ANSWER_MS_MAX = 2_000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 /** Whether a signal is a question for the time, or its answer. */
 export function isTimeQuestion(key: string): boolean {
@@ -45,7 +45,7 @@ export async function askAhead(
   const ahead = new Map<string, number>();
   const end = clock.monotonic() + ANSWER_MS_MAX;
   while (ahead.size < keys.length && clock.monotonic() < end) {
-    await clock.sleep(LOOK_MS);
+    await clock.sleep(POLL_MS);
     for (const key of keys.filter((each) => !ahead.has(each))) {
       const entry = await store.get(key);
       const at = entry && timeIn(entry.value);

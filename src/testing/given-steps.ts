@@ -2,9 +2,9 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeJson, encodeJson } from "../base/json.ts";
 import type { MapOptions, StepResults } from "../index.ts";
+import { StepFailedError } from "../task/define/steps.ts";
 import { failureOf } from "../task/failure.ts";
 import type { Position } from "../task/step-record.ts";
-import { StepFailedError } from "../task/steps.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Result, Step, StepWork } from "../worker/steps/engine/step.ts";
 

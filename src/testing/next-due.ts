@@ -1,4 +1,4 @@
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { nextRoomAt } from "../broker/limits/limit-view.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import {
@@ -7,7 +7,7 @@ import {
   idOfDueKey,
   laterDueRange,
   parseDeadlineKey,
-} from "../task/keyspace.ts";
+} from "../task/keys/keyspace.ts";
 
 /**
  * The next time after `now`, and not after `until`, at which anything is due: a task that waits for

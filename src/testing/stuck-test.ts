@@ -1,4 +1,4 @@
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock } from "../base/clock.ts";
 import { consoleLogger } from "../base/event-log.ts";
 import type { TaskTree, WhyCode } from "../index.ts";
@@ -65,7 +65,7 @@ export class StuckTest {
   async during<T>(moving: Promise<T>): Promise<T> {
     const ended = new AbortController();
     const late = systemClock.sleep(HINT_MS, ended.signal);
-    late.then(() => this.#look()).catch(() => {});
+    late.then(() => this.#check()).catch(() => {});
     try {
       return await moving;
     } finally {
@@ -84,10 +84,10 @@ export class StuckTest {
     this.#watches = true;
     while (leftMs() > 0 && !signal.aborted) await systemClock.sleep(leftMs(), signal);
     this.#watches = false;
-    if (!signal.aborted) await this.#look();
+    if (!signal.aborted) await this.#check();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const text = this.#time.active > 0 ? await this.#whoRuns() : await this.#whoWaits();
     if (text === this.#said) return;
     this.#said = text;

@@ -1,16 +1,19 @@
-import { type App, type AppOptions, createApp } from "../app.ts";
+import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
 import type { BaseTask, DelayOptions, StepView, TaskView, WorkerOptions } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
-import type { Store } from "../store/store.ts";
+import type { Part } from "../store/part.ts";
+import { PassingStore } from "../store/passing-store.ts";
+import type { KeyRange } from "../store/range.ts";
+import type { PartResult, RangeOptions, RangePage, Store } from "../store/store.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
+import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
 import { readJournal } from "../task/step-record.ts";
-import { REHEARSAL } from "../worker/steps/rehearsal.ts";
-import { KeptStore } from "./kept-store.ts";
+import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
+import { HandlerIo } from "./handler-io.ts";
 import { requireRealTimers } from "./real-timers.ts";
-import { rehearsal } from "./rehearsal.ts";
 import { StuckTest, whyAwaited } from "./stuck-test.ts";
 import { TimeSkipper } from "./time-skipper.ts";
 import { createVirtualClock, PASSING_MS_MAX, VirtualClock } from "./virtual-clock.ts";
@@ -225,4 +228,48 @@ async function startWorker(app: App, given: TestAppOptions["worker"] = {}): Prom
 function refuseOptions(options: object, names: readonly string[], why: string): void {
   const name = names.find((each) => each in Object(options));
   if (name !== undefined) throw new InvalidOptionsError(`${why}: remove the ${name} option.`);
+}
+
+const TASKS = tasksRange("").start;
+const ENDED = expireRange(0).start;
+
+/**
+ * A store whose ended tasks stay, so that a test can look at them after any time: whoever would
+ * remove them finds none. Calls `changed` with each change of a task.
+ */
+class KeptStore extends PassingStore {
+  readonly #changed: () => void;
+
+  constructor(below: Store, changed: () => void) {
+    super(below);
+    this.#changed = changed;
+  }
+
+  override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    if (!range.start.startsWith(ENDED)) return super.range(range, options);
+    return super.range({ start: ENDED, end: ENDED }, options);
+  }
+
+  override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+    if (keys.some((key) => key.startsWith(TASKS) && !isHeartbeatKey(key))) this.#changed();
+    return super.commit(parts);
+  }
+}
+
+/**
+ * A replay passes through all earlier steps. So that a test's cost grows linearly, a handler with
+ * more steps than this is replayed only whenever their number has doubled.
+ */
+const EVERY_STEP_MAX = 100;
+/** For that, it has to stay awake while its tasks run. */
+const AWAKE_MS = 1_000;
+
+/** How the worker of a test treats handlers; `replays`: after every step. */
+function rehearsal(replays: boolean): Rehearsal {
+  return {
+    replays: (steps, before) => replays && (steps <= EVERY_STEP_MAX || steps >= 2 * before),
+    awakeMs: (steps) => (steps > EVERY_STEP_MAX ? AWAKE_MS : 0),
+    observe: () => new HandlerIo(),
+  };
 }

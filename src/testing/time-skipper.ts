@@ -1,4 +1,4 @@
-import type { App } from "../app.ts";
+import type { App } from "../app/app.ts";
 import { systemClock } from "../base/clock.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
 import { nextDue } from "./next-due.ts";

@@ -14,16 +14,16 @@ import { forgetHandPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempt.ts";
-import type { WorkerRecord } from "../task/member-records.ts";
-import { encodeRecord } from "../task/records.ts";
+import type { WorkerRecord } from "../task/records/member-records.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { lentKey, refusedKey } from "../task/stopping-key.ts";
-import type { PermitView } from "./take/permit-view.ts";
+import type { PermitView } from "./take/limits/permit-view.ts";
 
 /** Longest delay of the end of the process, for deleting the session's key. */
 const LAST_WRITE_MS = 500;
 
 /** Dependencies of a {@link Departure}. */
-export interface DepartureWorld {
+interface DepartureWorld {
   readonly store: Store;
   readonly clock: Clock;
   readonly worker: string;

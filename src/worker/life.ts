@@ -23,9 +23,9 @@ import type { RoomWatch } from "../host/room/room-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
-import type { WorkerRecord } from "../task/member-records.ts";
-import type { Middleware } from "../task/middleware.ts";
-import type { Registry } from "../task/registry.ts";
+import type { Middleware } from "../task/define/middleware.ts";
+import type { Registry } from "../task/define/registry.ts";
+import type { WorkerRecord } from "../task/records/member-records.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import type { Isolation } from "./isolation/isolation.ts";
@@ -43,9 +43,9 @@ import { StepNews } from "./steps/step-news.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
 import { Following } from "./take/following.ts";
 import { Hands } from "./take/hands.ts";
+import { PermitView } from "./take/limits/permit-view.ts";
 import { foreign, type WorkerFacts } from "./take/may-start.ts";
 import type { NextTaker } from "./take/next-taker.ts";
-import { PermitView } from "./take/permit-view.ts";
 import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
@@ -76,7 +76,7 @@ export interface WorkerWorld {
   readonly giveUp: AbortSignal;
 }
 
-/** One life of a worker; see `begin-incarnation.ts`. */
+/** One life of a worker. */
 export class Incarnation {
   readonly worker: string;
   readonly departure: Departure;
@@ -155,8 +155,8 @@ export class Incarnation {
       vanished: (other, known) => this.#rescuer.vanished(other, known),
     });
     this.#following = this.#followQueues();
-    const lookAgain = () => this.#following.lookAgain();
-    this.#endedTrees = new EndedTrees({ store, world: world.world, lookAgain });
+    const rescan = () => this.#following.rescan();
+    this.#endedTrees = new EndedTrees({ store, world: world.world, rescan });
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
     this.#unattended = this.#createUnattended(hands);
     this.#rescuer = new Rescuer(store, world.world, worker, this.#roster, this.#unattended);

@@ -7,7 +7,7 @@ import {
   resolveIdleOptions,
 } from "../host/room/idle-options.ts";
 import { LEASE_TTL_MS_MAX } from "../store/limits.ts";
-import { DEFAULT_QUEUE, requireQueue, requireWorkerName } from "../task/names.ts";
+import { DEFAULT_QUEUE, requireQueue, requireWorkerName } from "../task/keys/names.ts";
 import {
   type IsolationOptions,
   type ResolvedIsolationOptions,

@@ -5,24 +5,30 @@ import { type LoopWorld, runLoop } from "../base/loop.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { outside } from "../base/outside.ts";
 import { stoppedBySignals } from "../base/stop-signals.ts";
+import { VERSION } from "../base/version.ts";
+import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import { RoomWatch } from "../host/room/room-watch.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
-import type { Middleware } from "../task/middleware.ts";
-import type { Registry } from "../task/registry.ts";
-import { beginIncarnation } from "./begin-incarnation.ts";
+import type { Middleware } from "../task/define/middleware.ts";
+import type { Registry } from "../task/define/registry.ts";
+import { workerKey } from "../task/keys/keyspace.ts";
+import { workerIdOf } from "../task/keys/worker-name.ts";
+import { KNOWLEDGE } from "../task/records/may-touch.ts";
+import type { WorkerRecord } from "../task/records/member-records.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import { Isolation } from "./isolation/isolation.ts";
-import type { Incarnation, WorkerWorld } from "./life.ts";
+import { Incarnation, type WorkerWorld } from "./life.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
 import { Slots } from "./take/slots.ts";
 import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./worker-options.ts";
 
-/** Dependencies of a worker, provided by `app.ts`. */
+/** Dependencies of a worker, provided by `app/app.ts`. */
 export interface WorkerParts {
   readonly store: Store;
   readonly world: LoopWorld;
@@ -252,4 +258,27 @@ export class Worker implements AsyncDisposable {
     this.#stop.abort();
     publish("etask:worker:refused", { error });
   }
+}
+
+/** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
+async function beginIncarnation(world: WorkerWorld): Promise<Incarnation> {
+  const { store, options, registry, slots, room } = world;
+  const worker = workerIdOf(options.name, world.world.random.hex(8));
+  const record: WorkerRecord = {
+    ...{ host: hostname(), pid: process.pid, queues: options.queues },
+    kinds: registry.names,
+    concurrency: slots.capacity,
+    startedAt: world.world.clock.now(),
+    version: VERSION,
+    ...KNOWLEDGE,
+    positions: true,
+    ...(options.scale && { scale: options.scale }),
+    ...(room.record && { room: room.record }),
+  };
+  const session = await openSession(store, world.world, {
+    key: workerKey(worker),
+    value: encodeRecord(record),
+    ttlMs: options.leaseTtlMs,
+  });
+  return new Incarnation(world, worker, session, record);
 }

@@ -2,9 +2,9 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, expect, test } from "vitest";
 import { listen } from "../../src/base/events.ts";
-import { batched } from "../../src/task/batch.ts";
-import type { Middleware } from "../../src/task/middleware.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { batched } from "../../src/task/define/batch.ts";
+import type { Middleware } from "../../src/task/define/middleware.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const user = new AsyncLocalStorage<string>();

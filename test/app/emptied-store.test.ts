@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { deleteRange } from "../../src/store/delete-range.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { WORKERS_RANGE, workerKey } from "../../src/task/keyspace.ts";
+import { WORKERS_RANGE, workerKey } from "../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";
 import { createWorld } from "../support/world.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { createApp } from "../../src/app/app.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { createWorld } from "../support/world.ts";

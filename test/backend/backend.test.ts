@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import type { TaskChange } from "../../src/backend/watch-tasks.ts";
 import { put } from "../../src/store/part.ts";
-import { isHeartbeatKey, taskKey } from "../../src/task/keyspace.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { isHeartbeatKey, taskKey } from "../../src/task/keys/keyspace.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -3,9 +3,9 @@
  * leave them alone: once its clock is corrected, whatever it had moved would happen early.
  */
 import { expect, test } from "vitest";
-import { snooze } from "../../src/task/outcome.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
 import { createWorld } from "../support/world.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";

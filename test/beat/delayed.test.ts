@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { runDeadlines } from "../../src/beat/deadlines.ts";
 import { runPromoter } from "../../src/beat/promoter.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { defineTask, type TaskDefinition } from "../../src/task/task.ts";
+import { defineTask, type TaskDefinition } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const HOUR_MS = 3_600_000;

@@ -6,7 +6,7 @@ import { Beat } from "../../src/beat/beat.ts";
 import { enqueuePart } from "../../src/broker/enqueue/enqueue.ts";
 import { encodeSpec } from "../../src/broker/enqueue/spec.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { resolveDelayOptions } from "../../src/task/enqueue-options.ts";
+import { resolveDelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { extent } from "../support/extent.ts";
 import { TroubledStore } from "../support/troubled-store.ts";

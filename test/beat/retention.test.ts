@@ -14,9 +14,9 @@ import {
   heartbeatKey,
   queueKey,
   taskKey,
-} from "../../src/task/keyspace.ts";
-import type { QueueRecord } from "../../src/task/queue-record.ts";
-import { type ExpireRecord, encodeRecord } from "../../src/task/records.ts";
+} from "../../src/task/keys/keyspace.ts";
+import type { QueueRecord } from "../../src/task/records/queue-record.ts";
+import { type ExpireRecord, encodeRecord } from "../../src/task/records/records.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock } from "../../src/testing/virtual-clock.ts";
 import { noteEvents } from "../support/events.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Clock } from "../../src/base/clock.ts";
 import { del, put } from "../../src/store/part.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { ADMISSION_KEY, scheduleKey } from "../../src/task/keyspace.ts";
+import { ADMISSION_KEY, scheduleKey } from "../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../support/events.ts";
 import { createScheduleWorld, steps } from "../support/schedules.ts";
 import { defineQuickTask } from "../support/tasks.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { handRange } from "../../src/task/keyspace.ts";
-import { readyRange } from "../../src/task/ready-keys.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { handRange } from "../../src/task/keys/keyspace.ts";
+import { readyRange } from "../../src/task/keys/ready-keys.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { troubledApp } from "../support/troubled-store.ts";

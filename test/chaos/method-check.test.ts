@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { checkMethods } from "../../chaos/oracle/method-check.ts";
 import { type Recorded, Recorder } from "../../chaos/recorder.ts";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { del, put } from "../../src/store/part.ts";
-import { restartKey } from "../../src/task/call-keys.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { restartKey } from "../../src/task/keys/call-keys.ts";
 
 const work = defineTask({ name: "work", run: () => undefined });
 const PROMISE = restartKey("node0", "t1");

@@ -6,8 +6,8 @@ import { storyOf } from "../../chaos/oracle/story.ts";
 import { Recorder } from "../../chaos/recorder.ts";
 import { verdictText } from "../../chaos/verdict.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
-import { createApp } from "../../src/app.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { createApp } from "../../src/app/app.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 
 const work = defineTask({ name: "work", run: (_input: { n: number }) => undefined });
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { put } from "../../src/store/part.ts";
-import { lostKey } from "../../src/task/keyspace.ts";
-import { encodeRecord } from "../../src/task/records.ts";
+import { lostKey } from "../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
 
 vi.setConfig({ testTimeout: PROCESSES_MS });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { snooze } from "../../src/task/outcome.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { createWorld } from "../support/world.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { createApp } from "../../src/app/app.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { callsOf } from "../support/etcd-messages.ts";
 import { startEtcd } from "../support/etcd-server.ts";

@@ -1,6 +1,6 @@
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { type Counts, Meter, type MeterOptions } from "./meter.ts";

@@ -10,7 +10,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "../../src/store/store.ts";
-import { isHeartbeatKey } from "../../src/task/keyspace.ts";
+import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
 import { onTheWay } from "./on-the-way.ts";
 
 /** What a store was asked for, and what it delivered. */

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { listAll } from "../../src/coordination/follower.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { currentRevision } from "../../src/task/current-revision.ts";
-import { isHeartbeatKey } from "../../src/task/keyspace.ts";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
+import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
+import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { type TroubledStore, troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";

@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { type Act, createClient } from "../../src/client/index.ts";
 import type { Redact } from "../../src/dashboard/index.ts";
-import { currentRevision } from "../../src/task/current-revision.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { serveDashboard } from "./support.ts";
 
 const CARD = "4111111111111111";

@@ -10,8 +10,8 @@ import {
   type Right,
 } from "../../src/client/index.ts";
 import { createDashboard } from "../../src/dashboard/index.ts";
-import { currentRevision } from "../../src/task/current-revision.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { failAll, serveDashboard } from "./support.ts";
 

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { aborted } from "../../src/base/aborted.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { createClient } from "../../src/client/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";

@@ -1,10 +1,10 @@
 /** The overview says what is wrong, since when, and what helps. */
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { Overview, QueueList } from "../../src/client/index.ts";
 import { Viewer } from "../../src/dashboard/viewer.ts";
 import { VIEWS } from "../../src/dashboard/views/views.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";
 

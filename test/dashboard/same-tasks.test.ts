@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { serveDashboard } from "./support.ts";
 
 const double = defineTask({ name: "double", run: (n: number) => 2 * n });

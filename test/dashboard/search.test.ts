@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createClient, type Right, type TaskQuery } from "../../src/client/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { defineQuickTask } from "../support/tasks.ts";
 import { failAll, serveDashboard } from "./support.ts";
 

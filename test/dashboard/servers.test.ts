@@ -10,7 +10,7 @@ import express from "express";
 import fastify from "fastify";
 import { type Context, Hono } from "hono";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { createClient } from "../../src/client/index.ts";
 import { createDashboard, createTaskFeed, type Dashboard } from "../../src/dashboard/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";

@@ -2,7 +2,7 @@
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { systemClock } from "../../src/base/clock.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";

@@ -3,13 +3,13 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { followEvents } from "../../src/client/events.ts";
 import { createClient, followTask } from "../../src/client/index.ts";
 import { createDashboard, createTaskFeed } from "../../src/dashboard/index.ts";
 import { serveNode } from "../../src/dashboard/node-adapter.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 
 const TEXT = "Main Street 1\u2028Springfield\u2029\u0085\r\n\ndata: 1";

@@ -3,11 +3,11 @@ import type { AddressInfo } from "node:net";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { expect } from "vitest";
 import { findBrowser } from "../../scripts/browser.mjs";
-import { type App, type AppOptions, createApp } from "../../src/app.ts";
+import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
 import { createDashboard, type DashboardOptions } from "../../src/dashboard/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import type { TaskHandle } from "../../src/task/handle.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { TaskHandle } from "../../src/task/define/handle.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
 
 /** An app with its dashboard, on a port of this machine. */
 export interface Served extends AsyncDisposable {

@@ -1,7 +1,7 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { type FollowedTask, followTask } from "../../src/client/index.ts";
 import { createTaskFeed, type TaskFeed } from "../../src/dashboard/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";

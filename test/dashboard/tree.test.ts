@@ -1,9 +1,9 @@
 /** The steps of a task: when each began and ended, and what is told of them to whom. */
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import type { TreeAnswer } from "../../src/client/tree-answer.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { makePlace } from "../cli/command.ts";
 import { holdStore } from "../support/held-store.ts";
 import { TroubledStore } from "../support/troubled-store.ts";

@@ -1,7 +1,7 @@
 import { readdir, readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { freePort } from "../../scripts/etcd.mjs";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { openFolder, Program } from "../support/program.ts";
 
 const PROGRAM = ["scripts/etcd.mjs"];

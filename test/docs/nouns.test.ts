@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 
 test("nouns: a page has the same members, whatever it lists", async () => {
   await using app = await createApp({ store: "memory:" });

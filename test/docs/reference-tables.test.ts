@@ -1,10 +1,10 @@
 /** `npx vitest run reference-tables -u` writes the generated parts of these pages. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { createProgram } from "../../src/cli/program.ts";
-import { OPTION_TABLE } from "../../src/task/enqueue-options.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { OPTION_TABLE } from "../../src/task/define/enqueue-options.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { serveAgent } from "../../src/tasks/rpc/index.ts";
 import { ROOT, textOf } from "../tidy/sources.ts";
 import { readPages } from "./pages.ts";

@@ -1,9 +1,9 @@
 /** Writes the reference of commands from the command line, and that of options from their types. */
 import ts from "@typescript/typescript6";
 import type { Command, Option } from "commander";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { createProgram } from "../../src/cli/program.ts";
-import { OPTION_TABLE, type OptionRow } from "../../src/task/enqueue-options.ts";
+import { OPTION_TABLE, type OptionRow } from "../../src/task/define/enqueue-options.ts";
 import { readSources } from "../tidy/sources.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;

@@ -1,6 +1,6 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, test, vi } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import type { Events } from "../../src/base/events.ts";
 import { runLoop } from "../../src/base/loop.ts";
@@ -13,7 +13,7 @@ import { openStore } from "../../src/store/open-store.ts";
 import { del, put } from "../../src/store/part.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { optionsOf } from "../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../support/etcd-server.ts";
 import { ETCD_LINES, extent } from "../support/extent.ts";

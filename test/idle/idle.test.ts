@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { AttemptAbortedError } from "../../src/task/failure.ts";
-import { parseReadyKey, readyRange } from "../../src/task/ready-keys.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { parseReadyKey, readyRange } from "../../src/task/keys/ready-keys.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";

@@ -1,6 +1,6 @@
 /** How attempts end that do not end by themselves, and what is left of their runners. */
 import { expect, test } from "vitest";
-import type { TaskHandle } from "../../src/task/handle.ts";
+import type { TaskHandle } from "../../src/task/define/handle.ts";
 import { noteEvents } from "../support/events.ts";
 import { extent } from "../support/extent.ts";
 import { dropSessions } from "../support/sessions.ts";

@@ -4,7 +4,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { makeDirectory } from "../embedded/directory.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { actors, inline } from "./compiled-tasks.ts";

@@ -1,8 +1,8 @@
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
+import type { TaskHandle } from "../../src/task/define/handle.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
 import type { TaskFailure } from "../../src/task/failure.ts";
-import type { TaskHandle } from "../../src/task/handle.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 

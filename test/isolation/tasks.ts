@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, threadId } from "node:worker_threads";
 import { z } from "zod";
-import type { TaskContext } from "../../src/task/context.ts";
-import type { IsolateKind } from "../../src/task/isolate.ts";
-import { retryAt, snooze } from "../../src/task/outcome.ts";
-import { BaseTask, defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import type { IsolateKind } from "../../src/task/define/isolate.ts";
+import { retryAt, snooze } from "../../src/task/define/outcome.ts";
+import { BaseTask, defineTask } from "../../src/task/define/task.ts";
 
 /** What the handler is to do. */
 export interface Act {

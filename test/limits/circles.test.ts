@@ -1,8 +1,8 @@
 /** Steps that need what a task above them keeps, and tasks that wait for each other's permits. */
 import { expect, test } from "vitest";
 import { group } from "../../src/canvas/index.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { byTenant, type Order, permitsIn } from "./support.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { put } from "../../src/store/part.ts";
 import type { Entry } from "../../src/store/store.ts";
-import type { LimitsOption } from "../../src/task/limit-options.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { LimitsOption } from "../../src/task/define/limit-options.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";

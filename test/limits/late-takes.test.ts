@@ -3,7 +3,7 @@ import type { TakenTask } from "../../src/broker/consumer.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 import { permitsIn } from "./support.ts";
 

@@ -5,8 +5,8 @@ import { changeLimit } from "../../src/broker/limits/limit-settings.ts";
 import type { ReadyEntry } from "../../src/broker/moves/take.ts";
 import { put } from "../../src/store/part.ts";
 import type { LimitRecord } from "../../src/task/limit-record.ts";
-import { encodeRecord } from "../../src/task/records.ts";
-import { PermitView } from "../../src/worker/take/permit-view.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
+import { PermitView } from "../../src/worker/take/limits/permit-view.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 

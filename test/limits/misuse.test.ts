@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { readLimit } from "../../src/broker/limits/limit-settings.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const run = () => 1;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { permitsIn } from "./support.ts";

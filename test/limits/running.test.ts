@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 import { byTenant, countingTask, type Order, permitsIn } from "./support.ts";
 

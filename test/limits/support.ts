@@ -1,7 +1,7 @@
 import type { Clock } from "../../src/base/clock.ts";
-import { isHeartbeatKey } from "../../src/task/keyspace.ts";
-import type { LimitsOption } from "../../src/task/limit-options.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import type { LimitsOption } from "../../src/task/define/limit-options.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
 import type { World } from "../support/world.ts";
 
 /** What a customer wants done, and how long that takes. */

@@ -3,8 +3,8 @@ import { createDeferred } from "../../src/base/deferred.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions, RangePage, Store } from "../../src/store/store.ts";
-import { linesRange } from "../../src/task/limit-keys.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { linesRange } from "../../src/task/keys/limit-keys.ts";
 import { createWorld } from "../support/world.ts";
 
 /** More than a worker reads in one page. */

@@ -1,15 +1,15 @@
 // A take is applied, its answer is lost, and the task is ended before the worker asks again.
 // Whoever ends it leaves the permits to that worker, which has never heard of the attempt.
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { FORCE_MS } from "../../src/broker/moves/overdue.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { PartResult, Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import type { LimitsOption } from "../../src/task/limit-options.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { LimitsOption } from "../../src/task/define/limit-options.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { permitsIn } from "./support.ts";
 

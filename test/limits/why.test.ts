@@ -1,9 +1,9 @@
 import { hostname } from "node:os";
 import { expect, test } from "vitest";
 import { put } from "../../src/store/part.ts";
-import { LEADER_KEY, workerKey } from "../../src/task/keyspace.ts";
-import { encodeRecord } from "../../src/task/records.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { LEADER_KEY, workerKey } from "../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, expect, test } from "vitest";
 import { findPrometheus } from "../../scripts/prometheus.mjs";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { ALERTS, alertRules } from "../../src/metrics/alerts.ts";
 import { grafanaDashboard } from "../../src/metrics/grafana.ts";
 import { createMetrics, METRICS } from "../../src/metrics/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 
 const run = promisify(execFile);
 let promtool = "promtool";

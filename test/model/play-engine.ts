@@ -2,8 +2,8 @@
 
 import { chain, group } from "../../src/canvas/index.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { snooze } from "../../src/task/outcome.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineTask } from "../../src/task/task.ts";
-import { snooze } from "../../src/task/task-kind.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { snooze } from "../../src/task/define/task-kind.ts";
 import { startMortalWorker } from "../support/mortal-worker.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld } from "../support/world.ts";

@@ -1,11 +1,11 @@
 import { vi } from "vitest";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { isHeartbeatKey, workerKey } from "../../src/task/keyspace.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
+import { isHeartbeatKey, workerKey } from "../../src/task/keys/keyspace.ts";
 import { type AgentCall, type AgentOptions, serveAgent } from "../../src/tasks/rpc/index.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { TroubledStore } from "../support/troubled-store.ts";

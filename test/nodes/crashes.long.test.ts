@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { AgentChild } from "../rpc/support/agent-child.ts";
 import { openBundle } from "../rpc/support/bundle.ts";

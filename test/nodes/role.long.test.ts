@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { textOf } from "../tidy/sources.ts";

@@ -7,14 +7,14 @@ import {
   PeriodicExportingMetricReader,
 } from "@opentelemetry/sdk-metrics";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { createMetrics } from "../../src/metrics/index.ts";
 import { otel } from "../../src/otel/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { put } from "../../src/store/part.ts";
-import { LEADER_KEY } from "../../src/task/keyspace.ts";
-import { encodeRecord } from "../../src/task/records.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { LEADER_KEY } from "../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 
 /** What Prometheus would be told by OpenTelemetry's own exporter. */
 function openMeter() {

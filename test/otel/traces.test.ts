@@ -7,10 +7,10 @@ import {
   SimpleSpanProcessor,
 } from "@opentelemetry/sdk-trace-node";
 import { afterEach, expect, test } from "vitest";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { type OtelOptions, otel } from "../../src/otel/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { commandTask } from "../../src/tasks/command/index.ts";
 import { httpTask } from "../../src/tasks/http/index.ts";
 import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { createProbe, serveProbe } from "../../src/probe/index.ts";
 
 test("serveProbe: /livez is answered while a handler keeps the process busy", async () => {

@@ -6,8 +6,8 @@ import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { type KeyRange, keyRange } from "../../src/store/range.ts";
 import type { WatchOptions } from "../../src/store/store.ts";
-import { agentKey } from "../../src/task/keyspace.ts";
-import { restartWrite } from "../../src/task/live-agents.ts";
+import { agentKey } from "../../src/task/keys/keyspace.ts";
+import { restartWrite } from "../../src/task/read/live-agents.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { openFleet } from "./support/fleet.ts";
 

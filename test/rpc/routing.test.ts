@@ -3,9 +3,9 @@ import { createDeferred } from "../../src/base/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
 import { put } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
-import { agentKey } from "../../src/task/keyspace.ts";
-import type { AgentRecord } from "../../src/task/member-records.ts";
-import { encodeRecord } from "../../src/task/records.ts";
+import { agentKey } from "../../src/task/keys/keyspace.ts";
+import type { AgentRecord } from "../../src/task/records/member-records.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { type AgentChoice, listAgents, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openFleet } from "./support/fleet.ts";
 

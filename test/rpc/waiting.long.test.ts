@@ -6,7 +6,7 @@ import { defineTask } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { TaskHandle } from "../../src/task/handle.ts";
+import type { TaskHandle } from "../../src/task/define/handle.ts";
 import { type AgentCall, type AgentChoice, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openFleet, openMemory, stores } from "./support/fleet.ts";
 

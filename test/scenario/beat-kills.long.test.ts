@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { listAll } from "../../src/coordination/follower.ts";
 import { type App, createApp } from "../../src/index.ts";
-import { parseTaskKey, tasksRange } from "../../src/task/keyspace.ts";
+import { parseTaskKey, tasksRange } from "../../src/task/keys/keyspace.ts";
 import { extent } from "../support/extent.ts";
 import { sharedStores } from "./stores.ts";
 import { tasks } from "./tasks.ts";

@@ -1,7 +1,7 @@
 /** Errors that no handler waits for: whom they end, and who is blamed. */
 import { expect, test } from "vitest";
 import { createApp } from "../../src/index.ts";
-import { decodeState } from "../../src/task/decode.ts";
+import { decodeState } from "../../src/task/records/decode.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { openFolder, Program } from "../support/program.ts";
 import { note } from "./tasks.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { ClaimOptions } from "../../src/task/claim.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
 
 /** A schedule of every 10 s whose task's definition makes a claim. */

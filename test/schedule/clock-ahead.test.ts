@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { ScheduleOptions } from "../../src/schedule/schedule-options.ts";
 import { put } from "../../src/store/part.ts";
-import { claimKey } from "../../src/task/claim-keys.ts";
-import { encodeRecord } from "../../src/task/records.ts";
+import { claimKey } from "../../src/task/keys/claim-keys.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { noteEvents } from "../support/events.ts";
 import { createScheduleWorld, steps } from "../support/schedules.ts";
 import { defineQuickTask } from "../support/tasks.ts";

@@ -4,7 +4,7 @@ import { type DeclaredSchedule, defineSchedule } from "../../src/schedule/define
 import type { ScheduleOptions } from "../../src/schedule/schedule-options.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Overlap } from "../../src/schedule/schedule-record.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld, steps } from "../support/schedules.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 

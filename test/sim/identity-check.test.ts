@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import { IdentityCheck } from "../../sim/oracle/identity-check.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const plain = defineTask({ name: "plain", run: (_: { n: number }) => {} });

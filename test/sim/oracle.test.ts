@@ -3,13 +3,13 @@ import { test } from "vitest";
 import { Recorder } from "../../chaos/recorder.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { PartResult, Store } from "../../src/store/store.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 
 const COUNT = 200;
 

@@ -1,7 +1,7 @@
 import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
-import { type BatchContext, batched } from "../../src/task/batch.ts";
-import type { BatchOptions } from "../../src/task/batch-limits.ts";
-import type { BaseTask, TaskDefinition } from "../../src/task/task.ts";
+import { type BatchContext, batched } from "../../src/task/define/batch.ts";
+import type { BatchOptions } from "../../src/task/define/batch-limits.ts";
+import type { BaseTask, TaskDefinition } from "../../src/task/define/task.ts";
 
 /** One call of a handler of many tasks that goes on until the test ends it. */
 export interface BatchCall {

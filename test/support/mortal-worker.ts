@@ -1,4 +1,4 @@
-import type { BaseTask } from "../../src/task/task.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { dropSessions } from "./sessions.ts";
 import { TroubledStore } from "./troubled-store.ts";

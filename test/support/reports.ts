@@ -1,6 +1,6 @@
 import type { Revision } from "../../src/store/store.ts";
-import { decodeProgress } from "../../src/task/decode.ts";
-import type { ProgressRecord } from "../../src/task/records.ts";
+import { decodeProgress } from "../../src/task/records/decode.ts";
+import type { ProgressRecord } from "../../src/task/records/records.ts";
 import type { World } from "./world.ts";
 
 /** Every progress that was ever stored of a task, in order. */

@@ -1,10 +1,10 @@
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { runLoop } from "../../src/base/loop.ts";
 import { runTicker } from "../../src/beat/ticker.ts";
 import type { Store } from "../../src/store/store.ts";
-import { parseTaskKey } from "../../src/task/keyspace.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { noteEvents } from "./events.ts";
 import { createWorld, type World } from "./world.ts";
 

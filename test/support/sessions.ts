@@ -1,4 +1,4 @@
-import { WORKERS_RANGE, workerKey } from "../../src/task/keyspace.ts";
+import { WORKERS_RANGE, workerKey } from "../../src/task/keys/keyspace.ts";
 import type { World } from "./world.ts";
 
 /** Ends the session of one worker, or of all, as if their processes had died. */

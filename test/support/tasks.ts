@@ -1,6 +1,6 @@
 import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { type BaseTask, defineTask, type TaskDefinition } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { type BaseTask, defineTask, type TaskDefinition } from "../../src/task/define/task.ts";
 
 /** One call of a handler that goes on until the test ends it. */
 export interface Call<In> {

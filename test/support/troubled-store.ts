@@ -1,4 +1,4 @@
-import type { App, AppOptions } from "../../src/app.ts";
+import type { App, AppOptions } from "../../src/app/app.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
@@ -13,7 +13,7 @@ import type {
   WatchOptions,
 } from "../../src/store/store.ts";
 import { type StoreError, StoreUnavailableError } from "../../src/store/store-errors.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { holdStore } from "./held-store.ts";
 import type { World } from "./world.ts";
 

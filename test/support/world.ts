@@ -1,8 +1,8 @@
-import { type App, type AppOptions, createApp } from "../../src/app.ts";
+import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
 import type { Random } from "../../src/base/random.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../src/testing/virtual-clock.ts";
 

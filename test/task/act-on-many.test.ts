@@ -3,7 +3,7 @@ import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { PartResult, Store } from "../../src/store/store.ts";
 import type { ManyProgress } from "../../src/task/act-on-many.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";

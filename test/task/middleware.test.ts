@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
 import { type AttemptReport, createApp, type Middleware, snooze } from "../../src/index.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";

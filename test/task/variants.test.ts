@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { batched } from "../../src/task/batch.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { batched } from "../../src/task/define/batch.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 /** Fails twice, and then tells which attempt has succeeded. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createApp } from "../../src/app.ts";
+import { createApp } from "../../src/app/app.ts";
 import { httpTask } from "../../src/tasks/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { type App, createApp } from "../../src/app.ts";
+import { type App, createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import { decodeProgress } from "../../src/task/decode.ts";
-import { taskKey } from "../../src/task/keyspace.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
+import { taskKey } from "../../src/task/keys/keyspace.ts";
+import { decodeProgress } from "../../src/task/records/decode.ts";
 import { commandTask } from "../../src/tasks/command/index.ts";
 import { httpTask } from "../../src/tasks/http/index.ts";
 import { scenarioStores } from "../scenario/stores.ts";

@@ -1,7 +1,7 @@
 import { setTimeout as realPause } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { batched, defineSchedule, defineSignal, defineTask } from "../../src/index.ts";
-import type { RegisteredTask } from "../../src/task/task.ts";
+import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { type TestApp, type TestAppOptions, testApp } from "../../src/testing/index.ts";
 
 const opened: TestApp[] = [];

@@ -1,7 +1,7 @@
 import { expectTypeOf, test } from "vitest";
 import { z } from "zod";
-import type { BaseTask } from "../../src/task/task.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 
 interface Tree {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { expectTypeOf, test } from "vitest";
 import { chain, each, group } from "../../src/canvas/index.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 
 const words = defineTask({ name: "words", run: (text: string) => text.split(" ") });
 const count = defineTask({ name: "count", run: (all: string[]) => all.length });

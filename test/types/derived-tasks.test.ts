@@ -1,6 +1,6 @@
 import { expectTypeOf, test } from "vitest";
 import { z } from "zod";
-import type { BaseTask } from "../../src/task/task.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import { type CommandOutput, commandTask } from "../../src/tasks/command/index.ts";
 import { httpTask } from "../../src/tasks/http/index.ts";
 

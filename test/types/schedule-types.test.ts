@@ -2,7 +2,7 @@ import { expectTypeOf, test } from "vitest";
 import { defineSchedule } from "../../src/schedule/define-schedule.ts";
 import type { ScheduleOptions } from "../../src/schedule/schedule-options.ts";
 import type { Schedules } from "../../src/schedule/schedules.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 
 const scrub = defineTask({ name: "disk.scrub", run: (_input: { node: string }) => 1 });
 const pulse = defineTask({ name: "pulse", run: () => 1 });

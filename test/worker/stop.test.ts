@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keyspace.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";
 import { troubledApp } from "../support/troubled-store.ts";

@@ -7,10 +7,10 @@ import {
   StoreDeniedError,
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
-import { taskKey } from "../../src/task/keyspace.ts";
-import { readyKey, readyRange, shardPrefix } from "../../src/task/ready-keys.ts";
-import { encodeRecord } from "../../src/task/records.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { taskKey } from "../../src/task/keys/keyspace.ts";
+import { readyKey, readyRange, shardPrefix } from "../../src/task/keys/ready-keys.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";
 import { TroubledStore, troubledApp, writtenKeys } from "../support/troubled-store.ts";

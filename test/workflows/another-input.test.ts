@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { chain } from "../../src/canvas/index.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const inc = defineTask({

@@ -1,9 +1,9 @@
 /** Handlers that stay awake for a while when they wait for steps. */
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { shardOf, shardPrefix } from "../../src/task/ready-keys.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { shardOf, shardPrefix } from "../../src/task/keys/ready-keys.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";

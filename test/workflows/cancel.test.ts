@@ -1,10 +1,10 @@
 /** What a cancel means for the steps of a handler that is running. */
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { signalRange } from "../../src/task/keyspace.ts";
-import { snooze } from "../../src/task/outcome.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { signalRange } from "../../src/task/keys/keyspace.ts";
 import { troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 

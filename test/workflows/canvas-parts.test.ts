@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { hash } from "../../src/base/hash.ts";
 import { chain, each, group } from "../../src/canvas/index.ts";
-import { batched } from "../../src/task/batch.ts";
-import type { BaseTask } from "../../src/task/task.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { batched } from "../../src/task/define/batch.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { byTenant, countingTask } from "../limits/support.ts";
 import { createWorld } from "../support/world.ts";
 

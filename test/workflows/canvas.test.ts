@@ -3,7 +3,7 @@ import { chain, each, group } from "../../src/canvas/index.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions, RangePage } from "../../src/store/store.ts";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 interface Page {

@@ -1,9 +1,9 @@
 /** Workflows under way whose code is changed by a deploy. */
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { prefixRange } from "../../src/store/range.ts";
+import { retryAt, snooze } from "../../src/task/define/outcome.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { retryAt, snooze } from "../../src/task/outcome.ts";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 /** A task that works off 30 inputs in one chunk, with that definition. */

@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { snooze } from "../../src/task/outcome.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { readJournal } from "../../src/task/step-record.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
 

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import type { StepFailedError } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError, type TaskFailure } from "../../src/task/failure.ts";
-import type { StepFailedError } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { createWorld } from "../support/world.ts";
 
 test("failures: retrying a workflow runs only what had not succeeded", async () => {

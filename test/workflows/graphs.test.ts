@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createWorld } from "../support/world.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { defineTask, type RegisteredTask } from "../../src/task/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const increase = defineTask({ name: "increase", run: (n: number) => n + 1 });

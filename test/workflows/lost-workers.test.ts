@@ -1,6 +1,6 @@
 /** A workflow that gets on is not blamed for the workers that it loses; one that does not is. */
 import { expect, test } from "vitest";
-import { type BaseTask, defineTask } from "../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { startMortalWorker } from "../support/mortal-worker.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -1,17 +1,17 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { del, type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import type { MapOptions } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { WITH_STEPS } from "../../src/task/form.ts";
-import { ADMISSION_KEY } from "../../src/task/keyspace.ts";
-import { stepKey } from "../../src/task/step-keys.ts";
+import { ADMISSION_KEY } from "../../src/task/keys/keyspace.ts";
+import { stepKey } from "../../src/task/keys/step-keys.ts";
+import { WITH_STEPS } from "../../src/task/records/form.ts";
 import { decodeStep } from "../../src/task/step-record.ts";
-import type { MapOptions } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const keysOf = async ({ store }: World, prefix: string) =>

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const child = defineTask({ name: "child", run: (n: number) => n });

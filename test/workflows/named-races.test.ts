@@ -1,8 +1,8 @@
 /** Rules 6 and 7: a race owns its branches. */
 import { describe, expect, expectTypeOf, test } from "vitest";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { chain, group } from "../../src/canvas/index.ts";
-import type { TaskContext } from "../../src/task/context.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { createWorld } from "../support/world.ts";
 
 const increase = defineTask({ name: "increase", run: (n: number) => n + 1 });

@@ -1,15 +1,15 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { del } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { decodeState } from "../../src/task/decode.ts";
-import { parseTaskKey, taskKey } from "../../src/task/keyspace.ts";
-import { snooze } from "../../src/task/outcome.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
+import { OVER_RANGE, overKey } from "../../src/task/keys/step-keys.ts";
 import { overWrite } from "../../src/task/over.ts";
-import type { StateRecord } from "../../src/task/records.ts";
-import { isFinal } from "../../src/task/state.ts";
-import { OVER_RANGE, overKey } from "../../src/task/step-keys.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { decodeState } from "../../src/task/records/decode.ts";
+import type { StateRecord } from "../../src/task/records/records.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 /** Every state that a task was in, in order. */

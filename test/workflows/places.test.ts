@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineTask } from "../../src/task/task.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const OTHERS = 300;

@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { decodeJson, encodeJson } from "../../src/base/json.ts";
 import type { Part, Write } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 type Run = (ctx: TaskContext, world: World) => Promise<unknown>;

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { chain, each } from "../../src/canvas/index.ts";
-import type { TaskHandle } from "../../src/task/handle.ts";
-import { snooze } from "../../src/task/outcome.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { TaskHandle } from "../../src/task/define/handle.ts";
+import { snooze } from "../../src/task/define/outcome.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { reportsOf } from "../support/reports.ts";
 import { createWorld, type World } from "../support/world.ts";
 

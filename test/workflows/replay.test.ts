@@ -3,7 +3,7 @@ import { chanceFor } from "../../sim/engine/chance.ts";
 import { defineFlows, type FlowInput, planStages, SIGNAL } from "../../sim/world/flows.ts";
 import { type Around, kindsOf, make } from "../../sim/world/handlers.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
-import type { BaseTask } from "../../src/task/task.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
 

@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import { runSweeper, runWorkflowSweeper } from "../../src/beat/sweeper.ts";
 import { put } from "../../src/store/part.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { taskKey } from "../../src/task/keyspace.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { taskKey } from "../../src/task/keys/keyspace.ts";
 import { DELETIONS_MAX } from "../../src/task/remove-steps.ts";
-import { defineTask } from "../../src/task/task.ts";
 import { TroubledStore, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
-import type { TaskContext } from "../../src/task/context.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import type { App } from "../../src/app/app.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { defineSignal, type StepFailedError } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineSignal, type StepFailedError } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
 

@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
-import type { App } from "../../src/app.ts";
+import type { App } from "../../src/app/app.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { taskKey } from "../../src/task/keyspace.ts";
-import { encodeRecord } from "../../src/task/records.ts";
-import { defineSignal } from "../../src/task/steps.ts";
-import { defineTask } from "../../src/task/task.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { taskKey } from "../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const done = defineSignal<string>("done");

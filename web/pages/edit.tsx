@@ -31,8 +31,11 @@ export function Edit({
   const save = async (_: Values, { changed, revision = task.revision }: Draft) => {
     if (waits && Object.keys(changed).length === 0) return "Nothing was changed.";
     if (!(await mayRepeat(task))) return "It was not run again.";
-    const deed = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
-    return actOrSay({ action: waits ? "edit" : "retry", ...deed }, waits ? "changed" : "retried");
+    const request = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
+    return actOrSay(
+      { action: waits ? "edit" : "retry", ...request },
+      waits ? "changed" : "retried",
+    );
   };
   return (
     <details class="edit">

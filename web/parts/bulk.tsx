@@ -43,15 +43,15 @@ function wordsFor({ action, label }: Deed): { readonly yes: string; readonly no?
 }
 
 /** Acts on these tasks, after a question if that may do harm. */
-async function actOn(picked: readonly TaskRow[], deed: Deed): Promise<void> {
-  const { action, label, done } = deed;
+async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
+  const { action, label, done } = request;
   const tasks = picked.map(({ id, revision }) => ({ id, revision }));
   const repeats = action === "retry" ? repeatText(picked.map(({ state }) => state)) : "";
   const risky = picked.length > 1 || action === "remove" || repeats !== "";
   const [{ id = "" } = {}] = picked;
   const title = `${label} ${picked.length === 1 ? shortId(id) : `${picked.length} tasks`}?`;
   const text = `${repeats} Tasks that have changed since you saw them are skipped.`.trim();
-  const sure = !risky || (await confirm({ title, text, ...wordsFor(deed) })) !== undefined;
+  const sure = !risky || (await confirm({ title, text, ...wordsFor(request) })) !== undefined;
   if (sure) await act({ action, tasks }, done);
 }
 
@@ -60,8 +60,8 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
 }
 
-async function actOnMatching(filter: object, deed: Deed): Promise<void> {
-  const { action, label, done } = deed;
+async function actOnMatching(filter: object, request: Deed): Promise<void> {
+  const { action, label, done } = request;
   const asked: Act = { action, filter };
   const would = await tryOut(asked);
   if (!would) return;
@@ -73,7 +73,10 @@ async function actOnMatching(filter: object, deed: Deed): Promise<void> {
   const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
   const text = `All matching tasks, such as ${would.ids.slice(0, 3).map(shortId).join(", ")}.`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
-  const words = { ...wordsFor(deed), yes: action === "cancel" ? "Cancel tasks" : `${label} all` };
+  const words = {
+    ...wordsFor(request),
+    yes: action === "cancel" ? "Cancel tasks" : `${label} all`,
+  };
   if ((await confirm({ title, text, ...words, typed })) === undefined) return;
   await actOnAll(asked, done);
 }
@@ -99,25 +102,25 @@ export function Bulk({
       <span class="faint">
         {picked.length === 0 ? "None selected" : `${picked.length} selected`}
       </span>
-      {deeds.map((deed) => (
+      {deeds.map((request) => (
         <button
-          key={deed.action}
+          key={request.action}
           type="button"
           disabled={picked.length === 0}
-          onClick={() => actOn(picked, deed)}
+          onClick={() => actOn(picked, request)}
         >
-          {deed.label}
+          {request.label}
         </button>
       ))}
       {canMeanAll &&
-        deeds.map((deed) => (
+        deeds.map((request) => (
           <button
-            key={deed.action}
+            key={request.action}
             type="button"
             class="quiet"
-            onClick={() => actOnMatching(filter, deed)}
+            onClick={() => actOnMatching(filter, request)}
           >
-            {deed.label} all that match
+            {request.label} all that match
           </button>
         ))}
     </div>

@@ -1,7 +1,7 @@
 /** What selects tasks for a list, and what is said of a search. */
 import { useEffect, useState } from "preact/hooks";
 import type { TaskList, TaskTab } from "../../src/client/index.ts";
-import { TASK_STATES } from "../../src/task/state.ts";
+import { TASK_STATES } from "../../src/task/records/state.ts";
 import { names, readNames } from "../names.ts";
 import { linkTo, route, setQuery } from "../state.ts";
 import { Ago, dateText, minuteText } from "./time.tsx";

@@ -1,7 +1,7 @@
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { LogAnswer } from "../../src/client/index.ts";
-import { useLook } from "../answers.ts";
+import { useView } from "../answers.ts";
 import { past } from "../state.ts";
 import { clockText } from "./time.tsx";
 
@@ -15,7 +15,7 @@ export function Log({ id }: { readonly id: string }) {
   useEffect(() => {
     log.value = { lines: [], dropped: 0 };
   }, [id, at]);
-  useLook("log", { id, at }, (answer) => {
+  useView("log", { id, at }, (answer) => {
     const { lines, dropped } = answer as LogAnswer;
     const known = log.peek().lines;
     const last = known.at(-1)?.line ?? -1;

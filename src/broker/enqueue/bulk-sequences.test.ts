@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import { systemClock } from "../../base/clock.ts";
 import { createIdSource } from "../../base/ids.ts";
 import { systemRandom } from "../../base/random.ts";
-import type { EnqueueRequest } from "../../task/enqueuer.ts";
-import { QUEUE_SHARDS, shardOf } from "../../task/ready-keys.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
 import { bulkSequences } from "./bulk-sequences.ts";
 
 function sequencesOf(count: number, options: { id?: string; idPrefix: string }): string[] {

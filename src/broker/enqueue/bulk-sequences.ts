@@ -1,6 +1,6 @@
 import type { IdSource } from "../../base/ids.ts";
-import type { EnqueueRequest } from "../../task/enqueuer.ts";
-import { QUEUE_SHARDS, shardOf } from "../../task/ready-keys.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
 
 /** Most consecutive tasks that go to one shard. */
 const RUN_MAX = 32;

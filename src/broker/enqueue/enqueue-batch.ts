@@ -4,8 +4,8 @@ import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/claim.ts";
-import type { MissingTask } from "../../task/enqueuer.ts";
-import type { WaitOptions } from "../../task/handle.ts";
+import type { MissingTask } from "../../task/define/enqueuer.ts";
+import type { WaitOptions } from "../../task/define/handle.ts";
 import { EnqueuedTally, type EnqueueReceipt, enqueuePart, receiptOf } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 

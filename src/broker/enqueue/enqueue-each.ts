@@ -7,8 +7,12 @@
  */
 import { onAbort } from "../../base/aborted.ts";
 import { givenUp } from "../../store/bounded-store.ts";
-import { EnqueueCutError, type EnqueuedCount, type EnqueueRequest } from "../../task/enqueuer.ts";
-import type { WaitOptions } from "../../task/handle.ts";
+import {
+  EnqueueCutError,
+  type EnqueuedCount,
+  type EnqueueRequest,
+} from "../../task/define/enqueuer.ts";
+import type { WaitOptions } from "../../task/define/handle.ts";
 import {
   EnqueueBatch,
   type EnqueueBatchWorld,
@@ -19,7 +23,7 @@ import { BATCH_BYTES, BATCH_TASKS } from "./enqueue-many.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /** The environment of {@link enqueueEach}. */
-export interface EnqueueEachWorld {
+interface EnqueueEachWorld {
   /** For `resume()`. */
   readonly sending: Sending;
   readonly encode: (request: EnqueueRequest, index: number) => EncodedSpec;

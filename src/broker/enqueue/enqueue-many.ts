@@ -8,8 +8,12 @@
 import { Breather } from "../../base/breather.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { IdSource } from "../../base/ids.ts";
-import { EnqueuePartialError, type EnqueueRequest, type MissingTask } from "../../task/enqueuer.ts";
-import type { TaskHandle, WaitOptions } from "../../task/handle.ts";
+import {
+  EnqueuePartialError,
+  type EnqueueRequest,
+  type MissingTask,
+} from "../../task/define/enqueuer.ts";
+import type { TaskHandle, WaitOptions } from "../../task/define/handle.ts";
 import { bulkSequences } from "./bulk-sequences.ts";
 import type { EnqueueReceipt } from "./enqueue.ts";
 import {
@@ -29,7 +33,7 @@ export const BATCH_BYTES: number = 8 * 1_048_576;
 export type HandleMaker = (receipt: EnqueueReceipt) => TaskHandle;
 
 /** The environment of {@link enqueueMany}. */
-export interface EnqueueManyWorld {
+interface EnqueueManyWorld {
   /** For `resume()`. */
   readonly sending: Sending;
   readonly clock: Clock;

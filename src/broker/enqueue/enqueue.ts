@@ -9,12 +9,12 @@ import {
   StoreUnavailableError,
 } from "../../store/store-errors.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { decodeSpec } from "../../task/decode.ts";
-import { type EnqueueRequest, IdTakenError } from "../../task/enqueuer.ts";
-import { expectedEntry, firstEntry } from "../../task/index-entries.ts";
-import { ADMISSION_KEY, taskKey } from "../../task/keyspace.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { type EnqueueRequest, IdTakenError } from "../../task/define/enqueuer.ts";
+import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeSpec } from "../../task/records/decode.ts";
+import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
 /** Commits a new task, and lets a worker of this process begin it at once if one is free. */

@@ -2,12 +2,12 @@ import { TEN_YEARS_MS } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/options.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/claim.ts";
-import type { ResolvedDelayOptions } from "../../task/enqueue-options.ts";
-import type { EnqueueRequest } from "../../task/enqueuer.ts";
-import { formOf } from "../../task/form.ts";
-import { type TaskHeaders, withOwnHeaders } from "../../task/headers.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { inputOf } from "../../task/task-payloads.ts";
+import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { type TaskHeaders, withOwnHeaders } from "../../task/define/headers.ts";
+import { inputOf } from "../../task/read/task-payloads.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 
 /** A task's spec, and its encoded record. */
 export interface EncodedSpec {

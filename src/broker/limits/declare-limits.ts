@@ -13,9 +13,9 @@
 import { digestOf } from "../../base/digest.ts";
 import { publish } from "../../base/events.ts";
 import type { Store } from "../../store/store.ts";
-import { type DeclaredLimit, declaredLimits, numberText } from "../../task/limit-options.ts";
+import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
 import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
-import type { RegisteredTask } from "../../task/task.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
 const SUPERSEDED_MAX = 20;

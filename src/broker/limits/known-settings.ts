@@ -7,10 +7,10 @@
  */
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import { decodeLimit } from "../../task/decode-limit.ts";
-import { limitKey, limitOfKey } from "../../task/limit-keys.ts";
+import { limitKey, limitOfKey } from "../../task/keys/limit-keys.ts";
 import type { LimitSettings } from "../../task/limit-record.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeLimit } from "../../task/records/decode-limit.ts";
 
 /** The settings of one limit. */
 export interface SettingsSeen {

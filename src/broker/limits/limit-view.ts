@@ -3,10 +3,9 @@ import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { decodeLimit, decodePermit } from "../../task/decode-limit.ts";
-import { keyText } from "../../task/key-text.ts";
-import { heartbeatKey } from "../../task/keyspace.ts";
+import { storedLimitKey } from "../../task/define/limit-options.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { heartbeatKey } from "../../task/keys/keyspace.ts";
 import {
   LIMITS_RANGE,
   limitKey,
@@ -14,21 +13,22 @@ import {
   linesOf,
   parsePermitKey,
   permitRange,
-} from "../../task/limit-keys.ts";
-import { storedLimitKey } from "../../task/limit-options.ts";
+} from "../../task/keys/limit-keys.ts";
 import type {
   LimitKind,
   LimitNumber,
   LimitSettings,
   PermitRecord,
 } from "../../task/limit-record.ts";
-import type { Page } from "../../task/page.ts";
-import { readOr } from "../../task/task-reader.ts";
+import type { Page } from "../../task/read/page.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
-import { type LineKind, lineKinds, lookAtKinds } from "./line-look.ts";
+import { type LineKind, lineKinds, sampleKinds } from "./line-sample.ts";
 
-export { numberText } from "../../task/limit-options.ts";
+export { numberText } from "../../task/define/limit-options.ts";
 
 /** Most keys shown of a limit, and most tasks of each key. */
 const KEYS_MAX = 100;
@@ -190,7 +190,7 @@ async function waitingByKey(
   name: string,
   kinds: readonly LineKind[],
 ): Promise<{ readonly waiting: ReadonlyMap<string, number>; readonly complete: boolean }> {
-  const { lines, complete } = await lookAtKinds(store, kinds);
+  const { lines, complete } = await sampleKinds(store, kinds);
   const waiting = new Map<string, number>();
   await inLanes(lines, async ({ range, heads, long }) => {
     const [head] = heads;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
-import { encodeRecord } from "../../task/records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 import { PermitBook } from "./permit-book.ts";
 
 const LIMIT: LimitRecord = { name: "order", key: "a", kind: "running", count: 5 };

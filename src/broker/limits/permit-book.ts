@@ -17,10 +17,10 @@
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempt.ts";
-import { decodePermit, isForStart, isGivenBack } from "../../task/decode-limit.ts";
-import { parsePermitKey, permitKey, poolOf } from "../../task/limit-keys.ts";
+import { parsePermitKey, permitKey, poolOf } from "../../task/keys/limit-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
@@ -58,7 +58,7 @@ export interface PermitWanted {
   readonly says: { readonly at: number; readonly perMs: number } | undefined;
 }
 
-/** The spare permits of a worker; see `worker/take/lent-permits.ts`. */
+/** The spare permits of a worker; see `worker/take/limits/lent-permits.ts`. */
 export interface Lender {
   /** Whether there is a spare permit of a pool with a number below `end`. */
   has(pool: string, end: number): boolean;

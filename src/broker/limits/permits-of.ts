@@ -2,7 +2,7 @@ import { inLanes } from "../../base/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
-import { limitKey, lineOf, permitRange } from "../../task/limit-keys.ts";
+import { limitKey, lineOf, permitRange } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import { PermitBook, type Permits } from "./permit-book.ts";
 

@@ -7,12 +7,12 @@ import type { Revision } from "../../store/store.ts";
 import { type Acceptance, decides, isUnderWay } from "../../task/acceptances.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { stateAsRead } from "../../task/change.ts";
-import { editionOf, outcomesOf } from "../../task/current.ts";
-import { formOf } from "../../task/form.ts";
-import { handKey, signalKey, taskKey } from "../../task/keyspace.ts";
-import { positionOf } from "../../task/position.ts";
-import { countsOf, encodeRecord, type StateRecord } from "../../task/records.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
+import { handKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { editionOf, outcomesOf } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
+import { positionOf } from "../../task/records/position.ts";
+import { countsOf, encodeRecord, type StateRecord } from "../../task/records/records.ts";
 import { encodeState } from "./move-writes.ts";
 import { permitsIn } from "./permits.ts";
 

@@ -10,14 +10,19 @@ import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.t
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, withSteps } from "../../task/attempt.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { formOf } from "../../task/form.ts";
-import { ADMISSION_KEY, taskKey } from "../../task/keyspace.ts";
-import type { AsleepRecord, BriefTask, SpecRecord, StateRecord } from "../../task/records.ts";
+import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { formOf } from "../../task/records/form.ts";
+import type {
+  AsleepRecord,
+  BriefTask,
+  SpecRecord,
+  StateRecord,
+} from "../../task/records/records.ts";
 import { waitingState } from "./next-state.ts";
 import { acquitted } from "./suspects.ts";
 
 /** Delay of Beat's first check of a sleeping task; see `forgotten.ts`. */
-const LOOK_MS = 60_000;
+const POLL_MS = 60_000;
 
 /** How long a task sleeps when the store had no room for its steps. */
 const NO_ROOM_MS = 10_000;
@@ -71,7 +76,7 @@ export function asleep(
     },
   };
   return {
-    state: waitingState(state, until ?? at + LOOK_MS, at),
+    state: waitingState(state, until ?? at + POLL_MS, at),
     guards: [
       ...sleep.guards,
       ...(starts.length === 0 ? [] : [keyAbsent(ADMISSION_KEY)]),

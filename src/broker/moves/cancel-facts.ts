@@ -1,4 +1,4 @@
-import type { CancelFacts, CancelRecord } from "../../task/records.ts";
+import type { CancelFacts, CancelRecord } from "../../task/records/records.ts";
 
 /** The facts of a requested cancellation, without its grace period. */
 export function cancelFacts({ graceMs: _grace, ...facts }: CancelRecord): CancelFacts {

@@ -19,22 +19,22 @@ import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, type Decision, stateAsRead } from "../../task/change.ts";
-import type { CancelOptions, CancelReceipt } from "../../task/control.ts";
-import { currentState } from "../../task/current.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
+import type { CancelOptions, CancelReceipt } from "../../task/define/control.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
-import { formOf } from "../../task/form.ts";
-import { signalKey, taskKey } from "../../task/keyspace.ts";
-import { requireId } from "../../task/names.ts";
-import { positionOf } from "../../task/position.ts";
+import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { requireId } from "../../task/keys/names.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
+import { positionOf } from "../../task/records/position.ts";
 import {
   type CancelFacts,
   type CancelRecord,
   encodeRecord,
   type StateRecord,
-} from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
+} from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { move } from "./move.ts";
 import { finalState } from "./next-state.ts";

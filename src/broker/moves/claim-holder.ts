@@ -6,18 +6,18 @@ import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/claim.ts";
-import { type ClaimKind, claimKey, parseClaimKey } from "../../task/claim-keys.ts";
-import { currentState, hasBegun } from "../../task/current.ts";
-import { decodeClaim } from "../../task/decode.ts";
-import { decodePermit } from "../../task/decode-limit.ts";
+import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
-import { keyText } from "../../task/key-text.ts";
-import { permitRange } from "../../task/limit-keys.ts";
-import { limitOnceMore } from "../../task/limit-options.ts";
+import { type ClaimKind, claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { permitRange } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import type { ClaimRecord, SpecRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import { readOr, readRecords, type StoredTask } from "../../task/task-reader.ts";
+import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, hasBegun } from "../../task/records/current.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its

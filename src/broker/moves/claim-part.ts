@@ -14,14 +14,14 @@
 import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import { claimOf } from "../../task/claim.ts";
-import { claimDeadlineKey } from "../../task/claim-keys.ts";
-import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records.ts";
+import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
+import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /**
  * How long after its task is due Beat checks a debounce, and the interval of further checks while
  * the task still waits.
  */
-export const DEBOUNCE_LOOK_MS = 60_000;
+export const DEBOUNCE_POLL_MS = 60_000;
 
 /** What a task's claim adds to the part that creates the task. */
 export interface ClaimAddition {
@@ -56,6 +56,6 @@ export function claimWrites(key: string, record: ClaimRecord): Write[] {
 }
 
 function timesOf({ createdAt, dueAt, throttle, debounce }: SpecRecord): Omit<ClaimRecord, "id"> {
-  if (debounce) return { until: (dueAt ?? createdAt) + DEBOUNCE_LOOK_MS };
+  if (debounce) return { until: (dueAt ?? createdAt) + DEBOUNCE_POLL_MS };
   return throttle ? { until: throttle.until } : {};
 }

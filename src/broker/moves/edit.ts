@@ -3,17 +3,17 @@ import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/duration.ts"
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../base/options.ts";
 import type { Part } from "../../store/part.ts";
-import { storedInput } from "../../task/canvas-input.ts";
 import { requireWaiting } from "../../task/change.ts";
-import type { EditOptions, Reschedule } from "../../task/control.ts";
-import { currentState } from "../../task/current.ts";
+import type { EditOptions, Reschedule } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import type { IfRevision } from "../../task/if-revision.ts";
+import { requirePriority, requireQueue } from "../../task/keys/names.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import { requirePriority, requireQueue } from "../../task/names.ts";
-import { positionOf } from "../../task/position.ts";
-import type { SpecRecord, StateRecord } from "../../task/records.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { storedInput } from "../../task/records/canvas-input.ts";
+import { currentState } from "../../task/records/current.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 

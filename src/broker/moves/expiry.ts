@@ -12,8 +12,8 @@
  * attempt that has lost its task never holds it again.
  */
 import { keyAbsent, type Part, put, type Write } from "../../store/part.ts";
-import { expireKey } from "../../task/keyspace.ts";
-import { type ExpireRecord, encodeRecord } from "../../task/records.ts";
+import { expireKey } from "../../task/keys/keyspace.ts";
+import { type ExpireRecord, encodeRecord } from "../../task/records/records.ts";
 
 /** The index entry of a task that ends. */
 export interface Expiry {

@@ -13,12 +13,13 @@ import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
 import { uniqueDeletes } from "../../task/claim.ts";
-import { hasFamily } from "../../task/current.ts";
-import { decodeCancel } from "../../task/decode.ts";
+import type { AgentWait } from "../../task/define/outcome.ts";
 import type { TaskFailure } from "../../task/failure.ts";
-import { expectedEntry, expireRecord } from "../../task/index-entries.ts";
-import { expireKey, signalKey, taskKey } from "../../task/keyspace.ts";
-import type { AgentWait } from "../../task/outcome.ts";
+import { expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { hasFamily } from "../../task/records/current.ts";
+import { decodeCancel } from "../../task/records/decode.ts";
+import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
 import {
   type AttemptOutcome,
   type CancelFacts,
@@ -26,9 +27,8 @@ import {
   type FailReason,
   type RetentionRecord,
   type SpecRecord,
-} from "../../task/records.ts";
-import type { FinalState } from "../../task/state.ts";
-import { readOr } from "../../task/task-reader.ts";
+} from "../../task/records/records.ts";
+import type { FinalState } from "../../task/records/state.ts";
 import { deadlinesWithSteps, type Sleep, sleepless } from "./asleep.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";

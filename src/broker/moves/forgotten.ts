@@ -10,16 +10,16 @@ import { keyUnchanged, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/change.ts";
-import { decodeState } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { AsleepRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import { mailRange } from "../../task/step-keys.ts";
-import { readOr, type StoredTask } from "../../task/task-reader.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { mailRange } from "../../task/keys/step-keys.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import type { AsleepRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
 
-const LOOK_MS_MIN = 60_000;
-const LOOK_MS_MAX = 3_600_000;
+const POLL_MS_MIN = 60_000;
+const POLL_MS_MAX = 3_600_000;
 
 /**
  * The part that lets a task sleep on until the next check. `undefined` if it must resume now; if
@@ -42,7 +42,7 @@ export async function sleepOnPart(
     }
     return undefined;
   }
-  const sleptMs = Math.min(Math.max(now - state.at, LOOK_MS_MIN), LOOK_MS_MAX);
+  const sleptMs = Math.min(Math.max(now - state.at, POLL_MS_MIN), POLL_MS_MAX);
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
   return movePart(spec, state, { ...state, dueAt: now + sleptMs }, { guards });
 }

@@ -1,9 +1,9 @@
 import { del, put, type Write } from "../../store/part.ts";
-import { formOf } from "../../task/form.ts";
-import { entriesOf, type IndexedTask } from "../../task/index-entries.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import { encodeRecord, type StateRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { formOf } from "../../task/records/form.ts";
+import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
+import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 
 /** Encodes the state of a task. Every version can read that of an ended task. */
 export function encodeState(task: IndexedTask, state: StateRecord): Uint8Array {

@@ -4,10 +4,10 @@ import { createMemoryStorage, type MemoryStorage } from "../../store/memory/inde
 import { keyAbsent, type Part } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { currentState } from "../../task/current.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { parseReadyKey, readyRange } from "../../task/ready-keys.ts";
-import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records.ts";
+import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
+import { currentState } from "../../task/records/current.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { enqueuePart } from "../enqueue/enqueue.ts";
 import { withOwnExpiry } from "./expiry.ts";

@@ -1,20 +1,20 @@
 /**
  * Writes a task's state together with its index entries, which follow from the state
- * (`task/index-entries.ts`). So every move of a task only has to name the new state.
+ * (`task/records/index-entries.ts`). So every move of a task only has to name the new state.
  *
  * For speed, two frequent moves have code of their own: taking a task (`take.ts`) and a successful
  * end (`finish.ts`). A test checks that they write the same as this would.
  */
 import { type Guard, type Part, put, type Write } from "../../store/part.ts";
 import { taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
-import { formOf } from "../../task/form.ts";
-import type { IndexedTask } from "../../task/index-entries.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { overWrites } from "../../task/over.ts";
-import type { StateRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { IndexedTask } from "../../task/records/index-entries.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";
 import { withoutPermits } from "./permits.ts";

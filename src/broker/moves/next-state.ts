@@ -1,6 +1,6 @@
 /** Builds the next state of a task; `move.ts` writes it. */
-import type { StateRecord } from "../../task/records.ts";
-import type { FinalState } from "../../task/state.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import type { FinalState } from "../../task/records/state.ts";
 
 /**
  * A waiting state: scheduled if the task has a due time, else pending. `dated`: the due time does

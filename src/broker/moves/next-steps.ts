@@ -8,13 +8,13 @@
  */
 import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { decodeState } from "../../task/decode.ts";
-import { formOf, WITH_STEPS } from "../../task/form.ts";
-import { firstEntry } from "../../task/index-entries.ts";
-import { ADMISSION_KEY, taskKey } from "../../task/keyspace.ts";
-import type { Joined, NextStep, StateRecord } from "../../task/records.ts";
-import { stepKey } from "../../task/step-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { stepKey } from "../../task/keys/step-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { formOf, WITH_STEPS } from "../../task/records/form.ts";
+import { firstEntry } from "../../task/records/index-entries.ts";
+import type { Joined, NextStep, StateRecord } from "../../task/records/records.ts";
 
 /** Largest spec of a step that is created this way; for larger ones, the parent is woken. */
 const INPUT_BYTES_MAX = 65_536;

@@ -10,11 +10,11 @@ import { del, keyUnchanged } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
 import { TaskRunningError } from "../../task/failure.ts";
-import { isFinal } from "../../task/state.ts";
-import { idOfOverKey } from "../../task/step-keys.ts";
-import { readRecords, type TaskRecords } from "../../task/task-reader.ts";
+import { idOfOverKey } from "../../task/keys/step-keys.ts";
+import { readRecords, type TaskRecords } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
 
 /**
  * Returns the ended task to which a key belongs; `undefined` if the key was obsolete, and is

@@ -17,12 +17,12 @@
  */
 import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { decodeState } from "../../task/decode.ts";
-import { WITH_STEPS } from "../../task/form.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { AsleepRecord, StateRecord } from "../../task/records.ts";
-import { bellKey } from "../../task/step-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { bellKey } from "../../task/keys/step-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { WITH_STEPS } from "../../task/records/form.ts";
+import type { AsleepRecord, StateRecord } from "../../task/records/records.ts";
 import { moveWrites } from "./move-writes.ts";
 import { waitingState } from "./next-state.ts";
 import { beginNext, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";

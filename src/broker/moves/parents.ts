@@ -1,6 +1,6 @@
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { othersOf, type StateSeen } from "./next-steps.ts";
 import { type ParentSeen, parentIn } from "./parent-news.ts";
 

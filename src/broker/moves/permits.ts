@@ -2,10 +2,10 @@
  * Frees the permits of tasks.
  *
  * Usually, the part that changes a task's state also gives its permits back
- * (`task/index-entries.ts`). There is one exception: an attempt that took too long or did not obey
- * a cancellation may be ended while its handler still runs. Its permits stay taken until its worker
- * sees the handler end, or until a rescuer finds that worker dead. So a limit counts running
- * handlers, not records. The same goes for a method that still runs at an agent.
+ * (`task/records/index-entries.ts`). There is one exception: an attempt that took too long or did
+ * not obey a cancellation may be ended while its handler still runs. Its permits stay taken until
+ * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
+ * running handlers, not records. The same goes for a method that still runs at an agent.
  */
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -15,13 +15,13 @@ import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { decodeState } from "../../task/decode.ts";
-import { decodePermit } from "../../task/decode-limit.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import { PERMITS_RANGE } from "../../task/limit-keys.ts";
-import type { StateRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 
 /** Frees all permits of an ended task. */
 export function permitDeletes(state: StateRecord): Write[] {

@@ -1,10 +1,10 @@
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { stateAsRead, taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
-import { positionOf } from "../../task/position.ts";
-import type { StateRecord } from "../../task/records.ts";
-import type { StoredTask, TaskRecords } from "../../task/task-reader.ts";
+import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { StateRecord } from "../../task/records/records.ts";
 import { movePart } from "./move.ts";
 import { finalState, waitingState } from "./next-state.ts";
 import { specDamaged, unknownTask } from "./rescue.ts";

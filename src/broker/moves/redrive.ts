@@ -5,35 +5,47 @@
  * queue. Its attempts, its total timeout and its count of lost workers start afresh; attempt
  * numbers go on, and the records of earlier attempts stay. If several callers retry a task, one
  * succeeds, and the others find that it has not ended. A workflow keeps its steps, unless it gets
- * another input; see `begin-anew.ts`. A unique task takes its key again, if no other task has it. A
- * cancellation that came too late for the old generation does not affect the new one.
+ * another input; see {@link beginsAnew}. A unique task takes its key again, if no other task has
+ * it. A cancellation that came too late for the old generation does not affect the new one.
  */
+
+import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../../base/clock.ts";
-import { del, keyAbsent, keyPresent, type Part, type Write } from "../../store/part.ts";
-import type { Store } from "../../store/store.ts";
+import { decodeJson } from "../../base/json.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyPresent,
+  keyUnchanged,
+  type Part,
+  put,
+  type Write,
+} from "../../store/part.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { TaskHasParentError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
-import { formOf } from "../../task/form.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import { positionOf } from "../../task/position.ts";
+import { scheduleKey, taskKey } from "../../task/keys/keyspace.ts";
+import { overKey, removingKey } from "../../task/keys/step-keys.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
+import { positionOf } from "../../task/records/position.ts";
 import {
   type AttemptOutcome,
   countsOf,
+  encodeRecord,
   type ParentRecord,
   type SpecRecord,
   type StateRecord,
-} from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import { overKey, removingKey } from "../../task/step-keys.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
-import { beginsAnew, forgetRun } from "./begin-anew.ts";
+} from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { removeSteps } from "../../task/remove-steps.ts";
 import { requireFree } from "./claim-holder.ts";
 import { type Edit, editedSpec, movedTo } from "./edit.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
-import { runAgain } from "./scheduled-run.ts";
 import { attemptWrite } from "./wait-again.ts";
 
 /** The clock and the place of the new generation. */
@@ -137,4 +149,79 @@ function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord): Write[
 function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
   if (state === "succeeded" || state === "cancelled") return state;
   return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
+}
+
+/*
+ * A workflow that is retried with another input starts from the beginning, because the results of
+ * its steps belong to the old input. So its steps are removed first, as a sweeper would. If the
+ * process dies halfway, the task stays ended, and only a retry with another input can run it again.
+ */
+
+/** Longest wait for steps that still run. */
+const WAIT_MS = 10_000;
+const POLL_MS = 100;
+
+/** Whether the next run, with the spec `next`, has to start without the steps of the last one. */
+function beginsAnew({ spec, state }: StoredTask, next: SpecRecord): boolean {
+  return state?.steps === 1 && !isDeepStrictEqual(next.input, spec.input);
+}
+
+/**
+ * Removes the steps of an ended task. Returns early if another process has changed the task.
+ *
+ * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when one of its steps still runs after 10 s.
+ */
+async function forgetRun(store: Store, clock: Clock, task: StoredTask): Promise<void> {
+  const { id, stateRevision } = task;
+  const ended = { id, since: stateRevision, guards: taskAsRead(task) };
+  const until = clock.monotonic() + WAIT_MS;
+  while (!(await removeSteps(store, ended))) {
+    const state = await store.get(taskKey(id, "state"));
+    if (state?.modRevision !== stateRevision) return;
+    if (clock.monotonic() >= until) {
+      throw new TaskNotEndedError(
+        `Steps of task ${id} are still running with its old input, so it cannot restart with a ` +
+          "new one. Retry it after they have ended; nothing was changed.",
+      );
+    }
+    await clock.sleep(POLL_MS);
+  }
+}
+
+/*
+ * Updates the schedule of a run that is retried.
+ *
+ * A schedule stores how its last runs ended, so that it need not read their tasks at every instant.
+ * The commit that retries such a task removes its end from the schedule, so that the run counts as
+ * running again.
+ */
+
+/** What the part that retries a task needs to update its schedule. */
+interface ScheduledRun {
+  readonly guards: readonly Guard[];
+  readonly writes: readonly Write[];
+}
+
+/**
+ * Reads the schedule of a task. Empty if the task has none, or the schedule has not stored its end.
+ */
+async function runAgain(store: Store, { id, schedule }: SpecRecord): Promise<ScheduledRun> {
+  const entry = schedule && (await store.get(scheduleKey(schedule.name)));
+  const record = entry && withoutEnd(entry, id);
+  if (!record) return { guards: [], writes: [] };
+  const { key, modRevision } = entry;
+  return { guards: [keyUnchanged(key, modRevision)], writes: [put(key, encodeRecord(record))] };
+}
+
+/**
+ * Copies the record without the end of this run. The other members are left as they are, because
+ * only `schedule/` knows them.
+ */
+function withoutEnd(entry: Entry, id: string): object | undefined {
+  const { v: _version, ...record } = (readOr(entry, decodeJson) ?? {}) as Record<string, unknown>;
+  const runs: readonly { id?: unknown; end?: unknown }[] = Array.isArray(record.runs)
+    ? record.runs
+    : [];
+  if (!runs.some((run) => run.id === id && run.end !== undefined)) return undefined;
+  return { ...record, runs: runs.map((run) => (run.id === id ? { ...run, end: undefined } : run)) };
 }

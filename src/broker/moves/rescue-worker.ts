@@ -21,24 +21,25 @@
 
 import type { LoopWorld } from "../../base/loop.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { del, keyAbsent, keyPresent } from "../../store/part.ts";
+import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { isUnderWay, listAcceptances } from "../../task/acceptances.ts";
-import { decodeHand } from "../../task/decode.ts";
 import {
   handRange,
+  lostKey,
   signalRange,
   workerKey,
   workerOfHandKey,
   workerOfSignalKey,
-} from "../../task/keyspace.ts";
-import type { WorkerRecord } from "../../task/member-records.ts";
+} from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeHand } from "../../task/records/decode.ts";
+import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 import { stoppingKey, strayKey } from "../../task/stopping-key.ts";
-import { readOr } from "../../task/task-reader.ts";
 import type { Adopter } from "./adopt.ts";
-import { noteLoss } from "./note-loss.ts";
 import { freePermitsOf } from "./permits.ts";
 import { forgetHandPart } from "./rescue.ts";
 import type { Remains } from "./suspects.ts";
@@ -205,4 +206,38 @@ export async function clearSignals(store: Store, worker: string): Promise<void> 
     if (writes.length > 0) await store.commit([{ guards: [], writes }]);
     if (!more) return;
   }
+}
+
+/** Most tasks that are named. */
+const TASKS_MAX = 20;
+
+/** A worker that is gone, and the tasks that ran on it. */
+interface Loss {
+  readonly worker: string;
+  readonly at: number;
+  /** Its record, if somebody had seen it alive. */
+  readonly known?: WorkerRecord | undefined;
+  readonly ids: readonly string[];
+  readonly count: number;
+  readonly remains: Remains;
+}
+
+/**
+ * Records for people that a worker died with tasks, before these are put back. Of several rescuers
+ * the first one counts: the others find fewer tasks.
+ */
+async function noteLoss(
+  store: Store,
+  { worker, at, known, ids, count, remains }: Loss,
+): Promise<void> {
+  const how = remains.stray !== undefined ? "crashed" : remains.stopping ? "stopping" : undefined;
+  const record: LostRecord = {
+    at,
+    ...(known && { host: known.host, pid: known.pid }),
+    ...{ count, tasks: ids.slice(0, TASKS_MAX) },
+    ...(how && { how }),
+  };
+  const key = lostKey(worker);
+  const guards = [keyAbsent(workerKey(worker)), keyAbsent(key)];
+  await store.commit([{ guards, writes: [put(key, encodeRecord(record))] }]);
 }

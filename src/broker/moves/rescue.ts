@@ -15,17 +15,17 @@ import {
   type TaskFailure,
   type TaskInTree,
 } from "../../task/failure.ts";
-import { taskKey, workerKey } from "../../task/keyspace.ts";
-import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/names.ts";
-import { positionOf } from "../../task/position.ts";
+import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
+import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { positionOf } from "../../task/records/position.ts";
 import {
   type AttemptRecord,
   type BriefTask,
   encodeRecord,
   type StateRecord,
-} from "../../task/records.ts";
+} from "../../task/records/records.ts";
 import { NO_TASKS, stoppingKey, strayKey } from "../../task/stopping-key.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { movePart } from "./move.ts";

@@ -21,21 +21,21 @@ import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
+import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
 import { TaskEndedError } from "../../task/failure.ts";
-import { WITH_STEPS } from "../../task/form.ts";
-import type { MailRecord } from "../../task/mail.ts";
-import { sequenceFloor, sequenceWithin } from "../../task/ready-keys.ts";
-import { isFinal } from "../../task/state.ts";
-import { bellKey, mailKey, mailRange, sentKey } from "../../task/step-keys.ts";
+import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
+import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
+import { inputOf } from "../../task/read/task-payloads.ts";
+import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { WITH_STEPS } from "../../task/records/form.ts";
+import type { MailRecord } from "../../task/records/mail.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { requireSignalName } from "../../task/step-names.ts";
-import type { SendSignalOptions, Signal } from "../../task/steps.ts";
-import { inputOf } from "../../task/task-payloads.ts";
-import type { StoredTask, TaskRecords } from "../../task/task-reader.ts";
 import { ring, wakeWrites } from "./parent-news.ts";
 
-const LOOK_MS = 300_000;
+const POLL_MS = 300_000;
 const ID_LENGTH_MAX = 200;
 
 /** The content of a signal. */
@@ -101,7 +101,7 @@ export async function sendSignal(
     const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
     if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
     else if (state.state === "running") writes.push(ring(id, at));
-    if (state.steps !== 1) writes.push(deadlineWrite(at + LOOK_MS, id, WITH_STEPS));
+    if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, WITH_STEPS));
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
     if (sent !== undefined) writes.push(put(sent, WITH_STEPS.encode({ at, key })));
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
@@ -115,7 +115,7 @@ export async function sendSignal(
  * Checks the mail of a task that may have no steps. Returns when to check again; `undefined` means
  * never. If the task has ended without steps, its mail is deleted.
  */
-export async function lookAfterMail(
+export async function wakeForMail(
   store: Store,
   read: TaskRecords,
   now: number,
@@ -126,7 +126,7 @@ export async function lookAfterMail(
   const own = [mailRange(id), keyRange(bellKey(id))];
   const found = await Promise.all(own.map((range) => store.range(range, { limit: 1 })));
   if (found.every(({ entries }) => entries.length === 0)) return undefined;
-  if (state && !isFinal(state.state)) return now + LOOK_MS;
+  if (state && !isFinal(state.state)) return now + POLL_MS;
   for (const range of own) await deleteRange(store, range, taskAsRead(read));
   return undefined;
 }

@@ -29,7 +29,7 @@
  * Workers of a version without suspects start them beside other tasks and accuse none, so finding
  * the culprit only takes longer.
  */
-import type { Counts } from "../../task/records.ts";
+import type { Counts } from "../../task/records/records.ts";
 
 /** Losses that make a task a suspect. */
 const SUSPECT_FROM = 2;

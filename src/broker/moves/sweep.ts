@@ -1,6 +1,5 @@
 import { del, keyPresent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { decodeExpire } from "../../task/decode.ts";
 import {
   ATTEMPTS_KEPT,
   attemptKeys,
@@ -8,12 +7,13 @@ import {
   idOfExpireKey,
   mayHaveSteps,
   taskKey,
-} from "../../task/keyspace.ts";
-import { logKeys } from "../../task/log-keys.ts";
-import { isId } from "../../task/names.ts";
-import type { ExpireRecord } from "../../task/records.ts";
-import { removingKey } from "../../task/step-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+} from "../../task/keys/keyspace.ts";
+import { logKeys } from "../../task/keys/log-keys.ts";
+import { isId } from "../../task/keys/names.ts";
+import { removingKey } from "../../task/keys/step-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeExpire } from "../../task/records/decode.ts";
+import type { ExpireRecord } from "../../task/records/records.ts";
 
 /**
  * Removes a task that has just ended, with its own expire entry. It applies if that entry exists:

@@ -10,24 +10,24 @@ import {
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
 import { tasksAbove } from "../../task/above.ts";
 import type { Attempt, LentPermit } from "../../task/attempt.ts";
-import { hasBegun } from "../../task/current.ts";
-import { decodeState } from "../../task/decode.ts";
-import { decodePermit } from "../../task/decode-limit.ts";
-import { type Form, formOf } from "../../task/form.ts";
-import { openLimits } from "../../task/index-entries.ts";
-import { handKey, queueKey, taskKey } from "../../task/keyspace.ts";
+import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
+import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
 import type { LimitKind } from "../../task/limit-record.ts";
-import type { ReadyPosition } from "../../task/ready-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { hasBegun } from "../../task/records/current.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import { type Form, formOf } from "../../task/records/form.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
 import {
   countsOf,
   encodeRecord,
   type HandRecord,
   type ReadyRecord,
   type StateRecord,
-} from "../../task/records.ts";
-import { overKey } from "../../task/step-keys.ts";
+} from "../../task/records/records.ts";
 import { lentKey, NO_TASKS, refusedKey } from "../../task/stopping-key.ts";
-import { readOr } from "../../task/task-reader.ts";
 import type { Permits } from "../limits/permit-book.ts";
 
 /**

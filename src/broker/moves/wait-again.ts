@@ -14,21 +14,21 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
-import { isFirstTry } from "../../task/current.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
+import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
-import { formOf } from "../../task/form.ts";
-import { agentKey, attemptKey, taskKey } from "../../task/keyspace.ts";
-import { agentIn } from "../../task/live-agents.ts";
-import { unreachableKey } from "../../task/node-keys.ts";
-import type { AgentWait } from "../../task/outcome.ts";
-import { sequenceWithin } from "../../task/ready-keys.ts";
+import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
+import { unreachableKey } from "../../task/keys/node-keys.ts";
+import { sequenceWithin } from "../../task/keys/ready-keys.ts";
+import { agentIn } from "../../task/read/live-agents.ts";
+import { isFirstTry } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
 import {
   type AttemptOutcome,
   type AttemptRecord,
   encodeRecord,
   type StateRecord,
-} from "../../task/records.ts";
+} from "../../task/records/records.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleeplessKeys } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./finish.ts";
 import { movePart } from "./move.ts";

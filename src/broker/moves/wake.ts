@@ -1,10 +1,10 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { changeTask, taskAsRead } from "../../task/change.ts";
-import { currentState } from "../../task/current.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { StateRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { currentState } from "../../task/records/current.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { wakeWrites } from "./parent-news.ts";
 
 /** What became of a {@link wake}. `later`: the task is awake now, and may sleep again. */

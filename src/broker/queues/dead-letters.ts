@@ -12,13 +12,13 @@ import {
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import type { AtOption } from "../../task/as-of.ts";
-import { decodeFailed } from "../../task/decode.ts";
 import type { TaskFailure } from "../../task/failure.ts";
-import { failedRange, parseFailedKey } from "../../task/keyspace.ts";
-import { requireIdPrefix, requireQueue, requireTaskName } from "../../task/names.ts";
-import type { FailReason } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { failedRange, parseFailedKey } from "../../task/keys/keyspace.ts";
+import { requireIdPrefix, requireQueue, requireTaskName } from "../../task/keys/names.ts";
+import type { AtOption } from "../../task/read/as-of.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeFailed } from "../../task/records/decode.ts";
+import type { FailReason } from "../../task/records/records.ts";
 
 /** Selects failed tasks. All given conditions must hold. */
 export interface DeadLetterFilter {

@@ -11,12 +11,12 @@ import type { LoopWorld } from "../../base/loop.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
-import { decodeHand, decodeState } from "../../task/decode.ts";
-import { handKey, handRange, taskKey } from "../../task/keyspace.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { handKey, handRange, taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeHand, decodeState } from "../../task/records/decode.ts";
 
-const LOOK_MS_FIRST = 20;
-const LOOK_MS_MAX = 1_000;
+const POLL_MS_FIRST = 20;
+const POLL_MS_MAX = 1_000;
 
 interface Held {
   readonly id: string;
@@ -44,7 +44,7 @@ export async function untilDrained(
     if (!found) return;
     if (found !== last) looks = 0;
     last = found;
-    await world.clock.sleep(backoffMs(looks, LOOK_MS_FIRST, LOOK_MS_MAX, world.random), signal);
+    await world.clock.sleep(backoffMs(looks, POLL_MS_FIRST, POLL_MS_MAX, world.random), signal);
   }
 }
 

@@ -20,17 +20,17 @@ import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { changeTask, removePart } from "../../task/change.ts";
 import { uniqueDeletes } from "../../task/claim.ts";
-import { currentState, hasFamily } from "../../task/current.ts";
-import { currentRevision } from "../../task/current-revision.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { decodeDue, decodeReady } from "../../task/decode.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
-import { expectedEntry } from "../../task/index-entries.ts";
-import { dueRange, dueTime, taskKey } from "../../task/keyspace.ts";
-import { positionOf } from "../../task/position.ts";
-import { readyRange } from "../../task/ready-keys.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { readOr, type StoredTask } from "../../task/task-reader.ts";
+import { dueRange, dueTime, taskKey } from "../../task/keys/keyspace.ts";
+import { readyRange } from "../../task/keys/ready-keys.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, hasFamily } from "../../task/records/current.ts";
+import { decodeDue, decodeReady } from "../../task/records/decode.ts";
+import { expectedEntry } from "../../task/records/index-entries.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;

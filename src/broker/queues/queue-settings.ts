@@ -7,13 +7,13 @@ import {
   DEFAULT_RETENTION,
   type RetentionOptions,
   resolveRetention,
-} from "../../task/enqueue-options.ts";
-import { queueKey } from "../../task/keyspace.ts";
-import { decodeQueue, type QueueRecord } from "../../task/queue-record.ts";
-import { encodeRecord, type RetentionRecord, type SpecRecord } from "../../task/records.ts";
-import { resolveStoredRetry, type StoredRetryOptions } from "../../task/retry-policy.ts";
-import { readOr } from "../../task/task-reader.ts";
-import { resolveTimeout, type TimeoutOptions } from "../../task/timeout.ts";
+} from "../../task/define/enqueue-options.ts";
+import { resolveStoredRetry, type StoredRetryOptions } from "../../task/define/retry-policy.ts";
+import { resolveTimeout, type TimeoutOptions } from "../../task/define/timeout.ts";
+import { queueKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
+import { encodeRecord, type RetentionRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /** Settings of a queue. Those that are left out stay as they are; `null` resets one. */
 export interface QueueOptions {

@@ -3,13 +3,8 @@ import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { openLimits } from "../../task/index-entries.ts";
-import { QUEUES_RANGE, queueOfKey } from "../../task/keyspace.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
-import { type LiveWorker, readWorkers, slotsOf } from "../../task/live-workers.ts";
-import { isQueue, PRIORITY_MAX } from "../../task/names.ts";
-import { decodeQueue, type QueueRecord } from "../../task/queue-record.ts";
+import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
+import { isQueue, PRIORITY_MAX } from "../../task/keys/names.ts";
 import {
   idlePrefix,
   parseReadyKey,
@@ -17,10 +12,15 @@ import {
   readyRange,
   sequenceTime,
   shardsOf,
-} from "../../task/ready-keys.ts";
-import { listRunning, type RunningList } from "../../task/running-view.ts";
-import { readOr } from "../../task/task-reader.ts";
-import { lookAtLines } from "../limits/line-look.ts";
+} from "../../task/keys/ready-keys.ts";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
+import { listRunning, type RunningList } from "../../task/read/running-view.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
+import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
+import { sampleLines } from "../limits/line-sample.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 
@@ -289,7 +289,7 @@ export function waitingOf(entry: Entry): WaitingEntry | undefined {
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
   const { count = 0 } = await store.range(readyRange(queue), { limit: 1, count: true });
   if (count === 0) return NO_DEPTH;
-  const { lines, complete } = await lookAtLines(store, queue);
+  const { lines, complete } = await sampleLines(store, queue);
   const prefixes = [
     ...shardsOf(queue).map(({ prefix }) => prefix),
     ...lines.filter(({ long }) => long).map(({ range }) => range.start),

@@ -2,20 +2,20 @@ import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { decodeDue, decodeReady } from "../../task/decode.ts";
-import { openLimits } from "../../task/index-entries.ts";
-import { dueRange } from "../../task/keyspace.ts";
-import { linesRange } from "../../task/limit-keys.ts";
-import { readWorkers } from "../../task/live-workers.ts";
-import { idlePrefix, parseReadyKey, shardsOf } from "../../task/ready-keys.ts";
-import { readOr, readTask } from "../../task/task-reader.ts";
-import { viewOf } from "../../task/view.ts";
-import { type LineSeen, lookAtLines } from "../limits/line-look.ts";
+import { dueRange } from "../../task/keys/keyspace.ts";
+import { linesRange } from "../../task/keys/limit-keys.ts";
+import { idlePrefix, parseReadyKey, shardsOf } from "../../task/keys/ready-keys.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import { readOr, readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { decodeDue, decodeReady } from "../../task/records/decode.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
+import { type LineSeen, sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import type { QueueView } from "./queue-view.ts";
 
 /** Most scheduled tasks that are read, of all queues. */
-const SOON_LOOKS_MAX = 50_000;
+const SOON_READS_MAX = 50_000;
 /** Counting stops here: this is more than all slots of any fleet of workers. */
 const STARTABLE_MAX = 10_000;
 
@@ -63,7 +63,7 @@ export async function startableSoon(
   };
   let { start, end } = dueRange(until);
   let count = 0;
-  for (let looked = 0; looked < SOON_LOOKS_MAX; ) {
+  for (let looked = 0; looked < SOON_READS_MAX; ) {
     const { entries, more } = await reader.range({ start, end });
     count += (await inLanes(entries, queueOf)).filter((each) => each === queue).length;
     const last = entries.at(-1);
@@ -79,7 +79,7 @@ export async function startableSoon(
  * as their limits have permits for, without those that wait for an idle host.
  */
 async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
-  const { lines, complete } = await lookAtLines(store, queue);
+  const { lines, complete } = await sampleLines(store, queue);
   const waiting = await inLanes(lines, async (line) => {
     const [head] = line.heads;
     const ready = head && readOr(head, decodeReady);

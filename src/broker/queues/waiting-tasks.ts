@@ -3,10 +3,10 @@ import { requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { requireQueue } from "../../task/names.ts";
-import { parseReadyKey, readyRange } from "../../task/ready-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { requireQueue } from "../../task/keys/names.ts";
+import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
 
 /** A waiting task, as `Broker.list` returns it. */
 export interface WaitingTask {

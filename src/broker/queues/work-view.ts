@@ -1,6 +1,6 @@
 import type { Store } from "../../store/store.ts";
-import { type LiveWorker, readWorkers } from "../../task/live-workers.ts";
-import { listRunning, type RunningList } from "../../task/running-view.ts";
+import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { type QueueView, viewQueues } from "./queue-view.ts";
 import { viewWorkers, type WorkerView } from "./worker-view.ts";
 

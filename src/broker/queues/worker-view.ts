@@ -1,11 +1,11 @@
 import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { decodeLost } from "../../task/decode-members.ts";
-import { LOST_RANGE, workerOfLostKey } from "../../task/keyspace.ts";
-import { awakeIn, type LiveWorker, readWorkers } from "../../task/live-workers.ts";
-import { listRunning, type RunningList } from "../../task/running-view.ts";
-import { readOr } from "../../task/task-reader.ts";
-import { nameInId } from "../../task/worker-name.ts";
+import { LOST_RANGE, workerOfLostKey } from "../../task/keys/keyspace.ts";
+import { nameInId } from "../../task/keys/worker-name.ts";
+import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import { listRunning, type RunningList } from "../../task/read/running-view.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeLost } from "../../task/records/decode-members.ts";
 
 /**
  * A live worker. One that takes single tasks by `Broker.dequeue` has concurrency 0 and no queues.

@@ -1,15 +1,15 @@
 import { inLanes } from "../../base/lanes.ts";
 import type { Store } from "../../store/store.ts";
-import { decodePermit } from "../../task/decode-limit.ts";
-import { permitRange } from "../../task/limit-keys.ts";
+import { permitRange } from "../../task/keys/limit-keys.ts";
+import { placeText } from "../../task/keys/worker-name.ts";
 import type { LimitRecord, PermitRecord } from "../../task/limit-record.ts";
-import { readWorkers } from "../../task/live-workers.ts";
-import { readOr, readRecords } from "../../task/task-reader.ts";
-import { placeText } from "../../task/worker-name.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import { readOr, readRecords } from "../../task/read/task-reader.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
 import { lentTo } from "../limits/lent-to.ts";
 
 /** Most holders that are checked for hanging handlers. */
-const LOOKS_MAX = 20;
+const READS_MAX = 20;
 
 /**
  * The tasks that hold permits of a limit, or held them last. A handler that goes on after its
@@ -25,7 +25,7 @@ export async function holdersOf(
   const lent = (await lentTo(store, name, permits)).filter((each) => each.key === key);
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   if (kind !== "running") return ids;
-  const looked = await inLanes(permits.slice(0, LOOKS_MAX), async (permit) =>
+  const looked = await inLanes(permits.slice(0, READS_MAX), async (permit) =>
     permit.id !== undefined && (await hangs(store, permit)) ? [permit] : [],
   );
   const hanging = looked.flat();

@@ -1,6 +1,6 @@
 import type { Revision } from "../../store/store.ts";
-import type { TaskState } from "../../task/state.ts";
-import type { TaskView } from "../../task/view.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import type { TaskState } from "../../task/records/state.ts";
 
 /** The reasons for the state of a task, as stable names for programs. */
 export type WhyCode =

@@ -2,10 +2,10 @@ import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { type Acceptance, listAcceptances } from "../../task/acceptances.ts";
-import { agentKey } from "../../task/keyspace.ts";
-import { agentIn, readRestart } from "../../task/live-agents.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
-import type { TaskView } from "../../task/view.ts";
+import { agentKey } from "../../task/keys/keyspace.ts";
+import { agentIn, readRestart } from "../../task/read/live-agents.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /**

@@ -2,19 +2,19 @@ import { byWhom } from "../../base/by-whom.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { type AgentChoice, restartKey } from "../../task/call-keys.ts";
+import { type AgentChoice, restartKey } from "../../task/keys/call-keys.ts";
+import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
+import { drainKey, unreachableKey } from "../../task/keys/node-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
 import {
   decodeAgent,
   decodeAway,
   decodeDrain,
   decodeRestart,
   decodeUnreachable,
-} from "../../task/decode-members.ts";
-import { agentKey, awayKey } from "../../task/keyspace.ts";
-import type { AgentRecord } from "../../task/member-records.ts";
-import { drainKey, unreachableKey } from "../../task/node-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
-import type { TaskView } from "../../task/view.ts";
+} from "../../task/records/decode-members.ts";
+import type { AgentRecord } from "../../task/records/member-records.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 const REMEDY = "etask agents list";

@@ -9,10 +9,10 @@
  * answer is no.
  */
 import type { Store } from "../../store/store.ts";
-import { currentState } from "../../task/current.ts";
-import { openLimits } from "../../task/index-entries.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import { readRecords } from "../../task/task-reader.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
 

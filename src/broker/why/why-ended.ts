@@ -2,11 +2,11 @@ import { byWhom } from "../../base/by-whom.ts";
 import type { Clock } from "../../base/clock.ts";
 import { counted } from "../../base/counted.ts";
 import { ageText } from "../../base/duration.ts";
-import { currentState } from "../../task/current.ts";
 import { failureText } from "../../task/failure.ts";
-import type { FailReason } from "../../task/records.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
-import type { TaskView } from "../../task/view.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import { currentState } from "../../task/records/current.ts";
+import type { FailReason } from "../../task/records/records.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 const FAILED: Record<FailReason, string> = {

@@ -6,10 +6,10 @@ import type { Clock } from "../../base/clock.ts";
 import { replay } from "../../store/replay.ts";
 import type { Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
-import { currentRevision } from "../../task/current-revision.ts";
-import { TASK_KEYS_MAX, taskKey, taskRange } from "../../task/keyspace.ts";
-import { joinTask, type StoredTask } from "../../task/task-reader.ts";
-import { viewOf } from "../../task/view.ts";
+import { TASK_KEYS_MAX, taskKey, taskRange } from "../../task/keys/keyspace.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { joinTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { because, type See, type WhyReason } from "./reason.ts";
 import { whyEnded } from "./why-ended.ts";
 

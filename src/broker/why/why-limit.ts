@@ -1,10 +1,10 @@
 /** Who waits for a limit, and why the first of them does not start. */
 import type { Store } from "../../store/store.ts";
-import { keyText } from "../../task/key-text.ts";
-import { readWorkers } from "../../task/live-workers.ts";
-import { listRunning } from "../../task/running-view.ts";
-import { readTask } from "../../task/task-reader.ts";
-import { lineKinds, lookAtKinds } from "../limits/line-look.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import { listRunning } from "../../task/read/running-view.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { lineKinds, sampleKinds } from "../limits/line-sample.ts";
 import { waitingOf } from "../queues/queue-view.ts";
 import type { LimitWaiter, WhyReason } from "./reason.ts";
 import { createJudge } from "./why-queue.ts";
@@ -18,7 +18,7 @@ export async function whyLimit(
   limit: string,
 ): Promise<{ readonly first: readonly LimitWaiter[]; readonly reason: WhyReason | undefined }> {
   const kinds = (await lineKinds(store)).filter(({ names }) => names.split("+").includes(limit));
-  const { lines } = await lookAtKinds(store, kinds);
+  const { lines } = await sampleKinds(store, kinds);
   const waiting = lines.flatMap(({ heads }) => heads).flatMap((entry) => waitingOf(entry) ?? []);
   const first = waiting
     .flatMap(({ id, name, queue, readyAt, limits }) => {

@@ -7,10 +7,10 @@ import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { positionOf } from "../../task/position.ts";
-import { readyRange, shardsOf } from "../../task/ready-keys.ts";
-import { readTask, type StoredTask } from "../../task/task-reader.ts";
-import { lookAtLines } from "../limits/line-look.ts";
+import { readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { positionOf } from "../../task/records/position.ts";
+import { sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { type QueueView, type WaitingEntry, waitingOf } from "../queues/queue-view.ts";
@@ -148,7 +148,7 @@ async function seenIn(store: Store, queue: string, waiting: number): Promise<rea
   const shards = await inLanes(shardsOf(queue), ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
-  const { lines } = await lookAtLines(store, queue);
+  const { lines } = await sampleLines(store, queue);
   const counts = await inLanes(lines, async ({ range, heads, long }) =>
     long ? countIn(store, range) : heads.length,
   );

@@ -2,10 +2,10 @@ import { byWhom } from "../../base/by-whom.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { readWorkers } from "../../task/live-workers.ts";
-import type { StoredTask } from "../../task/task-reader.ts";
-import type { TaskView } from "../../task/view.ts";
-import { placeText } from "../../task/worker-name.ts";
+import { placeText } from "../../task/keys/worker-name.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 

@@ -1,15 +1,15 @@
 import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { currentState } from "../../task/current.ts";
-import { decodeLeader } from "../../task/decode-members.ts";
 import { failureText } from "../../task/failure.ts";
-import { LEADER_KEY } from "../../task/keyspace.ts";
-import { mayTouch } from "../../task/may-touch.ts";
-import type { AsleepRecord } from "../../task/records.ts";
-import { isFinal } from "../../task/state.ts";
-import { readOr, readTask, type StoredTask } from "../../task/task-reader.ts";
-import type { TaskView } from "../../task/view.ts";
+import { LEADER_KEY } from "../../task/keys/keyspace.ts";
+import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import { currentState } from "../../task/records/current.ts";
+import { decodeLeader } from "../../task/records/decode-members.ts";
+import { mayTouch } from "../../task/records/may-touch.ts";
+import type { AsleepRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyCalled } from "./why-called.ts";
 

@@ -6,26 +6,28 @@ import { firstFew } from "../../base/first-few.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { inRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { canRun, kindOf } from "../../task/canvas-names.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { openLimits, waitingKey } from "../../task/index-entries.ts";
-import { lineRange, linesRange } from "../../task/limit-keys.ts";
-import { limitOnceMore } from "../../task/limit-options.ts";
-import { awakeIn, type LiveWorker, readWorkers } from "../../task/live-workers.ts";
-import { mayTouch } from "../../task/may-touch.ts";
-import { positionOf } from "../../task/position.ts";
-import type { QueueRecord } from "../../task/queue-record.ts";
-import { readMinutes } from "../../task/read-statistics.ts";
-import { readyOrder, shardsOf } from "../../task/ready-keys.ts";
-import { listRunning, type RunningTask } from "../../task/running-view.ts";
-import { readOr, type StoredTask } from "../../task/task-reader.ts";
-import { placeText } from "../../task/worker-name.ts";
-import { lookAtLines } from "../limits/line-look.ts";
+import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { canRun, kindOf } from "../../task/keys/canvas-names.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
+import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
+import { placeText } from "../../task/keys/worker-name.ts";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import { readMinutes } from "../../task/read/read-statistics.ts";
+import { listRunning, type RunningTask } from "../../task/read/running-view.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { openLimits, waitingKey } from "../../task/records/index-entries.ts";
+import { mayTouch } from "../../task/records/may-touch.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { QueueRecord } from "../../task/records/queue-record.ts";
+import { sampleLines } from "../limits/line-sample.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
+import { holdersOf } from "./limit-holders.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyLimited } from "./why-limited.ts";
-import { whyOnceMore } from "./why-once-more.ts";
 
 /** Period over which the throughput of a queue is measured. */
 const PACE_MS = 300_000;
@@ -248,7 +250,7 @@ interface Ahead {
 async function tasksBefore(store: Store, now: number, key: string, queue: string): Promise<Ahead> {
   const order = readyOrder(key);
   const own = inRange(linesRange(queue), key) ? lineRange(key).start : undefined;
-  const { lines, complete } = await lookAtLines(store, queue);
+  const { lines, complete } = await sampleLines(store, queue);
   const before = lines.flatMap(({ range: { start }, heads: [head] }) => {
     const isBefore = head && start !== own && readyOrder(head.key) < order;
     const ready = isBefore ? readOr(head, decodeReady) : undefined;
@@ -271,4 +273,24 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
     inLine: inLine?.count ?? 0,
     first: first && readOr(first, decodeReady)?.id,
   };
+}
+
+/**
+ * Why a task that is `unique` with `again` waits for another one with its key. It does so by a
+ * limit of 1, and raising that is no remedy: two tasks with one unique key would run at once.
+ */
+async function whyOnceMore(
+  store: Store,
+  now: number,
+  id: string,
+  limit: LimitRecord,
+): Promise<readonly WhyReason[]> {
+  const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0 });
+  if (reasons.every(({ code }) => code !== "limit")) return reasons;
+  const [first] = await holdersOf(store, limit);
+  const whose = first === undefined ? "the current run" : first;
+  const text =
+    `It runs once more after ${whose} has ended: only one task with key ` +
+    `${keyText(limit.key ?? "")} runs at a time`;
+  return [because("limit", text, first && `etask tasks why ${first}`)];
 }

@@ -6,16 +6,18 @@
  * the end. If its state has changed, the reads are repeated.
  */
 import type { Clock } from "../../base/clock.ts";
+import { firstFew } from "../../base/first-few.ts";
 import type { Store } from "../../store/store.ts";
-import { currentState } from "../../task/current.ts";
-import { readTask, type StoredTask } from "../../task/task-reader.ts";
-import { viewOf } from "../../task/view.ts";
-import type { See, TaskWhy, WhyReason } from "./reason.ts";
+import { tasksAbove } from "../../task/above.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { currentState } from "../../task/records/current.ts";
+import { readPassed } from "../../task/step-record.ts";
+import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
-import { whyOver } from "./why-over.ts";
-import { whyPassed } from "./why-passed.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
 import { whyWaiting } from "./why-waiting.ts";
@@ -23,7 +25,7 @@ import { whyWaiting } from "./why-waiting.ts";
 /** Most steps within steps whose reasons are read. */
 const BELOW_MAX = 5;
 /** Most rounds of reads; after that, the answer may be out of date. */
-const LOOKS_MAX = 5;
+const READS_MAX = 5;
 
 /** Explains the state of a task. The texts contain no more of the task than `see` leaves. */
 export async function whyOf(
@@ -38,7 +40,7 @@ export async function whyOf(
       ? [...(await reasonsOf(store, clock, task, see)), ...(await whyPassed(store, task))]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);
-    if (look < LOOKS_MAX && after?.stateRevision !== task?.stateRevision) continue;
+    if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
     const state = task && currentState(task.spec, task.state).state;
     const [first, ...more] = reasons as [WhyReason, ...WhyReason[]];
     return { id, state, reasons: [first, ...more], revision: task?.revision ?? 0 };
@@ -71,4 +73,28 @@ async function reasonsOf(
     default:
       return [whyEnded(clock, task, seen), ...(await whyAtNode(store, clock, task, seen))];
   }
+}
+
+/** Why a step will not start: a task above it has ended. */
+async function whyOver(store: Store, { spec }: StoredTask): Promise<WhyReason[]> {
+  const above = tasksAbove(spec);
+  const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
+  const ended = above.find((_, index) => ends[index] !== undefined);
+  if (ended === undefined) return [];
+  const text = `Its ancestor task ${ended} has ended, so it will not start: the Beat will cancel it`;
+  return [because("parent-ended", text, `etask tasks why ${ended}`)];
+}
+
+/** Finished steps that the handler no longer asks for, because others have taken their places. */
+async function whyPassed(store: Store, { id, state }: StoredTask): Promise<readonly WhyReason[]> {
+  if (state?.steps !== 1) return [];
+  const { steps } = await readPassed(store, id);
+  const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
+    instead === undefined ? [] : [`${name} (replaced by ${instead})`],
+  );
+  if (renamed.length === 0) return [];
+  const text =
+    `Its handler no longer requests these finished steps: ${firstFew(renamed, 5)}. A ` +
+    "renamed step runs twice";
+  return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
 }

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import { createApp } from "../../app.ts";
+import { createApp } from "../../app/app.ts";
 import { aborted } from "../../base/aborted.ts";
 import type { BeatOptions } from "../../index.ts";
 import { loadApp } from "../app-module.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { createApp } from "../../app.ts";
+import { createApp } from "../../app/app.ts";
 import { printable } from "../../base/printable.ts";
 import { checkEtcd } from "../../doctor/etcd.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";

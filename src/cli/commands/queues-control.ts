@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { counted } from "../../base/counted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { PauseOptions, QueueChange } from "../../index.ts";
-import { requireQueue } from "../../task/names.ts";
+import { requireQueue } from "../../task/keys/names.ts";
 import { durationArgument, ifRevisionOf, ifRevisionOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
 

@@ -11,8 +11,8 @@ import type {
   FinalState,
   RetryManyReport,
 } from "../../index.ts";
-import { requireId, requireQueue } from "../../task/names.ts";
-import { FINAL_STATES } from "../../task/state.ts";
+import { requireId, requireQueue } from "../../task/keys/names.ts";
+import { FINAL_STATES } from "../../task/records/state.ts";
 import {
   atOption,
   durationArgument,

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
-import { currentRevision } from "../../task/current-revision.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, isMissing, storeUrlOf, withApp } from "../cli.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -11,7 +11,7 @@ interface WatchArguments extends GlobalOptions {
   readonly after?: string;
 }
 
-const LOOK_MS = 300;
+const POLL_MS = 300;
 
 const EXAMPLES = `
 Prints one line per change, in order and without gaps, until SIGINT or SIGTERM. It then prints
@@ -63,7 +63,7 @@ async function untilThere(cli: Cli, global: GlobalOptions, stop: AbortSignal): P
   const url = storeUrlOf(cli, global);
   if (!isMissing(url)) return;
   cli.output.note(`The store ${redactStoreUrl(url)} does not exist yet. Waiting for it.`);
-  while (!stop.aborted && isMissing(url)) await cli.clock.sleep(LOOK_MS, stop).catch(() => {});
+  while (!stop.aborted && isMissing(url)) await cli.clock.sleep(POLL_MS, stop).catch(() => {});
 }
 
 function changeText({ revision, id, kind, task }: TaskChange): string {

@@ -1,7 +1,8 @@
 import { type Command, Option } from "commander";
 import type { ListOptions, TaskPage, TaskState } from "../../index.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
-import { TASK_STATES } from "../../task/state.ts";
+import { requireId } from "../../task/keys/names.ts";
+import { TASK_STATES } from "../../task/records/state.ts";
 import {
   atOf,
   durationArgument,
@@ -19,7 +20,6 @@ import { addTasksFailed } from "./tasks-failed.ts";
 import { addTasksLog } from "./tasks-log.ts";
 import { addTasksTree } from "./tasks-tree.ts";
 import { addTasksWatch } from "./tasks-watch.ts";
-import { addTasksWhy } from "./tasks-why.ts";
 
 interface ListArguments extends GlobalOptions {
   readonly prefix?: string;
@@ -56,7 +56,7 @@ Examples:
 `;
 
 /** Longest search when few tasks match. */
-const LOOK_MS_MAX = 10_000;
+const POLL_MS_MAX = 10_000;
 const PARTIAL_TEXT =
   "Only recently created tasks were searched: too many tasks have ids without a creation " +
   "timestamp. Add --prefix, or omit --latest.";
@@ -157,7 +157,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
 }
 
 /**
- * Reads until `limit` tasks are found or {@link LOOK_MS_MAX} has passed: if few match, a page may
+ * Reads until `limit` tasks are found or {@link POLL_MS_MAX} has passed: if few match, a page may
  * be short or even empty.
  */
 async function untilFull(
@@ -166,7 +166,7 @@ async function untilFull(
   { cursor, at }: Pick<ListArguments, "cursor" | "at">,
   read: (from: Pick<ListOptions, "limit" | "cursor" | "at">) => Promise<TaskPage>,
 ): Promise<TaskPage> {
-  const endsAt = cli.clock.monotonic() + LOOK_MS_MAX;
+  const endsAt = cli.clock.monotonic() + POLL_MS_MAX;
   let page = await read({ limit, ...(cursor !== undefined && { cursor }) });
   const isShort = page.cursor !== undefined && page.tasks.length < limit;
   if (isShort && cli.output.terminal)
@@ -218,4 +218,35 @@ async function remove(cli: Cli, ids: readonly string[], options: RemoveArguments
       }
     }
   });
+}
+
+const EXAMPLES = `
+Also shows which worker is running a task, and what happened to a task that was removed in the
+last few minutes. Each reason comes with the command that fixes it.
+
+Example:
+  $ etask tasks why node-7/sdb
+`;
+
+/** Adds `etask tasks why`. */
+function addTasksWhy(tasks: Command, cli: Cli): void {
+  tasks
+    .command("why")
+    .description("Explains why a task is not running, or how it ended.")
+    .argument("<id>", "task id")
+    .addHelpText("after", EXAMPLES)
+    .action((id: string, _options, command: Command) =>
+      sayWhy(cli, requireId(id), command.optsWithGlobals<GlobalOptions>()),
+    );
+}
+
+async function sayWhy(cli: Cli, id: string, global: GlobalOptions): Promise<void> {
+  const { output } = cli;
+  const why = await withApp(cli, { ...global, reads: true }, ({ tasks }) => tasks.why(id));
+  if (why.reasons[0].code === "unknown") throw new TaskNotFoundError(id);
+  if (output.json) return output.record(why);
+  for (const { text, remedy } of why.reasons) {
+    output.line(`${text}.`);
+    if (remedy !== undefined) output.line(`  ${remedy}`);
+  }
 }

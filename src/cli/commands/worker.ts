@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
-import { createApp, DEFAULT_STORE } from "../../app.ts";
-import { WATCHED } from "../../app-options.ts";
+import { createApp, DEFAULT_STORE } from "../../app/app.ts";
+import { WATCHED } from "../../app/app-options.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { loadApp } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";

@@ -1,4 +1,4 @@
-import type { App } from "../../app.ts";
+import type { App } from "../../app/app.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Acted, Right } from "../../client/contract.ts";
 import type { Redaction } from "../redaction.ts";
@@ -12,7 +12,7 @@ export interface ActWorld extends Redaction {
 }
 
 /** An action that the dashboard offers. */
-export interface Deed<Given> {
+export interface ActionHandler<Given> {
   readonly right: Right;
   readonly act: (world: ActWorld, given: Given) => Promise<Acted>;
 }

@@ -1,6 +1,6 @@
 import { requireKnownKeys } from "../../base/options.ts";
 import type { Act } from "../../client/contract.ts";
-import { type ActWorld, acted, type Deed, ifSeen, isGiven } from "./act.ts";
+import { type ActionHandler, type ActWorld, acted, ifSeen, isGiven } from "./act.ts";
 
 type OnQueue = Extract<Act, { readonly queue: string; readonly settings?: unknown }>;
 type OnLimit = Extract<Act, { readonly limit: string }>;
@@ -10,11 +10,11 @@ type OnSchedule = Extract<Act, { readonly schedule: string }>;
 const SETTINGS = ["retry", "timeout", "retention", "order", "concurrency", "keep"];
 
 /** The actions on queues, limits, agents and schedules. */
-export const OTHER_DEEDS: Readonly<
-  Record<OnQueue["action"], Deed<OnQueue>> &
-    Record<OnLimit["action"], Deed<OnLimit>> &
-    Record<OnAgent["action"], Deed<OnAgent>> &
-    Record<OnSchedule["action"], Deed<OnSchedule>>
+export const OTHER_ACTION_HANDLERS: Readonly<
+  Record<OnQueue["action"], ActionHandler<OnQueue>> &
+    Record<OnLimit["action"], ActionHandler<OnLimit>> &
+    Record<OnAgent["action"], ActionHandler<OnAgent>> &
+    Record<OnSchedule["action"], ActionHandler<OnSchedule>>
 > = {
   pause: onQueue("pause", ({ app, by }, { queue, reason, ...seen }) =>
     app.queues.pause(queue, { ...(reason && { reason }), ...(by && { by }), ...ifSeen(seen) }),
@@ -69,9 +69,9 @@ export const OTHER_DEEDS: Readonly<
 };
 
 function onQueue(
-  right: Deed<OnQueue>["right"],
+  right: ActionHandler<OnQueue>["right"],
   act: (world: ActWorld, given: OnQueue) => Promise<unknown>,
-): Deed<OnQueue> {
+): ActionHandler<OnQueue> {
   return {
     right,
     act: async (world, given) => {
@@ -82,9 +82,9 @@ function onQueue(
 }
 
 function onLimit(
-  right: Deed<OnLimit>["right"],
+  right: ActionHandler<OnLimit>["right"],
   act: (world: ActWorld, given: OnLimit) => Promise<unknown>,
-): Deed<OnLimit> {
+): ActionHandler<OnLimit> {
   return {
     right,
     act: async (world, given) => {
@@ -100,6 +100,6 @@ function ofKey({ key }: Pick<OnLimit, "key">): { readonly key?: string } {
 
 function onSchedule(
   act: (world: ActWorld, given: OnSchedule) => Promise<string>,
-): Deed<OnSchedule> {
+): ActionHandler<OnSchedule> {
   return { right: "schedules", act: async (world, given) => acted([await act(world, given)]) };
 }

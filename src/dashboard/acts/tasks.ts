@@ -24,9 +24,9 @@ import type {
   Revision,
   TaskState,
 } from "../../index.ts";
-import { currentRevision } from "../../task/current-revision.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { groupFailures } from "../failure-groups.ts";
-import { type ActWorld, acted, type Deed, ifSeen, isGiven } from "./act.ts";
+import { type ActionHandler, type ActWorld, acted, ifSeen, isGiven } from "./act.ts";
 
 const TASKS_MAX = 1_000;
 const REFUSED_SHOWN = 20;
@@ -63,7 +63,7 @@ const ONE: Readonly<
 };
 
 /** An action on selected tasks, or on all that match a filter. */
-function deed(action: TaskAction, right: Deed<Given>["right"]): Deed<Given> {
+function handlerOf(action: TaskAction, right: ActionHandler<Given>["right"]): ActionHandler<Given> {
   return {
     right,
     act: (world, given) => {
@@ -88,15 +88,15 @@ async function requireWholeInput({ app, altersInput }: ActWorld, id: string): Pr
 }
 
 /** The actions on tasks. */
-export const TASK_DEEDS: Readonly<Record<TaskAction, Deed<Given>>> & {
-  readonly retryGroup: Deed<Extract<Act, { readonly action: "retryGroup" }>>;
-  readonly enqueue: Deed<Extract<Act, { readonly action: "enqueue" }>>;
+export const TASK_ACTION_HANDLERS: Readonly<Record<TaskAction, ActionHandler<Given>>> & {
+  readonly retryGroup: ActionHandler<Extract<Act, { readonly action: "retryGroup" }>>;
+  readonly enqueue: ActionHandler<Extract<Act, { readonly action: "enqueue" }>>;
 } = {
-  cancel: deed("cancel", "cancel"),
-  retry: deed("retry", "retry"),
-  remove: deed("remove", "remove"),
-  run: deed("run", "edit"),
-  edit: deed("edit", "edit"),
+  cancel: handlerOf("cancel", "cancel"),
+  retry: handlerOf("retry", "retry"),
+  remove: handlerOf("remove", "remove"),
+  run: handlerOf("run", "edit"),
+  edit: handlerOf("edit", "edit"),
   retryGroup: {
     right: "retry",
     act: async (world, { group, dryRun, cursor }) => {

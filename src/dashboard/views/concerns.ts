@@ -10,8 +10,8 @@ import type { Finding } from "../../doctor/finding.ts";
 import { nodeFindings } from "../../doctor/nodes.ts";
 import { checkSpace } from "../../doctor/space.ts";
 import { countIn } from "../../store/range.ts";
-import { failedRange } from "../../task/keyspace.ts";
-import { readTask } from "../../task/task-reader.ts";
+import { failedRange } from "../../task/keys/keyspace.ts";
+import { readTask } from "../../task/read/task-reader.ts";
 import type { HeldQueue, HeldWork } from "./queues.ts";
 import type { ViewWorld } from "./view.ts";
 

@@ -3,7 +3,7 @@
 import { replayTask } from "../../backend/task-history.ts";
 import type { HistoryAnswer, HistoryRow } from "../../client/contract.ts";
 import type { TaskView } from "../../index.ts";
-import { requireId } from "../../task/names.ts";
+import { requireId } from "../../task/keys/names.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
 

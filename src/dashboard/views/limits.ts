@@ -2,7 +2,7 @@ import { viewLimit, viewLimits } from "../../broker/limits/limit-view.ts";
 import { whyLimit } from "../../broker/why/why-limit.ts";
 import type { LimitAnswer, LimitList } from "../../client/contract.ts";
 import type { Store } from "../../index.ts";
-import { readMinutes } from "../../task/read-statistics.ts";
+import { readMinutes } from "../../task/read/read-statistics.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View } from "./view.ts";
 

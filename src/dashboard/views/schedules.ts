@@ -1,6 +1,6 @@
 import type { ScheduleAnswer, ScheduleList } from "../../client/contract.ts";
 import type { ScheduleView } from "../../index.ts";
-import { viewOf } from "../../task/view.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
 

@@ -4,7 +4,7 @@ import type { ListOptions, TaskView } from "../../index.ts";
 import type { ViewWorld } from "./view.ts";
 
 /** Tasks that are read for one answer; whoever wants more goes on from there. */
-const LOOKED_MAX = 5_000;
+const SCANNED_MAX = 5_000;
 const PAGE = 500;
 
 /** What was found, and how far the search has come. */
@@ -50,7 +50,7 @@ export async function searchTasks(
       backTo = task.createdAt.toISOString();
     }
     cursor = page.cursor;
-  } while (cursor !== undefined && count < LOOKED_MAX);
+  } while (cursor !== undefined && count < SCANNED_MAX);
   return { tasks, cursor, looked: { count, backTo } };
 }
 

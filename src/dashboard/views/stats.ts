@@ -3,8 +3,12 @@ import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
 import { requireInteger } from "../../base/options.ts";
 import type { KindList, KindRow, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
 import type { Store } from "../../index.ts";
-import { readEachMinute, readMinutes } from "../../task/read-statistics.ts";
-import { type KindStatistics, TIME_BUCKETS_S, type TimeCounts } from "../../task/statistics.ts";
+import { readEachMinute, readMinutes } from "../../task/read/read-statistics.ts";
+import {
+  type KindStatistics,
+  TIME_BUCKETS_S,
+  type TimeCounts,
+} from "../../task/records/statistics.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
 
 const MINUTES_MAX = 180;

@@ -1,9 +1,9 @@
 import { whyOf } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
+import { requireId } from "../../task/keys/names.ts";
 import { readLog } from "../../task/log.ts";
-import { requireId } from "../../task/names.ts";
-import { readTask, type StoredTask } from "../../task/task-reader.ts";
-import { viewOf } from "../../task/view.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
 

@@ -14,16 +14,38 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { requireInteger, requireOneOf } from "../../base/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
+import { viewWork } from "../../broker/queues/work-view.ts";
+import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskView } from "../../index.ts";
-import { requireId, requireQueue, requireTaskName } from "../../task/names.ts";
-import { readTask } from "../../task/task-reader.ts";
-import { viewOf } from "../../task/view.ts";
+import { requireId, requireQueue, requireTaskName } from "../../task/keys/names.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { type Found, hasText, searchTasks } from "./search.ts";
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
-import { stepsAwaited } from "./workflows.ts";
+
+/** Most steps within steps that are named. */
+const BELOW_MAX = 5;
+
+/** For which step each workflow waits, and for what that step waits; by the id of the workflow. */
+async function stepsAwaited(
+  { store, now }: ViewWorld,
+  tasks: readonly TaskView[],
+): Promise<ReadonlyMap<string, string>> {
+  const judge = createJudge(store, now, await viewWork(store, now));
+  const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
+    if (!asleep || waitsFor === undefined || depth === BELOW_MAX) return [];
+    const step = await readTask(store, `${id}/${waitsFor}`);
+    if (!step) return [waitsFor];
+    const view = viewOf(step);
+    const held = view.state === "pending" ? (await judge(step))?.waitFor : undefined;
+    return [waitsFor, ...(held ? [held] : await awaitedBy(view, depth + 1))];
+  };
+  const found = await inLanes(tasks, async (task) => [task.id, await awaitedBy(task)] as const);
+  return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
+}
 
 const TABS: readonly TaskTab[] = [
   "recent",
@@ -158,7 +180,7 @@ async function inGroup(world: ViewWorld, { cursor, limit }: Asked): Promise<Stat
 }
 
 /** Most tasks that are read for one page. */
-const LOOKED_MAX = 500;
+const SCANNED_MAX = 500;
 
 /**
  * These indexes do not contain the names of tasks, and some not even their queues. So matching
@@ -182,7 +204,7 @@ function picked(list: StateList): List {
       tasks.push(...page.tasks.filter(fits));
       cursor = page.cursor;
       looked += room;
-      const isEnough = tasks.length >= limit / 2 || looked >= LOOKED_MAX;
+      const isEnough = tasks.length >= limit / 2 || looked >= SCANNED_MAX;
       if (cursor === undefined || isEnough) return { ...page, tasks };
     }
   };

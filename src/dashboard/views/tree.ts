@@ -1,8 +1,8 @@
 import { whyOf } from "../../broker/why/why.ts";
 import type { TreeAnswer, TreeBranch, TreeStep, TreeTask } from "../../client/tree-answer.ts";
 import type { StepView, TaskTree } from "../../index.ts";
-import { storeAsOf } from "../../task/as-of.ts";
-import { requireId } from "../../task/names.ts";
+import { requireId } from "../../task/keys/names.ts";
+import { storeAsOf } from "../../task/read/as-of.ts";
 import { NotFound } from "../refusal.ts";
 import { rowOf, shortError } from "./task-row.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";

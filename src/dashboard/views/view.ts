@@ -1,10 +1,10 @@
-import type { App } from "../../app.ts";
+import type { App } from "../../app/app.ts";
 import type { Clock } from "../../base/clock.ts";
 import { momentMs } from "../../base/moment.ts";
 import type { Right, ShownMoment } from "../../client/contract.ts";
 import type { AtOption, PastMoment, Revision, Store } from "../../index.ts";
-import { storeAsOf } from "../../task/as-of.ts";
-import { currentRevision } from "../../task/current-revision.ts";
+import { storeAsOf } from "../../task/read/as-of.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import type { Redaction } from "../redaction.ts";
 
 /** What a view reads: one moment of the store, for one user. */

@@ -1,18 +1,97 @@
+import { INSTANT_MS_MAX } from "../../base/date.ts";
+import { systemRandom } from "../../base/random.ts";
+import type { HealthAnswer } from "../../client/contract.ts";
+import type { FailedCount, NameList, Overview } from "../../client/overview-answer.ts";
+import { examineStore, examineWork } from "../../doctor/examine.ts";
+import type { Finding } from "../../doctor/finding.ts";
+import type { QueueView } from "../../index.ts";
+import { countIn } from "../../store/range.ts";
+import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
+import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
-import { FAILED } from "./failed.ts";
-import { HEALTH } from "./health.ts";
 import { HISTORY } from "./history.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
-import { NAMES } from "./names.ts";
-import { OVERVIEW } from "./overview.ts";
-import { QUEUES } from "./queues.ts";
+import { QUEUES, viewHeldWork } from "./queues.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { KINDS, STATS } from "./stats.ts";
 import { LOG, PAYLOAD, TASK } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
-import type { View } from "./view.ts";
+import { momentOf, type View } from "./view.ts";
 import { WORKERS } from "./workers.ts";
+
+/** `GET api/overview` */
+const OVERVIEW: View = {
+  right: "read",
+  fresh: 2_000,
+  read: async (world) => {
+    const { store } = world;
+    const work = await viewHeldWork(world);
+    const { workers, queues } = work;
+    const sum = (of: (queue: QueueView) => number) =>
+      queues.reduce((all, queue) => all + of(queue), 0);
+    return {
+      concerns: await concernsOf(world, work),
+      waiting: sum(({ waiting }) => waiting),
+      running: sum(({ running }) => running),
+      slots: workers.reduce((all, { concurrency }) => all + concurrency, 0),
+      workers: workers.filter(({ concurrency }) => concurrency > 0).length,
+      scheduled: await countIn(store, dueRange(INSTANT_MS_MAX)),
+      failed: await countIn(store, failedRange()),
+      queues: queues as unknown as Overview["queues"],
+      ...momentOf(world),
+    } satisfies Overview;
+  },
+};
+
+/** Most schedules and limits that are named. */
+const NAMES_MAX = 1_000;
+
+/** `GET api/names`: what can be chosen by its name. */
+const NAMES: View = {
+  right: "read",
+  fresh: 5_000,
+  read: async (world) => {
+    const { app, past } = world;
+    const kinds = (await KINDS.read(world)) as { rows: readonly { name: string }[] };
+    const queues = await app.queues.list(past);
+    const { items: schedules } = await app.schedules.list({ limit: NAMES_MAX, ...past });
+    const { items: limits } = await app.limits.list({ limit: NAMES_MAX, ...past });
+    return {
+      kinds: kinds.rows.map(({ name }) => name),
+      queues: queues.map(({ queue }) => queue),
+      schedules: schedules.map(({ name }) => name),
+      limits: limits.map(({ limit }) => limit),
+      ...momentOf(world),
+    } satisfies NameList;
+  },
+};
+
+/** `GET api/health`: the findings of `etask doctor`. */
+const HEALTH: View = {
+  right: "read",
+  fresh: 15_000,
+  read: async ({ app, clock }) => {
+    const findings: Finding[] = [];
+    const world = { clock, random: systemRandom };
+    const url = app.store.url ?? "memory:";
+    for await (const finding of examineStore(app.store, url, world)) findings.push(finding);
+    for await (const finding of examineWork(app, url, clock)) findings.push(finding);
+    return { findings } satisfies HealthAnswer;
+  },
+};
+
+/** `GET api/failed`: small enough for every page. */
+const FAILED: View = {
+  right: "read",
+  fresh: 5_000,
+  pace: 5_000,
+  read: async (world) =>
+    ({
+      failed: await countIn(world.store, failedRange()),
+      ...momentOf(world),
+    }) satisfies FailedCount,
+};
 
 /** All views, by the last part of their path. */
 export const VIEWS: Readonly<Record<string, View>> = {

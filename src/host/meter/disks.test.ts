@@ -47,7 +47,7 @@ function makeHost(cgroups: Cgroups = NONE) {
       sums.ownRead += own?.read ?? 0;
       sums.ownWritten += own?.written ?? 0;
       write(dirty);
-      return meter.look(sums.at, own && OWN);
+      return meter.sample(sums.at, own && OWN);
     },
   };
 }
@@ -112,7 +112,7 @@ test.each([
   ["it says something else", "some avg10=0.00 avg60=0.00\n"],
 ])("disks: nothing is known where %s", (_what, text) => {
   const meter = new DiskMeter((path) => (path === HOST ? text : undefined), NONE, 0);
-  expect([meter.look(1_000), meter.look(2_000, OWN)]).toEqual([undefined, undefined]);
+  expect([meter.sample(1_000), meter.sample(2_000, OWN)]).toEqual([undefined, undefined]);
 });
 
 test("property: it is a share, and none while all is one's own", () => {

@@ -29,7 +29,7 @@ interface Moved {
   readonly pending: number;
 }
 
-interface Look {
+interface Sample {
   readonly at: number;
   /** Milliseconds in which somebody waited, by the file that contains them. */
   readonly waited: ReadonlyMap<string, number>;
@@ -40,7 +40,7 @@ interface Look {
 export class DiskMeter {
   readonly #read: ReadText;
   readonly #files: readonly string[];
-  #last: Look;
+  #last: Sample;
   /** KiB written by idle tasks that have not reached a disk yet. */
   #owed = 0;
 
@@ -48,16 +48,16 @@ export class DiskMeter {
   constructor(read: ReadText, { io }: Cgroups, at: number) {
     this.#read = read;
     this.#files = [HOST, ...(io?.directories ?? []).map((each) => `${each}/io.pressure`)];
-    this.#last = this.#look(at, undefined);
+    this.#last = this.#take(at, undefined);
   }
 
   /**
    * The share of the time since the last call in which others waited, 0 to 1; `undefined` if the
    * kernel does not tell. `own`: processes to leave out; without it, everybody counts.
    */
-  look(at: number, own?: readonly number[]): number | undefined {
+  sample(at: number, own?: readonly number[]): number | undefined {
     const before = this.#last;
-    const now = this.#look(at, own);
+    const now = this.#take(at, own);
     this.#last = now;
     if (now.waited.size === 0) return undefined;
     const waited = (file: string) => {
@@ -69,7 +69,7 @@ export class DiskMeter {
     return Math.max(...[...now.waited.keys()].map(waited));
   }
 
-  #look(at: number, own: readonly number[] | undefined): Look {
+  #take(at: number, own: readonly number[] | undefined): Sample {
     const waited = new Map<string, number>();
     for (const file of this.#files) {
       const micros = /^some .*\btotal=(\d+)$/m.exec(this.#read(file) ?? "")?.[1];

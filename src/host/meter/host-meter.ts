@@ -31,9 +31,9 @@ export interface HostMeter {
   close(): void;
 }
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** After this many quiet samples in a row the event loop is not measured until it is busy again. */
-const QUIET_LOOKS = 10;
+const QUIET_SAMPLES = 10;
 /** The event loop is quiet if it was busy for less than this between two samples. */
 const BUSY_MS = 25;
 
@@ -73,7 +73,7 @@ export function openHostMeter(clock: Clock): HostMeter {
         cpuOthers: others,
         memoryFree: memoryFree(readKernelFile, cgroups),
         eventLoopDelayMs: lateness.take(),
-        diskWait: disks.look(last.at, children?.family),
+        diskWait: disks.sample(last.at, children?.family),
       };
     },
     close: () => lateness.stop(),
@@ -96,7 +96,7 @@ class Lateness {
   readonly #clock: Clock;
   // Bun lacks this function.
   #utilization = performance.eventLoopUtilization?.();
-  #quietLooks = 0;
+  #quietSamples = 0;
   #worst = 0;
   /** Time at which the timer should fire; `undefined` while it rests. */
   #due: number | undefined;
@@ -111,8 +111,8 @@ class Lateness {
   take(): number {
     const late = Math.max(this.#worst, this.#overdue());
     this.#worst = 0;
-    this.#quietLooks = this.#busyMs() < BUSY_MS ? this.#quietLooks + 1 : 0;
-    if (this.#quietLooks >= QUIET_LOOKS) this.stop();
+    this.#quietSamples = this.#busyMs() < BUSY_MS ? this.#quietSamples + 1 : 0;
+    if (this.#quietSamples >= QUIET_SAMPLES) this.stop();
     else if (this.#due === undefined) this.#arm();
     return late;
   }
@@ -135,8 +135,8 @@ class Lateness {
   }
 
   #arm(): void {
-    this.#due = this.#clock.monotonic() + LOOK_MS;
-    this.#cancel = this.#clock.after(LOOK_MS, () => {
+    this.#due = this.#clock.monotonic() + POLL_MS;
+    this.#cancel = this.#clock.after(POLL_MS, () => {
       this.#worst = Math.max(this.#worst, this.#overdue());
       this.#arm();
     });

@@ -1,5 +1,5 @@
 import type { LoopWorld } from "../../base/loop.ts";
-import type { RoomRecord } from "../../task/member-records.ts";
+import type { RoomRecord } from "../../task/records/member-records.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import { IdleWork } from "./idle-work.ts";
 import { RoomWatch } from "./room-watch.ts";

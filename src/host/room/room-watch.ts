@@ -16,7 +16,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events.ts";
 import { type LoopWorld, pause } from "../../base/loop.ts";
 import { shown } from "../../base/options.ts";
-import type { RoomRecord } from "../../task/member-records.ts";
+import type { RoomRecord } from "../../task/records/member-records.ts";
 import { type HostMeter, type HostSample, openHostMeter } from "../meter/host-meter.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import type { IdleWork } from "./idle-work.ts";

@@ -22,7 +22,7 @@ import { DATA_FILE, type DataFile, META, type Tables } from "./tables.ts";
  * counts as damaged only if it looks so several times.
  */
 
-const LOOKS_MAX = 5;
+const READS_MAX = 5;
 const DATA_VERSION = 2;
 const NO_PAGE = 2n ** 64n - 1n;
 
@@ -43,7 +43,7 @@ export function requireSound(path: string): void {
     for (let looks = 1; ; looks++) {
       const problem = problemOf(file);
       if (problem === undefined) return;
-      if (looks === LOOKS_MAX) throw damaged(path, problem);
+      if (looks === READS_MAX) throw damaged(path, problem);
     }
   } finally {
     closeSync(file);

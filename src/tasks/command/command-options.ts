@@ -3,7 +3,7 @@ import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
-import { TASK_OPTIONS, type TaskDefinition } from "../../task/task-kind.ts";
+import { TASK_OPTIONS, type TaskDefinition } from "../../task/define/task-kind.ts";
 import type { ProgressRule } from "./command-output.ts";
 import type { ProcessLimits } from "./process-group.ts";
 

@@ -1,5 +1,5 @@
 import { decodeAnswer } from "../../base/json.ts";
-import type { TaskContext } from "../../task/task-kind.ts";
+import type { TaskContext } from "../../task/define/task-kind.ts";
 import { LineSplitter } from "./line-splitter.ts";
 import { TailBuffer } from "./tail-buffer.ts";
 

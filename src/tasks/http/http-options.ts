@@ -10,7 +10,7 @@ import {
   requireText,
   shown,
 } from "../../base/options.ts";
-import { requireSchema, TASK_OPTIONS, type TaskDefinition } from "../../task/task-kind.ts";
+import { requireSchema, TASK_OPTIONS, type TaskDefinition } from "../../task/define/task-kind.ts";
 import { type AddressGuard, createAddressGuard } from "./address-guard.ts";
 import { isHttp } from "./exchange.ts";
 import { SIGNATURE_HEADER } from "./signature.ts";

@@ -11,7 +11,7 @@
 import { type Clock, systemClock } from "../../base/clock.ts";
 import { encodePayload } from "../../base/payload.ts";
 import { VERSION } from "../../base/version.ts";
-import { type BaseTask, defineTask, type TaskContext } from "../../task/task-kind.ts";
+import { type BaseTask, defineTask, type TaskContext } from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
 import { exchange } from "./exchange.ts";
 import { HttpClient, type HttpRequest } from "./http-client.ts";

@@ -12,7 +12,7 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { decodeAnswer } from "../../base/json.ts";
-import type { TaskContext } from "../../task/task-kind.ts";
+import type { TaskContext } from "../../task/define/task-kind.ts";
 import { exchange, getOf } from "./exchange.ts";
 import {
   describeRequest,

@@ -2,7 +2,7 @@ import { STATUS_CODES } from "node:http";
 import { TextDecoder } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { decodeAnswer, decodeJson } from "../../base/json.ts";
-import { parseWith } from "../../task/task-kind.ts";
+import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
 import { HttpBadResponseError, HttpStatusError, isRetryable } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";

@@ -25,7 +25,7 @@ import {
   agentIn,
   agentOfKey,
   followAgents,
-} from "../../task/live-agents.ts";
+} from "../../task/read/live-agents.ts";
 import { type DialWorld, dialByGrpc } from "./agent-connection.ts";
 import { KnownAgent } from "./known-agent.ts";
 

@@ -2,7 +2,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Duration } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../base/options.ts";
-import { parseWith, requireSchema } from "../../task/task-kind.ts";
+import { parseWith, requireSchema } from "../../task/define/task-kind.ts";
 
 /** The context of a method while it serves one call. */
 export interface AgentCall {

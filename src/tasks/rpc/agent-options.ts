@@ -12,7 +12,7 @@ import {
   resolveIdleOptions,
 } from "../../host/room/idle-room.ts";
 import type { Store } from "../../store/store.ts";
-import { requireLabels, requireTaskName } from "../../task/names.ts";
+import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
 import type { AgentMethod } from "./agent-method.ts";
 
 /** The TLS files of an agent, all in PEM. */
@@ -31,8 +31,8 @@ export interface AgentOptions {
   /** A unique name, such as that of the node. 1 to 100 of letters, digits and `_ . -`. */
   readonly name: string;
   /**
-   * Labels by which tasks can choose agents, as in `{ zone: "b" }`. Up to 64, of up to 100 characters
-   * each.
+   * Labels by which tasks can choose agents, as in `{ zone: "b" }`. Up to 64, of up to 100
+   * characters each.
    */
   readonly labels?: Readonly<Record<string, string>>;
   /** The methods by name, 1 to 1,000; names follow the rules for names of tasks. */

@@ -1,15 +1,20 @@
 /** The gRPC server of an agent. */
+
+import type { SecureContextOptions } from "node:tls";
 import {
   Server,
+  ServerCredentials,
   type ServerUnaryCall,
   type ServiceDefinition,
   type sendUnaryData,
 } from "@grpc/grpc-js";
+import { onAbort } from "../../base/aborted.ts";
 import { addressText } from "../../base/address-text.ts";
+import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
 import { within } from "../../base/within.ts";
-import { agentCredentials } from "./agent-certificates.ts";
 import type { ResolvedAgentOptions } from "./agent-options.ts";
 import type { CallStream } from "./outbox.ts";
 import {
@@ -74,3 +79,40 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
     },
   };
 };
+
+/** How soon an agent uses a renewed certificate. */
+const POLL_MS = 5_000;
+
+/** grpc-js uses this method for its own credentials; without it, an agent would need a restart. */
+interface Renewable {
+  updateSecureContextOptions?(options: SecureContextOptions): void;
+}
+
+/**
+ * The TLS credentials of an agent. Until `signal` aborts, its files are checked for renewed
+ * certificates; existing connections are not affected.
+ */
+function agentCredentials(
+  tls: TlsFiles | undefined,
+  clock: Clock,
+  signal: AbortSignal,
+): ServerCredentials {
+  let shown = tls?.();
+  if (shown?.cert === undefined || shown.key === undefined) {
+    return ServerCredentials.createInsecure();
+  }
+  const pair = { private_key: shown.key, cert_chain: shown.cert };
+  const asks = shown.ca !== undefined;
+  const credentials = ServerCredentials.createSsl(shown.ca ?? null, [pair], asks);
+  const renewable = credentials as unknown as Renewable;
+  let cancelTimer: CancelTimer;
+  const look = () => {
+    const now: TlsMaterial | undefined = tls?.();
+    if (now !== shown && now !== undefined) renewable.updateSecureContextOptions?.(now);
+    shown = now;
+    cancelTimer = clock.after(POLL_MS, look);
+  };
+  look();
+  onAbort(signal, () => cancelTimer());
+  return credentials;
+}

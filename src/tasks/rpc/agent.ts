@@ -26,9 +26,9 @@ import { within } from "../../base/within.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
-import { waitingFor } from "../../task/live-agents.ts";
-import { ensureSchema } from "../../task/meta.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes.ts";
+import { waitingFor } from "../../task/read/live-agents.ts";
+import { ensureSchema } from "../../task/records/meta.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
 import {
   type AgentOptions,
@@ -38,7 +38,7 @@ import {
 } from "./agent-options.ts";
 import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
 import { CallBook } from "./call-book.ts";
-import { CallDesk } from "./call-desk.ts";
+import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallLine } from "./call-line.ts";
 import { type AgentPresence, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
@@ -52,7 +52,7 @@ const OBEY_MS = 5_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
 /** How often the watch of the drain begins anew, because it may have fallen silent. */
-const LOOK_MS = 30_000;
+const POLL_MS = 30_000;
 
 /** A running agent, created by {@link serveAgent}. */
 export class Agent implements AsyncDisposable {
@@ -60,7 +60,7 @@ export class Agent implements AsyncDisposable {
   readonly #options: ResolvedAgentOptions;
   readonly #store: Store;
   readonly #dial: Dial;
-  readonly #desk: CallDesk;
+  readonly #dispatcher: CallDispatcher;
   readonly #line: CallLine;
   readonly #book: CallBook;
   readonly #idleRoom: IdleRoom;
@@ -89,10 +89,10 @@ export class Agent implements AsyncDisposable {
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
     this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
     this.#idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
-      this.#desk.preempt();
+      this.#dispatcher.preempt();
       this.#teller.tell();
     });
-    this.#desk = new CallDesk({
+    this.#dispatcher = new CallDispatcher({
       ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
       ...{ line: this.#line, book: this.#book, idleRoom: this.#idleRoom },
       restarts: () => this.#restarts,
@@ -105,9 +105,9 @@ export class Agent implements AsyncDisposable {
 
   /** @internal Listens and registers. If that fails, the agent has stopped. */
   async start(listen: Listen): Promise<this> {
-    const [options, desk, stop] = [this.#options, this.#desk, this.#stop.signal];
+    const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
     try {
-      this.#server = await listen(handlersOf(desk), options, stop);
+      this.#server = await listen(handlersOf(dispatcher), options, stop);
       await ensureSchema(this.#store, options.clock);
       await this.#register(newIncarnation(options.random));
     } catch (error) {
@@ -119,7 +119,7 @@ export class Agent implements AsyncDisposable {
     this.#lives = Promise.all([
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
-      this.#teller.run({ places: desk, say, waits }, options, stop),
+      this.#teller.run({ places: dispatcher, say, waits }, options, stop),
       this.#idleRoom.run(stop),
     ]);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
@@ -133,12 +133,12 @@ export class Agent implements AsyncDisposable {
 
   /** Number of calls whose handler has not ended. */
   get running(): number {
-    return this.#desk.running;
+    return this.#dispatcher.running;
   }
 
   /** Identifies the registered life; changes if another agent had taken the name. */
   get incarnation(): string {
-    return this.#desk.incarnation;
+    return this.#dispatcher.incarnation;
   }
 
   /**
@@ -181,7 +181,7 @@ export class Agent implements AsyncDisposable {
       if (!lost.aborted) return;
       publish("etask:agent:lease-lost", { agent: this.name, running: this.running });
       await runLoop("agent", this.#options, stop, () =>
-        this.#register(this.#desk.incarnation).catch((error: unknown) => {
+        this.#register(this.#dispatcher.incarnation).catch((error: unknown) => {
           if (error instanceof AgentNameTakenError) this.#replaced(error);
           throw error;
         }),
@@ -194,7 +194,7 @@ export class Agent implements AsyncDisposable {
     let free = 0;
     const open = async () => {
       await this.#open(incarnation);
-      free = this.#desk.free === 0 ? 0 : this.#desk.callsMax;
+      free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
       return { free, ...(this.#records && { records: true as const }) };
     };
     const life = { address, incarnation, dial: this.#dial };
@@ -206,23 +206,27 @@ export class Agent implements AsyncDisposable {
 
   /** Reads the store only now, because an earlier life could write there while it had the name. */
   async #open(incarnation: string): Promise<void> {
-    const [store, desk, { name, labels, clock }] = [this.#store, this.#desk, this.#options];
+    const [store, dispatcher, { name, labels, clock }] = [
+      this.#store,
+      this.#dispatcher,
+      this.#options,
+    ];
     this.#records = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
     this.#line.expects = this.#records;
-    if (desk.open) return;
-    desk.isDrained = this.#records && (await isDrained(store, name));
+    if (dispatcher.open) return;
+    dispatcher.isDrained = this.#records && (await isDrained(store, name));
     this.#restarts = await Restarts.read(store, name);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
     await this.#line.read();
-    desk.incarnation = incarnation;
-    desk.open = !this.#stop.signal.aborted;
+    dispatcher.incarnation = incarnation;
+    dispatcher.open = !this.#stop.signal.aborted;
   }
 
   async #followDrain(): Promise<void> {
-    const [desk, stop] = [this.#desk, this.#stop.signal];
+    const [dispatcher, stop] = [this.#dispatcher, this.#stop.signal];
     const tell = (drained: boolean) => {
-      const hasChanged = drained !== desk.isDrained;
-      desk.isDrained = drained;
+      const hasChanged = drained !== dispatcher.isDrained;
+      dispatcher.isDrained = drained;
       if (hasChanged) this.#teller.tell();
       if (hasChanged || drained) void this.#sayDrained();
     };
@@ -230,7 +234,7 @@ export class Agent implements AsyncDisposable {
       const round = new AbortController();
       const forget = [
         onAbort(stop, () => round.abort()),
-        this.#options.clock.after(LOOK_MS, () => round.abort()),
+        this.#options.clock.after(POLL_MS, () => round.abort()),
       ];
       try {
         if (this.#records) await followDrain(this.#store, this.name, tell, round.signal);
@@ -239,41 +243,41 @@ export class Agent implements AsyncDisposable {
         for (const each of forget) each();
       }
       if (!this.#records || stop.aborted) continue;
-      await Promise.all([this.#book.audit(desk.incarnation), this.#line.tidy()]);
+      await Promise.all([this.#book.audit(dispatcher.incarnation), this.#line.tidy()]);
     }
   }
 
   /** Publishes whether the node is drained, once it has no calls. The next round repeats it. */
   async #sayDrained(): Promise<void> {
-    const desk = this.#desk;
-    if (desk.isDrained) await desk.idle();
-    await this.#presence?.say({ drained: desk.isDrained || undefined }).catch(() => {});
+    const dispatcher = this.#dispatcher;
+    if (dispatcher.isDrained) await dispatcher.idle();
+    await this.#presence?.say({ drained: dispatcher.isDrained || undefined }).catch(() => {});
   }
 
   /** Another agent has taken the name, and the tasks with it. */
   #replaced({ message }: AgentNameTakenError): void {
-    if (!this.#desk.open) return;
+    if (!this.#dispatcher.open) return;
     publish("etask:agent:replaced", { agent: this.name, running: this.running, message });
-    this.#desk.open = false;
-    this.#desk.incarnation = newIncarnation(this.#options.random);
-    this.#desk.abortAll("agent-lease-lost");
+    this.#dispatcher.open = false;
+    this.#dispatcher.incarnation = newIncarnation(this.#options.random);
+    this.#dispatcher.abortAll("agent-lease-lost");
   }
 
   async #end(drainMs: number): Promise<void> {
     const { clock } = this.#options;
     this.#stop.abort();
-    this.#desk.open = false;
+    this.#dispatcher.open = false;
     await this.#lives;
     const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
       const left = (this.#presence as AgentPresence).say({ leaving: true }).catch(() => {});
       await within(left, { ms: LEAVE_MS, clock });
-      await within(this.#desk.idle(), { ms: drainMs, clock });
+      await within(this.#dispatcher.idle(), { ms: drainMs, clock });
     }
     const abortedCalls = this.running;
-    this.#desk.abortAll("stopping");
-    await within(this.#desk.idle(), { ms: OBEY_MS, clock });
-    this.#desk.refuseAll();
+    this.#dispatcher.abortAll("stopping");
+    await within(this.#dispatcher.idle(), { ms: OBEY_MS, clock });
+    this.#dispatcher.refuseAll();
     await within(this.#book.flush(), { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
     this.#giveUp.abort();
     await this.#presence?.session.close();
@@ -311,12 +315,12 @@ export async function serveAgent(given: AgentOptions): Promise<Agent> {
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
 }
 
-function handlersOf(desk: CallDesk): AgentHandlers {
+function handlersOf(dispatcher: CallDispatcher): AgentHandlers {
   return {
-    call: (stream) => desk.admit(stream),
-    cancel: (request) => ({ found: desk.cancel(request) }),
+    call: (stream) => dispatcher.admit(stream),
+    cancel: (request) => ({ found: dispatcher.cancel(request) }),
     health: () => {
-      const { incarnation, open: serving, running } = desk;
+      const { incarnation, open: serving, running } = dispatcher;
       return { protocol: PROTOCOL, incarnation, serving, running, version: VERSION };
     },
   };

@@ -21,7 +21,7 @@ import type { CallRequest } from "./protocol.ts";
 const CONFIRM_MS = 250;
 
 /** Dependencies of a {@link CallBook}. */
-export interface CallBookWorld extends LoopWorld {
+interface CallBookWorld extends LoopWorld {
   readonly store: Store;
   readonly agent: string;
   address(): string;

@@ -11,7 +11,7 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Store } from "../../store/store.ts";
-import { forgetExpected, readExpected, readLine } from "../../task/live-agents.ts";
+import { forgetExpected, readExpected, readLine } from "../../task/read/live-agents.ts";
 import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 

@@ -1,7 +1,7 @@
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
-import type { TaskContext } from "../../task/task-kind.ts";
+import type { TaskContext } from "../../task/define/task-kind.ts";
 import type { CallOptions, LinkEvents } from "./agent-link.ts";
 import { errorOf } from "./failure-message.ts";
 import { type CallEvent, decodeValue } from "./protocol.ts";

@@ -16,8 +16,8 @@ import {
   type MethodEnd,
   readAcceptance,
 } from "../../task/acceptances.ts";
+import type { AgentCalls } from "../../task/define/task-kind.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
-import type { AgentCalls } from "../../task/task-kind.ts";
 import { type CallOptions, isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
 import { errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";
@@ -25,7 +25,7 @@ import { AgentGoneError, AgentNotBackError, NotAccepted } from "./rpc-errors.ts"
 import { whereabouts } from "./whereabouts.ts";
 
 /** How often the record is read while the agent does not answer. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** How long an attempt that must stop tries to tell its agent. */
 const TELL_MS = 60_000;
 
@@ -148,7 +148,7 @@ class RecordedCall {
   async #attach({ record }: Acceptance): Promise<Doubt | { readonly output: unknown }> {
     const { directory, context, tls } = this.#options;
     const { clock } = directory.world;
-    const ms = this.#attachedAt + LOOK_MS - clock.monotonic();
+    const ms = this.#attachedAt + POLL_MS - clock.monotonic();
     const signals = context.signal.aborted ? [] : [context.signal];
     const bounds = { ms, clock, signals };
     if (ms > 0) await (this.#wake ? within(directory.changed, bounds) : untilOver(bounds));
@@ -223,7 +223,7 @@ class RecordedCall {
     for (let tries = 0; tries < 3; tries += 1) {
       const found = await this.read();
       if (found && isRecordOf(this.#options, found)) return found;
-      await untilOver({ ms: LOOK_MS, clock: directory.world.clock, signals: [context.signal] });
+      await untilOver({ ms: POLL_MS, clock: directory.world.clock, signals: [context.signal] });
     }
     throw new AgentGoneError(`The store has no record of the call at agent ${this.#agent}.`);
   }

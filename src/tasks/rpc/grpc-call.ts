@@ -9,7 +9,7 @@ import type {
 import type { Clock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
 import { PayloadTooLargeError } from "../../base/payload.ts";
-import { InvalidInputError, type TaskContext } from "../../task/task-kind.ts";
+import { InvalidInputError, type TaskContext } from "../../task/define/task-kind.ts";
 import type { RequestRules } from "./grpc-fields.ts";
 import type { GrpcMessage, GrpcMethod } from "./grpc-service.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";

@@ -10,7 +10,7 @@ import {
   TASK_OPTIONS,
   type TaskContext,
   type TaskDefinition,
-} from "../../task/task-kind.ts";
+} from "../../task/define/task-kind.ts";
 import { ClientPool } from "./client-pool.ts";
 import { callGrpc, encodedRequest, type GrpcTarget, requestMetadata } from "./grpc-call.ts";
 import { type GrpcMessage, type GrpcServiceOptions, loadMethod } from "./grpc-service.ts";

@@ -1,6 +1,6 @@
 /** Tasks that agents on other machines carry out, or any gRPC service. */
 
-export type { AgentChoice } from "../../task/live-agents.ts";
+export type { AgentChoice } from "../../task/read/live-agents.ts";
 export { Agent, serveAgent } from "./agent.ts";
 export { type AgentCall, type AgentMethod, type MethodDefinition, method } from "./agent-method.ts";
 export type { AgentOptions, AgentTlsOptions } from "./agent-options.ts";

@@ -4,7 +4,7 @@ import { requireKnownKeys } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
 import { Turnstile } from "../../base/turnstile.ts";
 import type { Store } from "../../store/store.ts";
-import { type AgentRecord, listLiveAgents } from "../../task/live-agents.ts";
+import { type AgentRecord, listLiveAgents } from "../../task/read/live-agents.ts";
 import { AgentConnection } from "./agent-connection.ts";
 
 const ASKED_AT_ONCE = 16;

@@ -20,7 +20,7 @@ import { untilGone } from "../../coordination/until-gone.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
-import { type AgentRecord, agentIn, agentKey, encodeAgent } from "../../task/live-agents.ts";
+import { type AgentRecord, agentIn, agentKey, encodeAgent } from "../../task/read/live-agents.ts";
 import { AgentConnection, type Dial } from "./agent-connection.ts";
 import type { ResolvedAgentOptions } from "./agent-options.ts";
 import { PROTOCOL } from "./protocol.ts";
@@ -130,10 +130,10 @@ async function untilFree(
     const health = await connection.health(clock).catch(() => undefined);
     if (health?.incarnation === other.incarnation) throw nameTaken(entry);
   }
-  const lookMs = (other?.ttlMs ?? 0) + EXPIRY_LATE_MS;
+  const pollMs = (other?.ttlMs ?? 0) + EXPIRY_LATE_MS;
   const late = new AbortController();
-  const cancel = clock.after(lookMs, () => late.abort());
-  await untilGone(store, clock, { key, lookMs }, late.signal).finally(cancel);
+  const cancel = clock.after(pollMs, () => late.abort());
+  await untilGone(store, clock, { key, pollMs }, late.signal).finally(cancel);
   if (late.signal.aborted && (await store.get(key))) throw nameTaken(entry);
 }
 

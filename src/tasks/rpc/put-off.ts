@@ -8,17 +8,17 @@
  * this.
  */
 import type { EtaskError } from "../../base/errors.ts";
-import { type AgentChoice, beatKnowsCalls } from "../../task/live-agents.ts";
-import { type Snooze, snooze } from "../../task/task-kind.ts";
+import { type Snooze, snooze } from "../../task/define/task-kind.ts";
+import { type AgentChoice, beatKnowsCalls } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { hasEnded } from "./restarts.ts";
 import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 
 /** Interval if no Beat releases them. */
-const LOOK_SOON_MS = 5_000;
+const POLL_SOON_MS = 5_000;
 /** Interval in case something was lost. */
-const LOOK_LATE_MS = 3_600_000;
+const POLL_LATE_MS = 3_600_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
 /** How long an agent that does not publish its room is left alone. */
@@ -89,12 +89,12 @@ async function inLine(
   { directory, choice, context }: CallOptions,
   reason: string,
   wait: { readonly seen: number; readonly unreachable?: true },
-  mostMs = LOOK_LATE_MS,
+  mostMs = POLL_LATE_MS,
 ): Promise<Snooze> {
-  const late = (await beatKnowsCalls(context.store)) ? mostMs : LOOK_SOON_MS;
+  const late = (await beatKnowsCalls(context.store)) ? mostMs : POLL_SOON_MS;
   // An agent with these labels may have registered just now, and there is no key to guard against
   // that.
-  const soon = LOOK_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
+  const soon = POLL_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
   const spread = 0.75 + 0.5 * directory.world.random.next();
   const delayMs = Math.round(Math.min(late, typeof choice === "string" ? late : soon) * spread);
   return { ...snooze(delayMs, reason), calls: { choice, ...wait } };

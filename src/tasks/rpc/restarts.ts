@@ -18,13 +18,13 @@ import {
   type RestartRecord,
   readRestart,
   restartWrite,
-} from "../../task/live-agents.ts";
+} from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
 import type { CallRequest } from "./protocol.ts";
 import { AgentNotBackError } from "./rpc-errors.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
-const LOOK_MS = 2_000;
+const POLL_MS = 2_000;
 
 /** The recorded promises of one agent. */
 export class Restarts {
@@ -79,7 +79,7 @@ export class Restarts {
   /** Removes the entries of earlier lives once their tasks have ended. Never rejects. */
   async forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
     while (this.#left.size > 0) {
-      await untilOver({ ms: LOOK_MS, clock, signals: [signal] });
+      await untilOver({ ms: POLL_MS, clock, signals: [signal] });
       if (signal.aborted) return;
       for (const task of [...this.#left.keys()]) await this.#forget(task).catch(() => {});
     }

@@ -12,7 +12,7 @@
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import { Wakeup } from "../../base/wakeup.ts";
 import { untilOver } from "../../base/within.ts";
-import type { RoomRecord } from "../../task/live-agents.ts";
+import type { RoomRecord } from "../../task/read/live-agents.ts";
 
 /** Minimum interval, because many calls may end one after the other. */
 const PAUSE_MS = 100;
@@ -74,7 +74,7 @@ export class RoomTeller {
           await untilOver({ ms: PAUSE_MS, clock: world.clock, signals: [signal] });
         }
         try {
-          await this.#look(agent);
+          await this.#check(agent);
         } catch (error) {
           this.renewed();
           this.tell();
@@ -84,7 +84,7 @@ export class RoomTeller {
     });
   }
 
-  async #look({ places, say, waits }: TellingAgent): Promise<void> {
+  async #check({ places, say, waits }: TellingAgent): Promise<void> {
     const mustSay = this.#mustSay;
     this.#mustSay = false;
     const waiting = await waits();

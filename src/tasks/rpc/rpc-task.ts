@@ -2,8 +2,6 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
-import type { AgentChoice } from "../../task/live-agents.ts";
-import { isTaskName, requireLabels, requireTaskName } from "../../task/names.ts";
 import {
   type BaseTask,
   defineTask,
@@ -15,7 +13,9 @@ import {
   TASK_OPTIONS,
   type TaskContext,
   type TaskDefinition,
-} from "../../task/task-kind.ts";
+} from "../../task/define/task-kind.ts";
+import { isTaskName, requireLabels, requireTaskName } from "../../task/keys/names.ts";
+import type { AgentChoice } from "../../task/read/live-agents.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import type { CallOptions } from "./agent-link.ts";
 import { callAgent } from "./call-agent.ts";

@@ -15,9 +15,9 @@ import { outside } from "../../base/outside.ts";
 import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/payload.ts";
 import { untilOver } from "../../base/within.ts";
 import type { MethodEnd } from "../../task/acceptances.ts";
+import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
 import { FinalError, type TaskFailure } from "../../task/failure.ts";
 import { requireLogText } from "../../task/log.ts";
-import { clampPercent, detailOf } from "../../task/task-kind.ts";
 import { AgentEnd, type AgentEndWorld } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
 import { failureMessage } from "./failure-message.ts";
@@ -27,7 +27,7 @@ import { busy, GONE, STALE } from "./refusals.ts";
 import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./rpc-errors.ts";
 
 /** How often the store is asked about the task of a call without a caller. */
-const LOOK_MS = 2_000;
+const POLL_MS = 2_000;
 
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndWorld {
@@ -232,7 +232,7 @@ export class ServedCall {
     while (!signal.aborted) {
       const left = until - clock.monotonic();
       if (left <= 0) return this.abort("disconnected");
-      await untilOver({ ms: Math.min(left, LOOK_MS), clock, signals: [signal] });
+      await untilOver({ ms: Math.min(left, POLL_MS), clock, signals: [signal] });
       if (signal.aborted) return;
       const wanted = await isWanted(this.#request).catch(() => true);
       if (!wanted && !signal.aborted) return this.abort("cancelled");

@@ -1,6 +1,6 @@
 import type { Store } from "../../store/store.ts";
-import { isFinal } from "../../task/state.ts";
-import { readRecords } from "../../task/task-reader.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
 
 /**
  * Whether a task still needs its attempt: it has not ended, and nobody has cancelled it.

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { firstFew } from "../../base/first-few.ts";
-import type { RegisteredTask } from "../../task/task.ts";
-import { exportedTask, importModule, isTask } from "../../task/task-module.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import { shownModule } from "./origin-modules.ts";
 import type { TaskPlace } from "./protocol.ts";

@@ -1,7 +1,7 @@
 import { type ByteSize, byteSize } from "../../base/byte-size.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
 import { requireInteger, requireKnownKeys } from "../../base/options.ts";
-import { RUNNER_BYTES_MAX, RUNNER_BYTES_MIN } from "../../task/isolate.ts";
+import { RUNNER_BYTES_MAX, RUNNER_BYTES_MIN } from "../../task/define/isolate.ts";
 
 /** Options for the threads and processes that run isolated tasks. */
 export interface IsolationOptions {

@@ -13,11 +13,11 @@
  */
 import type { CancelTimer } from "../../base/clock.ts";
 import type { LoopWorld } from "../../base/loop.ts";
-import type { TaskContext } from "../../task/context.ts";
+import type { TaskContext } from "../../task/define/context.ts";
+import { resolveIsolate } from "../../task/define/isolate.ts";
+import { retryAt, snooze } from "../../task/define/outcome.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
-import { resolveIsolate } from "../../task/isolate.ts";
-import { retryAt, snooze } from "../../task/outcome.ts";
-import type { RegisteredTask } from "../../task/task.ts";
 import { notLoadable } from "./find-task.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
@@ -47,7 +47,7 @@ export interface IsolatedPlace extends Disposable {
 }
 
 /** Dependencies of an {@link Isolation}. */
-export interface IsolationWorld {
+interface IsolationWorld {
   readonly world: LoopWorld;
   readonly options: ResolvedIsolationOptions;
   /** Most concurrent attempts. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { modulesOf } from "./origin-modules.ts";
 
-const own = new URL("../../task/task.ts", import.meta.url).href;
+const own = new URL("../../task/define/task.ts", import.meta.url).href;
 
 function stack(...frames: string[]): string {
   return ["Error: Defined", ...frames.map((frame) => `    at ${frame}`)].join("\n");

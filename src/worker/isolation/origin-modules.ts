@@ -1,6 +1,6 @@
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { packageFolder } from "../../base/package-folder.ts";
-import type { ResolvedIsolate } from "../../task/isolate.ts";
+import type { ResolvedIsolate } from "../../task/define/isolate.ts";
 
 const MODULES_MAX = 4;
 /** A path may contain spaces, and parentheses as in Next's route groups; a URL may have a query. */

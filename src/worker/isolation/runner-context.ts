@@ -8,10 +8,10 @@
  */
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import type { AttemptAbort } from "../../task/attempt-abort.ts";
-import type { TaskContext } from "../../task/context.ts";
+import type { TaskContext } from "../../task/define/context.ts";
+import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireLogText } from "../../task/log.ts";
 import { clampPercent, detailOf, requirePercent } from "../../task/progress.ts";
-import type { TaskSteps } from "../../task/steps.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
 import type { Report, RunCall } from "./protocol.ts";
 

@@ -18,7 +18,7 @@ import { LIFELINE_FD, type LifelineWord, NEARLY } from "./lifeline.ts";
 
 const PERIOD_MS = 50;
 /** Checks without a running attempt before the guard sleeps. */
-const IDLE_LOOKS_MAX = 20;
+const IDLE_SAMPLES_MAX = 20;
 
 /** The data that the guard gets at its start. */
 export interface GuardData {
@@ -38,18 +38,18 @@ lifeline.on("close", killGroup);
 lifeline.resume();
 
 let saidNearly = false;
-let idleLooks = 0;
+let idleSamples = 0;
 port.on("message", look);
 port.postMessage("ready");
 look();
 
 function look(): void {
-  idleLooks = board.busy ? 0 : idleLooks + 1;
-  if (board.busy) lookAtMemory();
-  if (idleLooks < IDLE_LOOKS_MAX || !board.fallAsleep()) systemClock.after(PERIOD_MS, look);
+  idleSamples = board.busy ? 0 : idleSamples + 1;
+  if (board.busy) checkMemory();
+  if (idleSamples < IDLE_SAMPLES_MAX || !board.fallAsleep()) systemClock.after(PERIOD_MS, look);
 }
 
-function lookAtMemory(): void {
+function checkMemory(): void {
   const rss = process.memoryUsage.rss();
   if (rss >= memoryBytes) say("over", rss, killGroup);
   else if (rss >= memoryBytes * NEARLY !== saidNearly) {

@@ -9,13 +9,13 @@
  */
 import { systemClock } from "../../base/clock.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
+import { parseWith } from "../../task/define/input.ts";
+import { isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
+import { runTask } from "../../task/define/run-task.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FailureHints, failureOf, hintsOf } from "../../task/failure.ts";
-import { parseWith } from "../../task/input.ts";
-import { isRetryAt, isSnooze } from "../../task/outcome.ts";
-import { refusesRetry, resolveRetry } from "../../task/retry-policy.ts";
-import { runTask } from "../../task/run-task.ts";
-import type { RegisteredTask } from "../../task/task.ts";
-import { resultOf } from "../../task/task-payloads.ts";
+import { resultOf } from "../../task/read/task-payloads.ts";
 import { findTask } from "./find-task.ts";
 import { markRunner } from "./in-runner.ts";
 import type {

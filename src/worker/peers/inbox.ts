@@ -18,10 +18,10 @@ import { follow } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
-import { decodeCancel } from "../../task/decode.ts";
-import { idOfSignalKey, signalRange, taskKey } from "../../task/keyspace.ts";
-import type { CancelRecord } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { idOfSignalKey, signalRange, taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeCancel } from "../../task/records/decode.ts";
+import type { CancelRecord } from "../../task/records/records.ts";
 import { isTimeQuestion, timeAnswer } from "../../task/time-question.ts";
 
 const STRAY_MS = 5_000;
@@ -91,7 +91,9 @@ export class Inbox {
     const id = idOfSignalKey(key);
     if (id === undefined) return;
     // The driver reports final errors of the store; Beat ends the task in time.
-    const heard = isTimeQuestion(key) ? this.#tellTime(entry, signal) : this.#look(id, key, signal);
+    const heard = isTimeQuestion(key)
+      ? this.#tellTime(entry, signal)
+      : this.#check(id, key, signal);
     heard.catch(() => {});
   }
 
@@ -107,7 +109,7 @@ export class Inbox {
     if (!signal.aborted) await this.#store.commit([stray]);
   }
 
-  async #look(id: string, key: string, signal: AbortSignal): Promise<void> {
+  async #check(id: string, key: string, signal: AbortSignal): Promise<void> {
     const read = () => this.#store.get(taskKey(id, "cancel"));
     const entry = await untilAnswered(read, this.#world, signal);
     const cancel = entry && readOr(entry, decodeCancel);

@@ -6,14 +6,14 @@
 import { publish } from "../../base/events.ts";
 import { type LoopWorld, pause } from "../../base/loop.ts";
 import type { Store } from "../../store/store.ts";
-import { DEFAULT_QUEUE } from "../../task/names.ts";
-import { readyRange } from "../../task/ready-keys.ts";
-import type { RegisteredTask } from "../../task/task.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import { readyRange } from "../../task/keys/ready-keys.ts";
 import { readReady } from "../take/read-ready.ts";
 
 /** Time for workers that are started together to register. */
 const MOMENT_MS = 2_000;
-const LOOK_MS = 60_000;
+const POLL_MS = 60_000;
 
 /** Dependencies of {@link watchLeftQueues}. */
 export interface LeftQueues {
@@ -54,6 +54,6 @@ export async function watchLeftQueues(
         if (first) said.add(queue);
       }
     }
-    await pause(world, LOOK_MS, signal);
+    await pause(world, POLL_MS, signal);
   }
 }

@@ -10,8 +10,8 @@ import type { CancelTimer } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import type { LoopWorld } from "../../base/loop.ts";
 import type { Session } from "../../coordination/session.ts";
-import type { WorkerRecord } from "../../task/member-records.ts";
-import { encodeRecord } from "../../task/records.ts";
+import type { WorkerRecord } from "../../task/records/member-records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 
 const PAUSE_MS = 3_000;
 

@@ -15,7 +15,7 @@ import { Wakeup } from "../../base/wakeup.ts";
 import type { Adopter } from "../../broker/moves/adopt.ts";
 import { rescueWorker, workersWithTraces } from "../../broker/moves/rescue-worker.ts";
 import type { Store } from "../../store/store.ts";
-import type { WorkerRecord } from "../../task/member-records.ts";
+import type { WorkerRecord } from "../../task/records/member-records.ts";
 import type { Roster } from "./roster.ts";
 
 const AUDIT_MS = 10_000;

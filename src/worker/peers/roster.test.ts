@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import type { Entry, WatchEvent } from "../../store/store.ts";
-import { workerKey } from "../../task/keyspace.ts";
-import { QUEUE_SHARDS } from "../../task/ready-keys.ts";
-import { encodeRecord } from "../../task/records.ts";
+import { workerKey } from "../../task/keys/keyspace.ts";
+import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 import { Roster } from "./roster.ts";
 
 const SHARDS = Array.from({ length: QUEUE_SHARDS }, (_, shard) => shard);

@@ -10,12 +10,12 @@
 import type { Clock } from "../../base/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
-import { decodeWorker } from "../../task/decode-members.ts";
-import { WORKERS_RANGE, workerOfKey } from "../../task/keyspace.ts";
-import { knowledgeIn, mayTakeFrom, mayTouch } from "../../task/may-touch.ts";
-import type { Knowledge, WorkerRecord } from "../../task/member-records.ts";
-import { firstShardLike } from "../../task/ready-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { WORKERS_RANGE, workerOfKey } from "../../task/keys/keyspace.ts";
+import { firstShardLike } from "../../task/keys/ready-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeWorker } from "../../task/records/decode-members.ts";
+import { knowledgeIn, mayTakeFrom, mayTouch } from "../../task/records/may-touch.ts";
+import type { Knowledge, WorkerRecord } from "../../task/records/member-records.ts";
 import { type Share, sharesOf, weigh } from "../take/shares.ts";
 
 /** Callbacks of a {@link Roster}. */

@@ -14,14 +14,14 @@ import { listAll } from "../../coordination/follower.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { batchOfHandKey, handRange } from "../../task/keyspace.ts";
-import { positionOf } from "../../task/position.ts";
+import { batchOfHandKey, handRange } from "../../task/keys/keyspace.ts";
+import { positionOf } from "../../task/records/position.ts";
 import type { Hands } from "../take/hands.ts";
 
 const AUDIT_MS = 15_000;
 
 /** Dependencies of {@link Unattended}. */
-export interface UnattendedWorld {
+interface UnattendedWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   readonly worker: string;

@@ -10,7 +10,7 @@ import { outcomeUnknown } from "../../broker/moves/rescue.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { put } from "../../store/part.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 
 /**

@@ -19,17 +19,17 @@ import {
   isUnderWay,
   readAcceptance,
 } from "../../task/acceptances.ts";
-import { acceptanceKey, callOrder } from "../../task/call-keys.ts";
-import type { AgentCalls, CallStatus } from "../../task/context.ts";
-import { isFirstTry } from "../../task/current.ts";
+import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
 import { OutcomeUnknownError } from "../../task/failure.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { StateRecord } from "../../task/records.ts";
+import { acceptanceKey, callOrder } from "../../task/keys/call-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { isFirstTry } from "../../task/records/current.ts";
+import type { StateRecord } from "../../task/records/records.ts";
 import { markBegun } from "./at-most-once.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 /** An outcome was refused, because a record has changed since the attempt read it. */
 export class RecordChanged extends Error {
@@ -178,7 +178,7 @@ export class AttemptCalls implements AgentCalls {
       for (;;) {
         const found = await untilAnswered(read, world, giveUp);
         if (!found || !isUnderWay(found) || found.record.fence > this.#endedAt) break;
-        await pause(world, LOOK_MS, giveUp);
+        await pause(world, POLL_MS, giveUp);
         giveUp.throwIfAborted();
       }
     }

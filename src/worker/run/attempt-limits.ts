@@ -3,10 +3,10 @@ import type { LoopWorld } from "../../base/loop.ts";
 import { unstartedParts } from "../../broker/moves/permits.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import type { QueueRecord } from "../../task/queue-record.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { resolveTimeout } from "../../task/timeout.ts";
-import type { PermitView } from "../take/permit-view.ts";
+import { resolveTimeout } from "../../task/define/timeout.ts";
+import type { QueueRecord } from "../../task/records/queue-record.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import type { PermitView } from "../take/limits/permit-view.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { type Judged, timeoutVerdict, totalTimeoutVerdict } from "./verdict.ts";
 
@@ -61,7 +61,7 @@ export function isOver({ deadlineAt }: SpecRecord, clock: Clock): boolean {
 }
 
 /** Dependencies of {@link startsLate}. */
-export interface StartsWorld {
+interface StartsWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   readonly permits: Pick<PermitView, "late">;

@@ -1,10 +1,10 @@
 import { RecordMalformedError } from "../../base/errors.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
-import { decodeSpec } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeSpec } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { copyJson } from "../../base/json.ts";
-import { parseWith } from "../../task/input.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { runTask } from "../../task/run-task.ts";
-import type { RegisteredTask } from "../../task/task.ts";
+import { parseWith } from "../../task/define/input.ts";
+import { runTask } from "../../task/define/run-task.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import type { Rehearsal } from "../steps/rehearsal.ts";
 import type { AttemptContext } from "./attempt-context.ts";

@@ -31,19 +31,19 @@ import { LinkedList } from "../../base/linked-list.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import type { AbortReason } from "../../task/failure.ts";
-import { addedHeaders } from "../../task/headers.ts";
+import { addedHeaders } from "../../task/define/headers.ts";
 import {
   type AttemptReport,
   aroundAttempt,
   type Middleware,
   type MoreHeaders,
-} from "../../task/middleware.ts";
-import { isRetryAt, isSnooze } from "../../task/outcome.ts";
-import { sequenceWithin } from "../../task/ready-keys.ts";
-import type { CancelRecord } from "../../task/records.ts";
-import type { Registry } from "../../task/registry.ts";
-import { resultOf } from "../../task/task-payloads.ts";
+} from "../../task/define/middleware.ts";
+import { isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import type { Registry } from "../../task/define/registry.ts";
+import type { AbortReason } from "../../task/failure.ts";
+import { sequenceWithin } from "../../task/keys/ready-keys.ts";
+import { resultOf } from "../../task/read/task-payloads.ts";
+import type { CancelRecord } from "../../task/records/records.ts";
 import type { Isolation } from "../isolation/isolation.ts";
 import type { Wish } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
@@ -51,8 +51,8 @@ import { AwakeHandlers } from "../steps/awake-handlers.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { readOut } from "../steps/map/map-results.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
-import { pauseLimit } from "../take/pause-limit.ts";
-import type { PermitView } from "../take/permit-view.ts";
+import { pauseLimit } from "../take/limits/pause-limit.ts";
+import type { PermitView } from "../take/limits/permit-view.ts";
 import { NO_SEAT, type Seat } from "../take/seat.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
@@ -72,7 +72,7 @@ import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from ".
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
-export interface ExecutorWorld
+interface ExecutorWorld
   extends OutcomeRecorderWorld,
     Pick<StepsWorker, "rehearsal" | "hasOlderPeer"> {
   readonly registry: Pick<Registry, "find">;

@@ -9,7 +9,7 @@ import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempt.ts";
 import { readLogRecords, requireLogText } from "../../task/log.ts";
-import type { LogRecord, SpecRecord, StateRecord } from "../../task/records.ts";
+import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { type LogWorld, LogWriter } from "./log-writer.ts";
 import { ProgressReporter } from "./progress-reporter.ts";

@@ -1,11 +1,11 @@
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
-import { decodeState } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { SpecRecord } from "../../task/records.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import { keyOfStep } from "../../task/step-names.ts";
-import type { RegisteredTask } from "../../task/task.ts";
-import { readOr } from "../../task/task-reader.ts";
 import { childId } from "../steps/kinds/child.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 

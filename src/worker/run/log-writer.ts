@@ -19,9 +19,9 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
+import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
 import { LOG_CHUNK_BYTES_MAX, lastLogLines, readLogRecords } from "../../task/log.ts";
-import { LOG_SLOTS, logKey } from "../../task/log-keys.ts";
-import { encodeRecord, type LogRecord } from "../../task/records.ts";
+import { encodeRecord, type LogRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 500;
 /** Approximate size of a line besides its text. */

@@ -7,9 +7,13 @@ import { type LoopWorld, pause } from "../../base/loop.ts";
 import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
 import { type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { encodeRecord } from "../../task/records.ts";
-import { minuteStatKey } from "../../task/stat-keys.ts";
-import { type AttemptEnding, type EndedAttempt, Statistics } from "../../task/statistics.ts";
+import { minuteStatKey } from "../../task/keys/stat-keys.ts";
+import { encodeRecord } from "../../task/records/records.ts";
+import {
+  type AttemptEnding,
+  type EndedAttempt,
+  Statistics,
+} from "../../task/records/statistics.ts";
 
 /** Spreads the writes of all workers over this time. */
 const SPREAD_MS = 10_000;

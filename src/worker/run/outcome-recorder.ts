@@ -17,30 +17,32 @@ import {
   type FinishFacts,
   type Outcome,
 } from "../../broker/moves/finish.ts";
+import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { Parents } from "../../broker/moves/parents.ts";
 import { freePermits, permitsIn, unstartedParts } from "../../broker/moves/permits.ts";
+import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import type { Part, Write } from "../../store/part.ts";
+import { type Part, put, type Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
 import type { Acceptance } from "../../task/acceptances.ts";
-import type { Attempt, LentPermit } from "../../task/attempt.ts";
-import { DEFAULT_RETENTION, resolveRetention } from "../../task/enqueue-options.ts";
+import { type Attempt, attemptHolds, indexedTask, type LentPermit } from "../../task/attempt.ts";
+import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { RetentionRecord, SpecRecord } from "../../task/records.ts";
-import type { AttemptEnding } from "../../task/statistics.ts";
-import { bellKey } from "../../task/step-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { bellKey } from "../../task/keys/step-keys.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
+import type { AttemptEnding } from "../../task/records/statistics.ts";
 import type { StepNews } from "../steps/step-news.ts";
 import type { Hands } from "../take/hands.ts";
+import type { PermitView } from "../take/limits/permit-view.ts";
 import type { NextTaker } from "../take/next-taker.ts";
-import type { PermitView } from "../take/permit-view.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
-import { handOver } from "./hand-over.ts";
 import type { MinuteBook } from "./minute-book.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 import { StepsEnded } from "./steps-ended.ts";
@@ -277,4 +279,30 @@ function lastedMs(
   const hasSteps = workflow !== undefined || spec?.chunk || attempt.state.steps === 1;
   const isOver = ending === "succeeded" || ending === "failed" || ending === "cancelled";
   return hasSteps && isOver && spec ? Math.max(0, endedAt - spec.createdAt) : undefined;
+}
+
+/* Ends the work on an attempt whose task a node has. The task stays running, to be adopted. */
+
+/**
+ * Stores what an outcome would have included: progress, log and steps. Returns the attempt as it is
+ * after that; `undefined` if it has lost its task.
+ */
+async function handOver(
+  run: AttemptRun,
+  writes: readonly Write[],
+  { store, world, giveUp }: AttemptRunWorld,
+): Promise<Attempt | undefined> {
+  const attempt = run.ending();
+  const task = indexedTask(attempt, run.spec);
+  // A first step would have to move the task to another batch. The replay finds it again.
+  if (formOf(task, attempt.state) !== formOf(task, run.attempt.state)) return run.attempt;
+  const witness = taskKey(attempt.id, "state");
+  const state = { ...attempt.state, at: world.clock.now() };
+  const part = {
+    guards: [attemptHolds(attempt)],
+    writes: [put(witness, encodeState(task, state)), ...writes],
+    witness,
+  };
+  const heldAt = await commitHeld(store, part, world, giveUp);
+  return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
 }

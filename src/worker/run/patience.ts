@@ -1,6 +1,6 @@
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { kindOf } from "../../task/canvas-names.ts";
+import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 

@@ -15,8 +15,7 @@ import type { LoopWorld } from "../../base/loop.ts";
 import type { Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempt.ts";
-import { decodeProgress } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import {
   clampPercent,
   detailOf,
@@ -24,8 +23,9 @@ import {
   progressWrite,
   requirePercent,
 } from "../../task/progress.ts";
-import type { ProgressRecord } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeProgress } from "../../task/records/decode.ts";
+import type { ProgressRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 250;
 /** Shorter calls of an agent are recorded by the outcome alone. */

@@ -14,10 +14,10 @@ import type { LoopWorld } from "../../base/loop.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { decodeProgress } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/progress.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeProgress } from "../../task/records/decode.ts";
 
 const PERIOD_MS = 1_000;
 

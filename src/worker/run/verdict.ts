@@ -4,16 +4,7 @@ import type { LoopWorld } from "../../base/loop.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { totalTimeout } from "../../broker/moves/overdue.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import {
-  failureOf,
-  hintsOf,
-  isFinalFailure,
-  type TaskFailure,
-  TimeoutError,
-} from "../../task/failure.ts";
-import { isRetryAt, isSnooze, type RetryAt, type Snooze } from "../../task/outcome.ts";
-import type { QueueRecord } from "../../task/queue-record.ts";
-import type { AttemptOutcome, FailReason, RetryRecord, SpecRecord } from "../../task/records.ts";
+import { isRetryAt, isSnooze, type RetryAt, type Snooze } from "../../task/define/outcome.ts";
 import {
   NO_RETRY,
   PAUSE_MS_MAX,
@@ -21,8 +12,22 @@ import {
   refusesRetry,
   resolveRetry,
   retryDelayMs,
-} from "../../task/retry-policy.ts";
-import type { RegisteredTask } from "../../task/task.ts";
+} from "../../task/define/retry-policy.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import {
+  failureOf,
+  hintsOf,
+  isFinalFailure,
+  type TaskFailure,
+  TimeoutError,
+} from "../../task/failure.ts";
+import type { QueueRecord } from "../../task/records/queue-record.ts";
+import type {
+  AttemptOutcome,
+  FailReason,
+  RetryRecord,
+  SpecRecord,
+} from "../../task/records/records.ts";
 import { wasJudgedThere } from "../isolation/thrown-elsewhere.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 

@@ -10,10 +10,10 @@ import type { CancelTimer } from "../../base/clock.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Part, Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import { taskKey } from "../../task/keyspace.ts";
-import type { RetryRecord, SpecRecord } from "../../task/records.ts";
-import { bellKey } from "../../task/step-keys.ts";
-import { pauseLimit } from "../take/pause-limit.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { bellKey } from "../../task/keys/step-keys.ts";
+import type { RetryRecord, SpecRecord } from "../../task/records/records.ts";
+import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { NewTask, Pause, Started, StepsHost } from "./engine/host.ts";
 import { Journal } from "./engine/journal.ts";
 import type { Step } from "./engine/step.ts";
@@ -58,7 +58,7 @@ export class AttemptSteps implements StepsHost {
   readonly #commits: StepCommits;
   readonly #progress: StepProgress;
   #endRest: (() => void) | undefined;
-  #isTired = false;
+  #isEvicted = false;
   #isLeftBehind = false;
   #hasClaimedTry = false;
   #replayed: { readonly revision: Revision; readonly steps: number };
@@ -197,7 +197,7 @@ export class AttemptSteps implements StepsHost {
   }
 
   restMs(idleMs: number): number {
-    if (this.#isTired || this.aborted) return 0;
+    if (this.#isEvicted || this.aborted) return 0;
     const inTest = this.#with.rehearsal?.awakeMs(this.workflow?.steps.size ?? 0) ?? 0;
     const leftMs = Math.max(inTest, this.policy.patienceMs) - idleMs;
     return Math.max(leftMs, this.rehearsed?.call.doesIo ? 1 : 0);
@@ -283,12 +283,12 @@ export class AttemptSteps implements StepsHost {
   /** The worker may end the rest early, if too many handlers are in memory. */
   rest(): void {
     if (this.#endRest) return;
-    this.#isTired = false;
-    const tire = () => {
-      this.#isTired = true;
+    this.#isEvicted = false;
+    const evict = () => {
+      this.#isEvicted = true;
       this.workflow?.loop.ring();
     };
-    const leave = this.#with.awake.begin({ queue: this.attempt.position.queue, tire });
+    const leave = this.#with.awake.begin({ queue: this.attempt.position.queue, evict });
     this.#endRest = () => {
       leave();
       this.#endRest = undefined;

@@ -5,11 +5,11 @@ import { AwakeHandlers } from "./awake-handlers.ts";
 
 test("awake: Buffers count as memory, and the handler that holds them falls asleep", () => {
   const awake = new AwakeHandlers({ capacity: 10 });
-  const tired: string[] = [];
-  const begin = (name: string) => awake.begin({ queue: "q", tire: () => tired.push(name) });
+  const evicted: string[] = [];
+  const begin = (name: string) => awake.begin({ queue: "q", evict: () => evicted.push(name) });
   begin("first");
   begin("second");
-  expect(tired).toEqual([]);
+  expect(evicted).toEqual([]);
   // The system provides the pages only when they are used.
   const size = Math.ceil(getHeapStatistics().heap_size_limit / 4);
   const held = [1, 2, 3].map(() => Buffer.allocUnsafeSlow(size));
@@ -18,7 +18,7 @@ test("awake: Buffers count as memory, and the handler that holds them falls asle
   held.length = 0;
   setFlagsFromString("--expose-gc");
   for (let turn = 0; turn < 2; turn += 1) runInNewContext("gc")();
-  expect(tired).toEqual(["first", "large"]);
+  expect(evicted).toEqual(["first", "large"]);
   begin("small");
-  expect(tired).toHaveLength(2);
+  expect(evicted).toHaveLength(2);
 });

@@ -17,7 +17,7 @@ export interface AwakeHandler {
   /** The queue from which its task was taken. */
   readonly queue: string;
   /** Lets its task fall asleep now. */
-  tire(): void;
+  evict(): void;
 }
 
 /** Keeps count of the handlers that are awake. */
@@ -46,9 +46,9 @@ export class AwakeHandlers {
     const isShort = isMemoryShort();
     if (isShort || this.#waiting.size > PER_SLOT * this.#slots.capacity) {
       const [longest = waiting] = this.#waiting;
-      this.#tire(longest);
+      this.#evict(longest);
     }
-    if (isShort) this.#tire(waiting);
+    if (isShort) this.#evict(waiting);
     return () => {
       this.#waiting.delete(waiting);
       this.#count(waiting.queue, -1);
@@ -58,11 +58,11 @@ export class AwakeHandlers {
   /** The worker stops. */
   end(): void {
     this.#isEnding = true;
-    for (const each of this.#waiting) each.tire();
+    for (const each of this.#waiting) each.evict();
   }
 
-  #tire(handler: AwakeHandler): void {
-    if (this.#waiting.delete(handler)) handler.tire();
+  #evict(handler: AwakeHandler): void {
+    if (this.#waiting.delete(handler)) handler.evict();
   }
 
   #count(queue: string, change: number): void {

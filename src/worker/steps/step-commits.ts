@@ -2,8 +2,8 @@
  * Commits the writes of a workflow under its attempt's fence.
  *
  * The first write also notes in the task's state that there are steps. This may change the form of
- * the task (`task/form.ts`): it moves into a batch of its own, which only workers that know steps
- * rescue. It also moves the attempt's fence, so other writes wait for it.
+ * the task (`task/records/form.ts`): it moves into a batch of its own, which only workers that know
+ * steps rescue. It also moves the attempt's fence, so other writes wait for it.
  *
  * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
  * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is
@@ -19,13 +19,13 @@ import type { PartResult, Revision } from "../../store/store.ts";
 import { tasksAbove } from "../../task/above.ts";
 import { type Attempt, attemptHolds, withSteps } from "../../task/attempt.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { decodeSpec } from "../../task/decode.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
-import { formOf } from "../../task/form.ts";
-import { ADMISSION_KEY, handKey, taskKey } from "../../task/keyspace.ts";
-import type { HandRecord, SpecRecord } from "../../task/records.ts";
-import { overKey } from "../../task/step-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { ADMISSION_KEY, handKey, taskKey } from "../../task/keys/keyspace.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeSpec } from "../../task/records/decode.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { HandRecord, SpecRecord } from "../../task/records/records.ts";
 import type { NewTask, Started } from "./engine/host.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
 

@@ -12,12 +12,12 @@
  */
 import { type CanvasInput, partsOf } from "../../canvas/plan.ts";
 import { getSince } from "../../store/read-since.ts";
-import { CANVAS } from "../../task/canvas-names.ts";
-import { decodeProgress } from "../../task/decode.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { CANVAS } from "../../task/keys/canvas-names.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { STEPS_PERCENT_MAX } from "../../task/progress.ts";
-import type { SpecRecord } from "../../task/records.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeProgress } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import type { StepsWorld } from "./engine/host.ts";
 import type { Step } from "./engine/step.ts";
 import type { StepsRun } from "./steps-run.ts";
@@ -28,7 +28,7 @@ const PERIOD_MS = 1_000;
 export class StepProgress {
   readonly #with: StepsWorld;
   readonly #host: StepsRun;
-  #lookedAt: number;
+  #readAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
   #hasPast: boolean;
   /** The handler reports its progress itself, or its steps do not show it. */
@@ -40,7 +40,7 @@ export class StepProgress {
   constructor(world: StepsWorld, host: StepsRun) {
     this.#with = world;
     this.#host = host;
-    this.#lookedAt = world.world.clock.monotonic();
+    this.#readAt = world.world.clock.monotonic();
     this.#hasPast = host.attempt.ready.attempt !== undefined;
     // The handler asks for the same steps again for each input.
     this.#isSilent = host.spec?.chunk === true;
@@ -49,9 +49,9 @@ export class StepProgress {
   /** Called while the handler continues. Returns when to call this again if nothing happens. */
   async awake(asked: Iterable<Step>): Promise<number> {
     if (this.#isSilent) return Number.POSITIVE_INFINITY;
-    const leftMs = this.#lookedAt + PERIOD_MS - this.#with.world.clock.monotonic();
+    const leftMs = this.#readAt + PERIOD_MS - this.#with.world.clock.monotonic();
     if (leftMs > 0) return leftMs;
-    this.#lookedAt += PERIOD_MS - leftMs;
+    this.#readAt += PERIOD_MS - leftMs;
     await this.#reckon(asked);
     if (!this.#isSilent && this.#percent > this.#told) this.#tell(true);
     return Number.POSITIVE_INFINITY;

@@ -2,7 +2,12 @@
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import type { AbortReason } from "../../task/failure.ts";
-import type { CancelRecord, RetryRecord, SpecRecord, TimeoutRecord } from "../../task/records.ts";
+import type {
+  CancelRecord,
+  RetryRecord,
+  SpecRecord,
+  TimeoutRecord,
+} from "../../task/records/records.ts";
 import type { Hands } from "../take/hands.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettings } from "../take/queue-settings.ts";

@@ -9,14 +9,14 @@
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { linesRange } from "../../task/limit-keys.ts";
-import { isRareShard, rareRange, shardsOf } from "../../task/ready-keys.ts";
+import { linesRange } from "../../task/keys/limit-keys.ts";
+import { isRareShard, rareRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { Rounds } from "./rounds.ts";
 
 const RESCAN_MS = 30_000;
 
 /** Context of an {@link ApartGate}. */
-export interface ApartGateWorld {
+interface ApartGateWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   /** Called when a queue turns out to have such tasks or lines. */

@@ -3,7 +3,7 @@
  *
  * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
  * ahead of the next task, so after one refusal this worker skips all steps of the same tree. Every
- * {@link LOOK_MS} it checks whether the tree is still over: if the task above was retried, its
+ * {@link POLL_MS} it checks whether the tree is still over: if the task above was retried, its
  * steps continue.
  */
 import { inLanes } from "../../base/lanes.ts";
@@ -13,17 +13,17 @@ import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksAbove } from "../../task/above.ts";
-import type { ReadyRecord } from "../../task/records.ts";
-import { idOfOverKey, overKey } from "../../task/step-keys.ts";
+import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
+import type { ReadyRecord } from "../../task/records/records.ts";
 
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** Context of {@link EndedTrees}. */
-export interface EndedTreesWorld {
+interface EndedTreesWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   /** Called when skipped steps may start again: everything that waits must be read afresh. */
-  lookAgain(): void;
+  rescan(): void;
 }
 
 /** The ended trees that this worker knows. */
@@ -51,15 +51,15 @@ export class EndedTrees {
 
   /** Checks the known trees until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { world, lookAgain } = this.#with;
+    const { world, rescan } = this.#with;
     while (!signal.aborted) {
       if (this.#known.size === 0) await this.#wakeup.wait(signal);
       const ids = [...this.#known];
       const over = await inLanes(ids, (id) => this.#isOver(id));
       const others = ids.filter((_, index) => !over[index]);
       for (const id of others) this.#known.delete(id);
-      if (others.length > 0) lookAgain();
-      await pause(world, LOOK_MS, signal);
+      if (others.length > 0) rescan();
+      await pause(world, POLL_MS, signal);
     }
   }
 

@@ -3,19 +3,20 @@
  * order, and the lines of tasks with limits where there are any. This changes with the live workers
  * and with the settings of the queues.
  */
+
+import type { Clock } from "../../base/clock.ts";
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
-import { isRareShard, shardRange } from "../../task/ready-keys.ts";
+import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
-import { LineFollower } from "./line-follower.ts";
-import type { PermitView } from "./permit-view.ts";
+import { LineFollower } from "./limits/line-follower.ts";
+import type { PermitView } from "./limits/permit-view.ts";
 import type { TakingSource } from "./picker.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower } from "./shard-follower.ts";
 import type { ShardToRead } from "./shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./shares.ts";
-import { Survey } from "./survey.ts";
 
 /** The other workers, as far as they affect this one. */
 export interface Company {
@@ -30,7 +31,7 @@ export interface Company {
 }
 
 /** Context of {@link Following}. */
-export interface FollowingWorld {
+interface FollowingWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   readonly queues: readonly string[];
@@ -106,11 +107,11 @@ export class Following {
   }
 
   /** Reads the tasks in rare shards and lines afresh. */
-  lookAgain(): void {
+  rescan(): void {
     for (const { shard, follower } of this.#shards.values()) {
-      if (isRareShard(shard)) follower.lookAgain();
+      if (isRareShard(shard)) follower.rescan();
     }
-    for (const follower of this.#lines.values()) follower.lookAgain();
+    for (const follower of this.#lines.values()) follower.rescan();
   }
 
   /** Starts and stops followers as the current workers and settings require. */
@@ -195,3 +196,46 @@ export class Following {
 }
 
 const nameOf = ({ queue, shard }: ShardName): string => `${queue}/${shard}`;
+
+const VALID_MS = 30_000;
+
+/** Says whether any task waits in some queues. The answer is shared for 30 s. */
+class Survey {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #start: string;
+  readonly #end: string;
+  #answer: Promise<boolean> | undefined;
+  #validUntil = 0;
+
+  constructor(store: Store, clock: Clock, queues: readonly string[]) {
+    const ranges = queues.map(readyRange);
+    this.#store = store;
+    this.#clock = clock;
+    this.#start = ranges.map(({ start }) => start).sort()[0] ?? "";
+    this.#end =
+      ranges
+        .map(({ end }) => end)
+        .sort()
+        .at(-1) ?? "";
+  }
+
+  /**
+   * Whether no task waits in any of the queues, nor in one whose name lies between theirs.
+   *
+   * @throws StoreError when the store cannot be read.
+   */
+  nothingWaits(): Promise<boolean> {
+    const now = this.#clock.monotonic();
+    if (!this.#answer || now >= this.#validUntil) {
+      this.#answer = this.#check();
+      this.#validUntil = now + VALID_MS;
+    }
+    return this.#answer;
+  }
+
+  async #check(): Promise<boolean> {
+    const range = { start: this.#start, end: this.#end };
+    return (await this.#store.range(range, { limit: 1 })).entries.length === 0;
+  }
+}

@@ -9,7 +9,7 @@
  * even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/clock.ts";
-import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/member-records.ts";
+import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
 import { NO_PERMIT, obstacleIn, obstacleTo, type StartObstacle } from "./may-start.ts";
 import type { PickerWorld } from "./picker.ts";
 
@@ -40,7 +40,7 @@ export class FreePlaces {
   /** Checks for an obstacle. */
   look(): void {
     const { clock } = this.#with.world;
-    const found = this.#look();
+    const found = this.#check();
     if (found?.text !== this.#now?.text) {
       this.#now = found;
       this.#since = clock.monotonic();
@@ -64,7 +64,7 @@ export class FreePlaces {
     this.#cancelTimer?.();
   }
 
-  #look(): Told | undefined {
+  #check(): Told | undefined {
     const { slots, probation, batches, followers, options } = this.#with;
     if (slots.free === 0) return undefined;
     const [first = ""] = options.queues;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { handKey } from "../../task/keyspace.ts";
+import { handKey } from "../../task/keys/keyspace.ts";
 import { Hands } from "./hands.ts";
 
 const keysOf = (parts: readonly { writes: readonly { key: string }[] }[]) =>

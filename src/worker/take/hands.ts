@@ -1,5 +1,5 @@
 import { del, type Part, type Write } from "../../store/part.ts";
-import { handKey } from "../../task/keyspace.ts";
+import { handKey } from "../../task/keys/keyspace.ts";
 
 const NOTHING: readonly never[] = [];
 

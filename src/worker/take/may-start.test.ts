@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
-import type { QueueRecord } from "../../task/queue-record.ts";
-import type { ReadyPosition } from "../../task/ready-keys.ts";
-import { encodeRecord, type ReadyRecord } from "../../task/records.ts";
+import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
+import type { QueueRecord } from "../../task/records/queue-record.ts";
+import { encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { resolveWorkerOptions } from "../worker-options.ts";

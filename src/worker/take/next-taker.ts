@@ -23,7 +23,7 @@ import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import { taskKey } from "../../task/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerWorld } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
@@ -31,7 +31,7 @@ import type { Seating } from "./slots.ts";
 import type { TakerWorld } from "./taker.ts";
 
 /** Context of a {@link NextTaker}, besides that of every taker. */
-export interface NextTakerWorld extends PickerWorld {
+interface NextTakerWorld extends PickerWorld {
   readonly picker: Picker;
   readonly seating: Seating;
   /** Whether the worker takes tasks now. */

@@ -13,8 +13,8 @@
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
+import { isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import { isIdleOrder, readyLevel } from "../../task/ready-keys.ts";
 import { type Here, obstacleTo, roomIn } from "./may-start.ts";
 import type { TaskBatches } from "./task-batches.ts";
 

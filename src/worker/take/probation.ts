@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { aloneMs, isSuspect } from "../../broker/moves/suspects.ts";
-import type { ReadyRecord } from "../../task/records.ts";
+import type { ReadyRecord } from "../../task/records/records.ts";
 
 /**
  * Suspects that have just been taken: tasks that were lost with several workers. Nothing else is

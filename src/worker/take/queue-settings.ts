@@ -11,9 +11,9 @@ import type { Clock } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
-import { QUEUES_RANGE, queueKey, queueOfKey } from "../../task/keyspace.ts";
-import { decodeQueue, type QueueRecord } from "../../task/queue-record.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { QUEUES_RANGE, queueKey, queueOfKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 
 /** The settings of one queue, and the revision that wrote them; 0 without a record. */
 export interface QueueSetting {

@@ -1,11 +1,11 @@
 import { publish } from "../../base/events.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Entry } from "../../store/store.ts";
-import { decodeReady } from "../../task/decode.ts";
-import { openLimits } from "../../task/index-entries.ts";
-import { isLineKey } from "../../task/limit-keys.ts";
-import { parseReadyKey } from "../../task/ready-keys.ts";
-import { readOr } from "../../task/task-reader.ts";
+import { isLineKey } from "../../task/keys/limit-keys.ts";
+import { parseReadyKey } from "../../task/keys/ready-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
 
 /**
  * Decodes an entry of the ready index. A foreign or damaged one is reported; returns `undefined`.

@@ -4,7 +4,12 @@ import { createMemoryStorage } from "../../store/memory/index.ts";
 import { put } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { idlePrefix, SEQUENCE_LENGTH, sequenceFloor, shardPrefix } from "../../task/ready-keys.ts";
+import {
+  idlePrefix,
+  SEQUENCE_LENGTH,
+  sequenceFloor,
+  shardPrefix,
+} from "../../task/keys/ready-keys.ts";
 import { ReadyScan } from "./ready-scan.ts";
 
 const PREFIX = shardPrefix("q", 3);

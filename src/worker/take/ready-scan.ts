@@ -1,7 +1,12 @@
 import { afterKey, type KeyRange } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { idlePrefix, SEQUENCE_LENGTH, sequenceFloor, sequenceTime } from "../../task/ready-keys.ts";
+import {
+  idlePrefix,
+  SEQUENCE_LENGTH,
+  sequenceFloor,
+  sequenceTime,
+} from "../../task/keys/ready-keys.ts";
 
 const TIME_LENGTH = 10;
 const STEP_MS_FIRST = 64;

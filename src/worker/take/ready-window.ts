@@ -1,8 +1,8 @@
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
-import { idlePrefix, readyOrder } from "../../task/ready-keys.ts";
-import type { RegisteredTask } from "../../task/task.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { idlePrefix, readyOrder } from "../../task/keys/ready-keys.ts";
 import type { TakingWindow } from "./picker.ts";
 
 const TAKEN_MAX = 4_096;

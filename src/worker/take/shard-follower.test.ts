@@ -5,8 +5,8 @@ import { systemRandom } from "../../base/random.ts";
 import { enqueuePart } from "../../broker/enqueue/enqueue.ts";
 import { openMemoryStore } from "../../store/memory/index.ts";
 import type { Store } from "../../store/store.ts";
-import { shardOf } from "../../task/ready-keys.ts";
-import { encodeRecord, type SpecRecord } from "../../task/records.ts";
+import { shardOf } from "../../task/keys/ready-keys.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { ShardFollower } from "./shard-follower.ts";
 
 const QUEUE = "q";

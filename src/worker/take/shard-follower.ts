@@ -8,8 +8,8 @@
  */
 import type { LoopWorld } from "../../base/loop.ts";
 import type { Revision } from "../../store/store.ts";
-import { currentRevision } from "../../task/current-revision.ts";
-import { shardRange } from "../../task/ready-keys.ts";
+import { shardRange } from "../../task/keys/ready-keys.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { type FeedWorld, ReadyFeed } from "./ready-feed.ts";
 import type { ReadyWindow } from "./ready-window.ts";
 import { Rounds } from "./rounds.ts";
@@ -17,7 +17,7 @@ import { Rounds } from "./rounds.ts";
 const RESCAN_MS = 30_000;
 
 /** Context of a {@link ShardFollower}. */
-export interface ShardWorld extends FeedWorld {
+interface ShardWorld extends FeedWorld {
   readonly world: LoopWorld;
   /** Whether no task waits in any queue of this worker; the answer may be cached. */
   nothingWaits(): Promise<boolean>;
@@ -52,7 +52,7 @@ export class ShardFollower {
   }
 
   /** Reads the shard afresh. */
-  lookAgain(): void {
+  rescan(): void {
     this.#rounds.end();
   }
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { QUEUE_SHARDS, shardOf } from "../../task/ready-keys.ts";
+import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { isInShare, type Share, sharesOf } from "./shares.ts";
 

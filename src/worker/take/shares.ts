@@ -9,7 +9,7 @@
  * moves about as many shards as it has.
  */
 import { hash } from "../../base/hash.ts";
-import { QUEUE_SHARDS } from "../../task/ready-keys.ts";
+import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
 
 /** A part of a shard's tasks: one of `count` parts of about the same size. */
 export interface Share {

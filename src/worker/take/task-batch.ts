@@ -1,5 +1,5 @@
 /**
- * Tasks of a kind whose handler is called once for all of them (`task/batch.ts`).
+ * Tasks of a kind whose handler is called once for all of them (`task/define/batch.ts`).
  *
  * A batch has one slot of its worker, from the moment its first task is taken until the handlers of
  * all its tasks have ended. It goes through these stages:
@@ -32,8 +32,8 @@
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { outside } from "../../base/outside.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
-import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/batch.ts";
-import type { BatchLimits } from "../../task/batch-limits.ts";
+import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/define/batch.ts";
+import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { AbortReason } from "../../task/failure.ts";
 
 /** Longest time that tasks wait for others on their way to the handler. */
@@ -123,7 +123,7 @@ export class TaskBatch implements BatchMeeting {
   /** Notes that another worker got one of these tasks. */
   missed(): void {
     this.#coming -= 1;
-    this.#look();
+    this.#check();
   }
 
   /** Notes that one of these tasks was taken. */
@@ -133,7 +133,7 @@ export class TaskBatch implements BatchMeeting {
     this.#expected += 1;
     this.#members.set(id, { expected: true, told: false, calls: [] });
     this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.hurry());
-    this.#look();
+    this.#check();
   }
 
   /** Stops gathering, and continues with the tasks that are there. */
@@ -141,7 +141,7 @@ export class TaskBatch implements BatchMeeting {
     if (this.#stage !== "gathers") return;
     this.#timeUp = true;
     this.#events.closed();
-    this.#look();
+    this.#check();
   }
 
   /** Gives back the tasks of a batch that gathers, because the worker stops. */
@@ -171,7 +171,7 @@ export class TaskBatch implements BatchMeeting {
     member.calls.push(call);
     this.#there += 1;
     this.#arrived(member);
-    this.#look();
+    this.#check();
   }
 
   /** Notes that a task was told to stop. */
@@ -196,7 +196,7 @@ export class TaskBatch implements BatchMeeting {
     this.#work?.going.delete(id);
     this.#work?.stopping.delete(id);
     this.#stopWork();
-    this.#look();
+    this.#check();
   }
 
   /** Notes that its handler goes on although the attempts are over. */
@@ -216,7 +216,7 @@ export class TaskBatch implements BatchMeeting {
   }
 
   /** Goes on to the next stage or call if it is time. */
-  #look(): void {
+  #check(): void {
     if (this.#stage === "over") return;
     const { size } = this.#members;
     if (size + this.#coming === 0) {
@@ -238,7 +238,7 @@ export class TaskBatch implements BatchMeeting {
     this.#timeUp = false;
     this.#cancelTimer = this.#clock.after(MEET_MS_MAX, () => {
       this.#timeUp = true;
-      this.#look();
+      this.#check();
     });
     for (const { begin } of this.#members.values()) begin?.(stays);
   }
@@ -253,7 +253,7 @@ export class TaskBatch implements BatchMeeting {
     // The call belongs to none of its tasks, so it sees the context of none.
     outside(() => this.#callTogether?.(calls, work.abort))?.then(() => {
       this.#work = undefined;
-      this.#look();
+      this.#check();
     });
   }
 

@@ -9,13 +9,13 @@
 import type { Clock } from "../../base/clock.ts";
 import { isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import type { BatchLimits } from "../../task/batch-limits.ts";
-import type { Registry } from "../../task/registry.ts";
+import type { BatchLimits } from "../../task/define/batch-limits.ts";
+import type { Registry } from "../../task/define/registry.ts";
 import type { Seating, Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
 /** Context of {@link TaskBatches}. */
-export interface TaskBatchesWorld {
+interface TaskBatchesWorld {
   readonly slots: Slots;
   readonly world: { readonly clock: Clock };
   readonly tasks: Pick<Registry, "find">;

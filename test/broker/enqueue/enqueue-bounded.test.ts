@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/deferred.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import type { EnqueueCutError, EnqueuePartialError } from "../../../src/task/enqueuer.ts";
-import type { WaitOptions } from "../../../src/task/handle.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import type { EnqueueCutError, EnqueuePartialError } from "../../../src/task/define/enqueuer.ts";
+import type { WaitOptions } from "../../../src/task/define/handle.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";

@@ -1,13 +1,13 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { createApp } from "../../../src/app.ts";
+import { createApp } from "../../../src/app/app.ts";
 import { createDeferred } from "../../../src/base/deferred.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { EnqueueCutError } from "../../../src/task/enqueuer.ts";
-import { readyRange } from "../../../src/task/ready-keys.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { EnqueueCutError } from "../../../src/task/define/enqueuer.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { readyRange } from "../../../src/task/keys/ready-keys.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { EnqueuePartialError } from "../../../src/task/enqueuer.ts";
-import { tasksRange } from "../../../src/task/keyspace.ts";
-import { parseReadyKey, readyRange } from "../../../src/task/ready-keys.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { EnqueuePartialError } from "../../../src/task/define/enqueuer.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { tasksRange } from "../../../src/task/keys/keyspace.ts";
+import { parseReadyKey, readyRange } from "../../../src/task/keys/ready-keys.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
-import { CLAIM_KINDS, claimDeadlineKey } from "../../../src/task/claim-keys.ts";
-import { encodeRecord } from "../../../src/task/records.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { CLAIM_KINDS, claimDeadlineKey } from "../../../src/task/keys/claim-keys.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

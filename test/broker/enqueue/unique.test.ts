@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import type { Finding } from "../../../sim/oracle/finding.ts";
 import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
-import type { App } from "../../../src/app.ts";
+import type { App } from "../../../src/app/app.ts";
 import type { EnqueuePartialError } from "../../../src/index.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { taskRange } from "../../../src/task/keyspace.ts";
-import { encodeRecord } from "../../../src/task/records.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { taskRange } from "../../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createScheduleWorld } from "../../support/schedules.ts";
 import { dropSessions } from "../../support/sessions.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { prefixRange } from "../../../src/store/range.ts";
-import { workerKey } from "../../../src/task/keyspace.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { workerKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
-import { parseTaskKey, tasksRange } from "../../../src/task/keyspace.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { parseTaskKey, tasksRange } from "../../../src/task/keys/keyspace.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

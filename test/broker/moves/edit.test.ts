@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import type { App } from "../../../src/app.ts";
+import type { App } from "../../../src/app/app.ts";
 import { prefixRange } from "../../../src/store/range.ts";
-import { readyRange } from "../../../src/task/ready-keys.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { readyRange } from "../../../src/task/keys/ready-keys.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { Backend } from "../../../src/backend/backend.ts";
 import type { RetryManyOptions } from "../../../src/broker/retry-many.ts";
 import { prefixRange } from "../../../src/store/range.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

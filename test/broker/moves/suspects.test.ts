@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { strayPart } from "../../../src/broker/moves/rescue.ts";
 import { keyPresent } from "../../../src/store/part.ts";
-import { decodeState } from "../../../src/task/decode.ts";
-import { handRange, taskKey, workerKey } from "../../../src/task/keyspace.ts";
+import { handRange, taskKey, workerKey } from "../../../src/task/keys/keyspace.ts";
+import { decodeState } from "../../../src/task/records/decode.ts";
 import { startMortalWorker as startWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";

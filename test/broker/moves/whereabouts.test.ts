@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import type { WatchBatch } from "../../../src/store/store.ts";
-import { decodeHand, decodeReady, decodeState } from "../../../src/task/decode.ts";
-import { handKey, idOfDueKey, isHeartbeatKey, workerKey } from "../../../src/task/keyspace.ts";
-import { snooze } from "../../../src/task/outcome.ts";
-import { isFinal, type TaskState } from "../../../src/task/state.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { snooze } from "../../../src/task/define/outcome.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { handKey, idOfDueKey, isHeartbeatKey, workerKey } from "../../../src/task/keys/keyspace.ts";
+import { decodeHand, decodeReady, decodeState } from "../../../src/task/records/decode.ts";
+import { isFinal, type TaskState } from "../../../src/task/records/state.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";

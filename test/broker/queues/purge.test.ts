@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/deferred.ts";
 import { prefixRange } from "../../../src/store/range.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
-import { queueKey, taskKey } from "../../../src/task/keyspace.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { queueKey, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";
 import { TroubledStore, troubledApp } from "../../support/troubled-store.ts";

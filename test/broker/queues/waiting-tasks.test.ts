@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
 
 test("list: pages of all queues or one hold every waiting task once", async () => {

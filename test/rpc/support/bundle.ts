@@ -1,5 +1,5 @@
-import { type App, createApp } from "../../../src/app.ts";
-import type { RegisteredTask } from "../../../src/task/task.ts";
+import { type App, createApp } from "../../../src/app/app.ts";
+import type { RegisteredTask } from "../../../src/task/define/task.ts";
 
 /** A store with a URL, as processes of their own need it, and an app with a worker on it. */
 export interface Bundle extends AsyncDisposable {

@@ -1,12 +1,12 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type App, createApp } from "../../../src/app.ts";
+import { type App, createApp } from "../../../src/app/app.ts";
 import { systemClock } from "../../../src/base/clock.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import type { Store } from "../../../src/store/store.ts";
-import type { RegisteredTask } from "../../../src/task/task.ts";
+import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { type Agent, type AgentOptions, serveAgent } from "../../../src/tasks/rpc/index.ts";
 import type { WorkerOptions } from "../../../src/worker/worker-options.ts";
 import { startEtcd } from "../../support/etcd-server.ts";

@@ -1,8 +1,8 @@
 import type { Store } from "../../../src/store/store.ts";
-import type { TaskContext } from "../../../src/task/context.ts";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import type { TaskSteps } from "../../../src/task/define/steps.ts";
+import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { type AbortReason, AttemptAbortedError } from "../../../src/task/failure.ts";
-import type { TaskSteps } from "../../../src/task/steps.ts";
-import type { RegisteredTask } from "../../../src/task/task.ts";
 
 /** The context of one attempt, and what was done with it. */
 export interface Attempt {

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/deferred.ts";
 import { del, put } from "../../../src/store/part.ts";
-import { batched } from "../../../src/task/batch.ts";
-import { handRange, taskKey } from "../../../src/task/keyspace.ts";
+import { batched } from "../../../src/task/define/batch.ts";
+import { handRange, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
+import { retryAt, snooze } from "../../../src/task/define/outcome.ts";
+import { defineTask, type TaskDefinition } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
-import { retryAt, snooze } from "../../../src/task/outcome.ts";
-import { defineTask, type TaskDefinition } from "../../../src/task/task.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 /** A task whose handler is told by the test what to do at each call, and when it was called. */

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { workerKey } from "../../../src/task/keyspace.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { workerKey } from "../../../src/task/keys/keyspace.ts";
 import { noteEvents } from "../../support/events.ts";
 import { reportsOf } from "../../support/reports.ts";
 import { dropSessions } from "../../support/sessions.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { prefixRange } from "../../../src/store/range.ts";
-import { dueRange } from "../../../src/task/keyspace.ts";
-import { defineTask, type TaskDefinition } from "../../../src/task/task.ts";
+import { defineTask, type TaskDefinition } from "../../../src/task/define/task.ts";
+import { dueRange } from "../../../src/task/keys/keyspace.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 interface Start {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { prefixRange } from "../../../src/store/range.ts";
-import { readMinutes } from "../../../src/task/read-statistics.ts";
-import { type BaseTask, defineTask } from "../../../src/task/task.ts";
+import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
+import { readMinutes } from "../../../src/task/read/read-statistics.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const MINUTE_MS = 60_000;

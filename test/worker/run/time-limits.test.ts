@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { AttemptAbortedError } from "../../../src/task/failure.ts";
-import { defineTask } from "../../../src/task/task.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";

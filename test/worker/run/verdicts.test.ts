@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { snooze } from "../../../src/task/define/outcome.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { TimeoutError } from "../../../src/task/failure.ts";
-import { signalKey } from "../../../src/task/keyspace.ts";
-import { snooze } from "../../../src/task/outcome.ts";
-import { encodeRecord } from "../../../src/task/records.ts";
-import { defineTask } from "../../../src/task/task.ts";
+import { signalKey } from "../../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
 import { noteEvents } from "../../support/events.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask } from "../../support/tasks.ts";

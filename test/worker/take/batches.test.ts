@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { type BatchContext, batched } from "../../../src/task/batch.ts";
+import { type BatchContext, batched } from "../../../src/task/define/batch.ts";
+import { retryAt, snooze } from "../../../src/task/define/outcome.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
-import { retryAt, snooze } from "../../../src/task/outcome.ts";
-import { defineTask } from "../../../src/task/task.ts";
 import { defineHeldBatch } from "../../support/batches.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld } from "../../support/world.ts";

@@ -1,7 +1,7 @@
 /** Why a worker leaves a place free while a task waits. */
 import { expect, test } from "vitest";
-import { workerKey } from "../../../src/task/keyspace.ts";
-import type { BaseTask } from "../../../src/task/task.ts";
+import type { BaseTask } from "../../../src/task/define/task.ts";
+import { workerKey } from "../../../src/task/keys/keyspace.ts";
 import { startMortalWorker as startWorker } from "../../support/mortal-worker.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";

@@ -33,7 +33,7 @@ export class Pulse {
   begin(): void {
     if (this.#cancelTimer !== undefined || !this.#owner.waits) return;
     this.#heardAt = this.#clock.monotonic();
-    this.#cancelTimer = this.#clock.after(PING_MS, () => this.#look());
+    this.#cancelTimer = this.#clock.after(PING_MS, () => this.#check());
   }
 
   /** Something arrived from the server. */
@@ -45,12 +45,12 @@ export class Pulse {
     this.#cancelTimer?.();
   }
 
-  #look(): void {
+  #check(): void {
     this.#cancelTimer = undefined;
     if (!this.#owner.waits) return;
     const silentMs = this.#clock.monotonic() - this.#heardAt;
     if (silentMs < PING_MS) {
-      this.#cancelTimer = this.#clock.after(PING_MS - silentMs, () => this.#look());
+      this.#cancelTimer = this.#clock.after(PING_MS - silentMs, () => this.#check());
       return;
     }
     this.#owner.ping();

@@ -15,13 +15,14 @@ import { keyRange } from "../../../store/range.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempt.ts";
-import { decodeState } from "../../../task/decode.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
-import { WITH_STEPS } from "../../../task/form.ts";
-import { taskKey } from "../../../task/keyspace.ts";
-import type { StateRecord } from "../../../task/records.ts";
-import { isFinal } from "../../../task/state.ts";
-import { isRaceKey, raceKey, stepKey } from "../../../task/step-keys.ts";
+import { taskKey } from "../../../task/keys/keyspace.ts";
+import { isRaceKey, raceKey, stepKey } from "../../../task/keys/step-keys.ts";
+import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
+import { decodeState } from "../../../task/records/decode.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
+import type { StateRecord } from "../../../task/records/records.ts";
+import { isFinal } from "../../../task/records/state.ts";
 import {
   PASSED_STEPS,
   type PassedSteps,
@@ -32,7 +33,6 @@ import {
   readRaces,
   type StepRecord,
 } from "../../../task/step-record.ts";
-import { readOr, readRecords, type StoredTask } from "../../../task/task-reader.ts";
 import type { StepsHost } from "./host.ts";
 import { ManualRetry } from "./manual-retry.ts";
 import { START } from "./position.ts";

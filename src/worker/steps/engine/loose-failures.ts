@@ -9,7 +9,7 @@
  */
 import { systemClock } from "../../../base/clock.ts";
 import type { Attempt } from "../../../task/attempt.ts";
-import { ScopeClosedError } from "../../../task/steps.ts";
+import { ScopeClosedError } from "../../../task/define/steps.ts";
 
 const CAUSES_MAX = 10;
 

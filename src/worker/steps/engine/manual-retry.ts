@@ -1,5 +1,5 @@
 /** Decides which failures run again after a manual retry (rule 10), and which races reopen. */
-import { isRaceKey } from "../../../task/step-keys.ts";
+import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import {
   type PassedSteps,
   type Remembered,

@@ -3,10 +3,8 @@ import { type Instant, instantMs } from "../../../base/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/duration.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../../base/options.ts";
-import { kindOf } from "../../../task/canvas-names.ts";
-import { optionsFor } from "../../../task/enqueue-options.ts";
-import { isSource } from "../../../task/inputs.ts";
-import { requireSignalName } from "../../../task/step-names.ts";
+import { optionsFor } from "../../../task/define/enqueue-options.ts";
+import { isSource } from "../../../task/define/inputs.ts";
 import type {
   MapOptions,
   RunOptions,
@@ -14,9 +12,11 @@ import type {
   SignalOptions,
   StepOptions,
   TaskSteps,
-} from "../../../task/steps.ts";
-import type { RegisteredTask } from "../../../task/task.ts";
-import { isTask } from "../../../task/task-module.ts";
+} from "../../../task/define/steps.ts";
+import type { RegisteredTask } from "../../../task/define/task.ts";
+import { isTask } from "../../../task/define/task-module.ts";
+import { kindOf } from "../../../task/keys/canvas-names.ts";
+import { requireSignalName } from "../../../task/step-names.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
 import { FunctionWork } from "../kinds/function.ts";
 import { Races } from "../kinds/race.ts";

@@ -1,8 +1,8 @@
 /** Errors for wrong use of steps; they say what to do about it. */
 import { firstFew } from "../../../base/first-few.ts";
-import { isRaceKey } from "../../../task/step-keys.ts";
+import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
+import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { type Remembered, STEPS_MAX, type StepKind } from "../../../task/step-record.ts";
-import { ScopeClosedError, StepMisusedError } from "../../../task/steps.ts";
 
 /** The kind of a step, and the name of its task or signal if it has one. */
 export interface StepNature {

@@ -2,7 +2,7 @@
 import type { Sleep } from "../../../broker/moves/asleep.ts";
 import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
 import { keyUnchanged } from "../../../store/part.ts";
-import { bellKey } from "../../../task/step-keys.ts";
+import { bellKey } from "../../../task/keys/step-keys.ts";
 import { startTasks, TaskWork } from "../kinds/task.ts";
 import type { Engine } from "./host.ts";
 import { UNREAD } from "./step.ts";

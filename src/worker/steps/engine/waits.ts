@@ -4,8 +4,8 @@ import type { Random } from "../../../base/random.ts";
 import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
-import { taskKey } from "../../../task/keyspace.ts";
-import type { NextStep } from "../../../task/records.ts";
+import { taskKey } from "../../../task/keys/keyspace.ts";
+import type { NextStep } from "../../../task/records/records.ts";
 import type { Step } from "./step.ts";
 
 /** Most tasks whose ends are heard. With more, the steps are also read periodically. */

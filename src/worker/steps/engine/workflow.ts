@@ -6,10 +6,10 @@
  * no `catch` sees that.
  */
 import { nextTurn } from "../../../base/clock.ts";
+import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
-import { RACE_MARK } from "../../../task/step-keys.ts";
+import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
-import { StepMisusedError } from "../../../task/steps.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
 import { History } from "./history.ts";

@@ -7,9 +7,9 @@
  */
 import { publish } from "../../../base/events.ts";
 import type { Revision } from "../../../store/store.ts";
-import { isRaceKey } from "../../../task/step-keys.ts";
+import type { StepMisusedError } from "../../../task/define/steps.ts";
+import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import type { Remembered } from "../../../task/step-record.ts";
-import type { StepMisusedError } from "../../../task/steps.ts";
 import { failedIn, hasSucceeded } from "../engine/manual-retry.ts";
 import { otherEachTime } from "../engine/misuse.ts";
 import type { Step } from "../engine/step.ts";

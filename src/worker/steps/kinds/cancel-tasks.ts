@@ -3,9 +3,9 @@ import { inLanes } from "../../../base/lanes.ts";
 import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
 import { readRetention } from "../../../broker/queues/queue-settings.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
-import { currentState } from "../../../task/current.ts";
-import { isFinal } from "../../../task/state.ts";
-import type { StoredTask } from "../../../task/task-reader.ts";
+import type { StoredTask } from "../../../task/read/task-reader.ts";
+import { currentState } from "../../../task/records/current.ts";
+import { isFinal } from "../../../task/records/state.ts";
 import type { Engine } from "../engine/host.ts";
 import { readMany } from "../map/map-results.ts";
 

@@ -1,12 +1,12 @@
 /** `ctx.step`: a function that runs in this process, and whose result is recorded. */
 import { AsyncResource } from "node:async_hooks";
+import { isRetryAt, isSnooze, type Snooze } from "../../../task/define/outcome.ts";
+import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
+import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
+import { resolveTimeout } from "../../../task/define/timeout.ts";
 import type { AbortReason } from "../../../task/failure.ts";
-import { isRetryAt, isSnooze, type Snooze } from "../../../task/outcome.ts";
-import { resolveStoredRetry } from "../../../task/retry-policy.ts";
+import { resultOf } from "../../../task/read/task-payloads.ts";
 import { idOfFunction } from "../../../task/step-names.ts";
-import type { StepContext, StepOptions } from "../../../task/steps.ts";
-import { resultOf } from "../../../task/task-payloads.ts";
-import { resolveTimeout } from "../../../task/timeout.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import { Tries } from "./tries.ts";

@@ -9,12 +9,12 @@
  */
 import { PermitBook } from "../../../broker/limits/permit-book.ts";
 import { CircleSearch } from "../../../broker/why/why-circle.ts";
-import type { EnqueueRequest } from "../../../task/enqueuer.ts";
-import { keyText } from "../../../task/key-text.ts";
-import { limitKey, parsePermitKey, poolOf } from "../../../task/limit-keys.ts";
+import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
+import { StepMisusedError } from "../../../task/define/steps.ts";
+import { keyText } from "../../../task/keys/key-text.ts";
+import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
-import type { ParentRecord } from "../../../task/records.ts";
-import { StepMisusedError } from "../../../task/steps.ts";
+import type { ParentRecord } from "../../../task/records/records.ts";
 import type { StepsHost, StepsWorld } from "../engine/host.ts";
 
 /**

@@ -4,11 +4,11 @@ import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempt.ts";
-import { kindOf } from "../../../task/canvas-names.ts";
-import type { EnqueueRequest } from "../../../task/enqueuer.ts";
+import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
+import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
-import type { TakenInput } from "../../../task/taken-input.ts";
-import { readRecords, type StoredTask } from "../../../task/task-reader.ts";
+import { kindOf } from "../../../task/keys/canvas-names.ts";
+import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
 

@@ -9,7 +9,7 @@ import {
   type TaskFailure,
   TimeoutError,
 } from "../../../task/failure.ts";
-import type { RetryRecord, TimeoutRecord } from "../../../task/records.ts";
+import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.ts";
 import type { StepRecord } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { type RunningTry, runIn, useContexts } from "../engine/scope.ts";

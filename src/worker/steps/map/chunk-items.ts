@@ -11,9 +11,9 @@ import { PageReader } from "../../../store/page-reader.ts";
 import { put, type Write } from "../../../store/part.ts";
 import { readingSince } from "../../../store/read-since.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
-import { WITH_STEPS } from "../../../task/form.ts";
-import { itemKey, itemsRange } from "../../../task/step-keys.ts";
-import { readOr, type StoredTask } from "../../../task/task-reader.ts";
+import { itemKey, itemsRange } from "../../../task/keys/step-keys.ts";
+import { readOr, type StoredTask } from "../../../task/read/task-reader.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { StepsWorld } from "../engine/host.ts";
 
 /** Most items read at once; each may be as large as a payload. */

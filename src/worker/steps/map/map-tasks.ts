@@ -1,12 +1,12 @@
 /** Follows the tasks of one `ctx.map`. There is no counter: their states tell which have ended. */
 import { isDeepStrictEqual } from "node:util";
 import type { Revision } from "../../../store/store.ts";
-import { currentState } from "../../../task/current.ts";
+import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
-import { isFinal } from "../../../task/state.ts";
+import type { StoredTask } from "../../../task/read/task-reader.ts";
+import { currentState } from "../../../task/records/current.ts";
+import { isFinal } from "../../../task/records/state.ts";
 import type { MapTally } from "../../../task/step-record.ts";
-import type { TakenInput } from "../../../task/taken-input.ts";
-import type { StoredTask } from "../../../task/task-reader.ts";
 import type { Engine } from "../engine/host.ts";
 import { isUnstarted } from "../kinds/cancel-tasks.ts";
 import { failureIn } from "./chunk-items.ts";

@@ -1,0 +1,69 @@
+import type { Clock } from "../base/clock.ts";
+import {
+  type DrainNodeOptions,
+  drainNode,
+  forgetNode,
+  type ListNodesOptions,
+  listNodes,
+  type NodeView,
+  resumeNode,
+} from "../broker/nodes.ts";
+import type { Store } from "../store/store.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import type { Page } from "../task/read/page.ts";
+import type { AgentView, ListAgentsOptions } from "../tasks/rpc/list-agents.ts";
+
+/** The agents of a store, which run the methods that `rpcTask` calls, and their nodes. */
+export class Agents {
+  readonly #store: Store;
+  readonly #clock: Clock;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** All live agents by name, on one page; each is asked for its number of running calls. */
+  async list(options?: ListAgentsOptions): Promise<Page<AgentView>> {
+    const revision = await currentRevision(this.#store);
+    // Loaded on demand, so that an app that lists no agents does not load gRPC.
+    const { listAgents } = await import("../tasks/rpc/list-agents.ts");
+    return { items: await listAgents(this.#store, options), cursor: undefined, revision };
+  }
+
+  /** All nodes by name, on one page, including those that are off. No agent is asked. */
+  async nodes(options?: ListNodesOptions): Promise<Page<NodeView>> {
+    const revision = await currentRevision(this.#store);
+    return { items: await listNodes(this.#store, options), cursor: undefined, revision };
+  }
+
+  /**
+   * Lets a node finish its calls and gives it no new ones until {@link resume}, also after a
+   * reboot. Its tasks wait. Returns false if it was drained already.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or an agent that is too
+   *   old.
+   * @throws WaitTimeoutError (`WAIT_TIMEOUT`) if it still has calls after `wait`.
+   */
+  drain(name: string, options?: DrainNodeOptions): Promise<boolean> {
+    return drainNode(this.#store, this.#clock, name, options);
+  }
+
+  /**
+   * Lets a drained node get calls again. Returns false if it was not drained.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
+   */
+  resume(name: string): Promise<boolean> {
+    return resumeNode(this.#store, name);
+  }
+
+  /**
+   * Removes a node that is off for good from {@link nodes}.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or one with a live agent.
+   */
+  forget(name: string): Promise<void> {
+    return forgetNode(this.#store, name);
+  }
+}

@@ -1,0 +1,166 @@
+import { type ByteSize, wholeBytes } from "../base/byte-size.ts";
+import { type Clock, systemClock } from "../base/clock.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { consoleLogger, type Logger } from "../base/event-log.ts";
+import { requireKnownKeys, shown } from "../base/options.ts";
+import { PAYLOAD_BYTES_MAX } from "../base/payload.ts";
+import { type Random, systemRandom } from "../base/random.ts";
+import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
+import { NAMELESS } from "../schedule/declare-schedules.ts";
+import { type DeclaredSchedule, requireDeclared } from "../schedule/define-schedule.ts";
+import type { Store } from "../store/store.ts";
+import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
+import { Registry } from "../task/define/registry.ts";
+import type { RegisteredTask } from "../task/define/task.ts";
+import { requireTaskName } from "../task/keys/names.ts";
+import type { App } from "./app.ts";
+import {
+  DEFAULT_STORE,
+  programStoreWarning,
+  requireStore,
+  storeOfEnvironment,
+} from "./default-store.ts";
+
+/** Options of {@link createApp}. */
+export interface AppOptions {
+  /**
+   * A store URL, or an open store, which stays open when the app closes. Default: the environment
+   * variable `ETASK_STORE`, or else {@link DEFAULT_STORE}.
+   */
+  readonly store?: string | Store;
+  /**
+   * The app that owns the declared schedules, if several share a store: 1 to 100 letters, digits
+   * and `_ . -`. Programs without a name, such as `etask worker`, join the app that has one.
+   */
+  readonly name?: string;
+  /** Schedules from `defineSchedule(…)`; stored when the app opens. */
+  readonly schedules?: readonly DeclaredSchedule[];
+  /** The tasks of this app. A producer may list only some of them. */
+  readonly tasks?: readonly RegisteredTask[];
+  /**
+   * Whether the Beat may run in worker processes of this app, and its options. Default true;
+   * `false` leaves it to other processes.
+   */
+  readonly beat?: boolean | BeatOptions;
+  /** Maximum size of an input or a result as JSON. Default 256 KiB, at most 1 MiB. */
+  readonly payloadBytesMax?: ByteSize;
+  /**
+   * Receives the events of this process, such as failed attempts and tasks that no worker takes;
+   * `false` turns this off. Default: warnings and errors go to the console.
+   */
+  readonly logger?: Logger | false;
+  /** Traces and metrics for your monitoring tools, such as `otel()` from `etask/otel`. */
+  readonly telemetry?: Telemetry;
+  /** Functions that wrap every enqueue and every attempt, outermost first. */
+  readonly middleware?: readonly Middleware[];
+  /** The clock, for tests. */
+  readonly clock?: Clock;
+  /** The source of random numbers, for tests. */
+  readonly random?: Random;
+  /** @internal */ readonly [WATCHED]?: boolean;
+}
+
+/** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
+export const WATCHED: unique symbol = Symbol("watched");
+
+/** The `telemetry` option: the outermost middleware, which may also observe the app. */
+export interface Telemetry extends Middleware {
+  /**
+   * Called once the app is open. The result is disposed of when the app closes, which waits up to
+   * 5 s for it, so that remaining data can be sent.
+   */
+  observe?(app: App): AsyncDisposable;
+}
+
+const OPTIONS = [
+  "store",
+  "name",
+  "tasks",
+  "schedules",
+  "beat",
+  "payloadBytesMax",
+  "logger",
+  "telemetry",
+  "middleware",
+  "clock",
+  "random",
+];
+const PAYLOAD_BYTES_DEFAULT = 262_144;
+
+/** The checked options of an app. */
+export interface AppPlan {
+  /** The store or its URL. */
+  readonly given: string | Store;
+  readonly name: string;
+  readonly schedules: readonly DeclaredSchedule[];
+  readonly registry: Registry;
+  readonly beat: BeatOptions | undefined;
+  readonly payloadBytesMax: number;
+  readonly logger: Logger | false;
+  readonly telemetry: Telemetry | undefined;
+  readonly middleware: readonly Middleware[];
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly watched: boolean;
+}
+
+/** Checks the options and fills in the defaults. Opens nothing. */
+export function appPlanOf(options: AppOptions): AppPlan {
+  requireKnownKeys("createApp", options, OPTIONS);
+  const { clock = systemClock, random = systemRandom } = options;
+  const { schedules = [], name = NAMELESS, telemetry } = options;
+  requireDeclared(schedules);
+  requireTaskName(name, "name");
+  const registry = new Registry(requireTasks(options.tasks ?? []));
+  const payloadBytesMax = wholeBytes(
+    "payloadBytesMax",
+    options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT,
+    1,
+    PAYLOAD_BYTES_MAX,
+  );
+  const beat = beatOf(options.beat);
+  const watched = options[WATCHED] === true;
+  const middleware = middlewareOf(options);
+  const given = requireStore(options.store ?? storeOfEnvironment());
+  const logger = loggerOf(options.logger);
+  const warning = options.store === undefined ? programStoreWarning() : undefined;
+  if (warning !== undefined && logger) logger.warn?.(warning, {});
+  const world = { clock, random, payloadBytesMax, beat, middleware };
+  return { ...world, name, schedules, registry, telemetry, given, logger, watched };
+}
+
+const TELEMETRY = ["enqueue", "run", "observe"];
+
+/** Telemetry comes first, so that its spans include all other middleware. */
+function middlewareOf({ telemetry, middleware = [] }: AppOptions): readonly Middleware[] {
+  if (!Array.isArray(middleware)) {
+    throw new InvalidOptionsError(`middleware must be a list; got ${shown(middleware)}.`);
+  }
+  const own = middleware.map((each, index) => requireMiddleware(`middleware[${index}]`, each));
+  return telemetry === undefined
+    ? own
+    : [requireMiddleware("telemetry", telemetry, TELEMETRY), ...own];
+}
+
+function loggerOf(given: AppOptions["logger"] = consoleLogger): Logger | false {
+  if (given === false) return false;
+  const levels = ["debug", "info", "warn", "error"] as const;
+  if (levels.some((level) => typeof (given as Logger | null)?.[level] === "function")) return given;
+  throw new InvalidOptionsError(
+    `logger must be false or have methods such as warn and error, as console does; got ` +
+      `${shown(given)}.`,
+  );
+}
+
+/** `undefined` if the app's workers start no Beat. */
+function beatOf(given: AppOptions["beat"] = true): BeatOptions | undefined {
+  if (given === false) return undefined;
+  const options = given === true ? {} : given;
+  resolveBeatOptions(options);
+  return options;
+}
+
+function requireTasks(tasks: unknown): readonly RegisteredTask[] {
+  if (Array.isArray(tasks)) return tasks;
+  throw new InvalidOptionsError(`tasks must be a list of tasks; got ${shown(tasks)}.`);
+}

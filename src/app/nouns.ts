@@ -1,0 +1,334 @@
+/**
+ * The parts of an app that match the command line: `app.tasks.cancel(id)` is
+ * `etask tasks cancel ID`. `docs/nouns.md` shows both side by side. `Broker` and `Backend` do the
+ * work.
+ */
+
+import type { Backend, BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
+import { fittingTasks } from "../backend/fitting-tasks.ts";
+import type { ListOptions, TaskFilter } from "../backend/list-options.ts";
+import type { WholeTree } from "../backend/task-tree.ts";
+import type { TaskChange } from "../backend/watch-tasks.ts";
+import type { Clock } from "../base/clock.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { requireKnownKeys } from "../base/options.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { TakenTask } from "../broker/consumer.ts";
+import { resolveCancel } from "../broker/moves/cancel.ts";
+import { resolveEdit } from "../broker/moves/edit.ts";
+import type { DeadLetter, DeadLetterListOptions } from "../broker/queues/dead-letters.ts";
+import {
+  type LostWorkerView,
+  listLostWorkers,
+  listWorkers,
+  type WorkerView,
+} from "../broker/queues/worker-view.ts";
+import type { RetryManyReport } from "../broker/retry-many.ts";
+import type { TaskWhy } from "../broker/why/reason.ts";
+import type { Revision, Store } from "../store/store.ts";
+import {
+  actOnMany,
+  type ManyOptions,
+  type ManyReport,
+  type ManyWork,
+  splitManyOptions,
+} from "../task/act-on-many.ts";
+import type {
+  CancelOptions,
+  CancelReceipt,
+  EditOptions,
+  ManualRetryOptions,
+  ManualRetryReceipt,
+} from "../task/define/control.ts";
+import type { DelayOptions } from "../task/define/enqueue-options.ts";
+import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
+import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
+import type { IfRevision } from "../task/if-revision.ts";
+import type { LogLine, LogOptions, LogPage } from "../task/log.ts";
+import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import type { Page } from "../task/read/page.ts";
+import type { TaskView } from "../task/read/view.ts";
+import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
+import { type RetryEndedOptions, retryEnded } from "./retry-ended.ts";
+
+/** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
+export interface TaskItems extends Page<TaskView> {
+  readonly partial?: true;
+}
+
+/** The parts of an app that {@link Tasks} uses. */
+export interface TasksParts {
+  readonly broker: Broker;
+  readonly backend: Backend;
+  readonly store: Store;
+  readonly clock: Clock;
+  enqueue(
+    name: string,
+    input?: unknown,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle>;
+  handle(id: string): TaskHandle;
+}
+
+/** The tasks that a bulk operation applies to. */
+interface Doable {
+  /** The states to select, unless the filter names others. */
+  readonly state: readonly TaskState[];
+  readonly can: (task: TaskView) => boolean;
+}
+
+const OPEN: Doable = {
+  state: ["scheduled", "pending", "running"],
+  can: ({ state }) => !isFinal(state),
+};
+const WAITING: Doable = {
+  state: ["scheduled", "pending"],
+  can: ({ state }) => state === "scheduled" || state === "pending",
+};
+
+/** Operations on all tasks of a store, whichever program enqueued them. */
+export class Tasks {
+  readonly #app: TasksParts;
+
+  constructor(app: TasksParts) {
+    this.#app = app;
+  }
+
+  /**
+   * Enqueues a task by name. The app need not know the task, but checks the input only if it does.
+   * `task.delay()` is the typed alternative.
+   */
+  enqueue(
+    name: string,
+    input?: unknown,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle>;
+  /** The same with the types of a task, as in `enqueue<typeof shrink>("photo.shrink", input)`. */
+  enqueue<Task extends AnyTask>(name: string, ...given: ArgumentsOf<Task>): Promise<HandleOf<Task>>;
+  enqueue(
+    name: string,
+    input?: unknown,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle> {
+    return this.#app.enqueue(name, input, options, wait);
+  }
+
+  /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */
+  handle(id: string): TaskHandle {
+    return this.#app.handle(id);
+  }
+
+  /** One task with all details, or `undefined` if it does not exist. */
+  get(id: string, options?: AtOption): Promise<TaskView | undefined> {
+    return this.#app.backend.get(id, options);
+  }
+
+  /**
+   * Explains a task's state: why it does not run, which worker runs it, how it ended, or what
+   * happened to it if it was removed. Returns all reasons that apply, the most important first,
+   * with remedies.
+   */
+  why(id: string): Promise<TaskWhy> {
+    return this.#app.broker.why(id);
+  }
+
+  /** A task with all of its steps and their steps, or `undefined` if it does not exist. */
+  tree(id: string, options?: AtOption): Promise<WholeTree | undefined> {
+    return this.#app.backend.tree(id, options);
+  }
+
+  /**
+   * Lists tasks by id, which for generated ids is the order of creation; with `latest`, newest
+   * first. To list and then follow, watch after the revision of the first page.
+   *
+   * One call reads at most about 20,000 keys. So a page with few matches may be short or even
+   * empty, although its cursor says that there is more.
+   *
+   * `latest` sorts by the time in generated ids and in those of scheduled tasks, and by `createdAt`
+   * for all others, each of which has to be read. If these are too many for one call, it returns
+   * only what was created in the last minutes, which the store's history tells, and marks the end
+   * with `partial`; a `prefix` narrows the search.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+   */
+  async list(options?: ListOptions): Promise<TaskItems> {
+    const { tasks, ...page } = await this.#app.backend.list(options);
+    return { items: tasks, ...page };
+  }
+
+  /**
+   * Every change of the tasks whose id starts with `prefix`, in order and without gaps. To resume,
+   * pass `resumeAfter` of the last change as `after`. Ends without an error when `signal` aborts.
+   *
+   * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
+   */
+  watch(options?: BackendWatchOptions): AsyncGenerator<TaskChange, void> {
+    return this.#app.backend.watch(options);
+  }
+
+  /** The log of a task, as far as it is kept. */
+  log(id: string, options?: LogOptions): Promise<LogPage> {
+    return this.#app.backend.log(id, options);
+  }
+
+  /** Yields the log of a task, then new lines until the task has ended. */
+  followLog(id: string, options?: FollowLogOptions): AsyncGenerator<LogLine, void> {
+    return this.#app.backend.followLog(id, options);
+  }
+
+  /** Failed tasks with their reasons, by queue and with the oldest failure first. */
+  async failed(options?: DeadLetterListOptions): Promise<Page<DeadLetter>> {
+    const { letters, ...page } = await this.#app.broker.deadLetters(options);
+    return { items: letters, ...page };
+  }
+
+  /**
+   * Sends a signal, which is kept until the task waits for it.
+   *
+   * @throws TaskNotFoundError, TaskEndedError, NotJsonError or PayloadTooLargeError.
+   */
+  signal(
+    id: string,
+    signal: Signal | string,
+    value?: unknown,
+    options?: SendSignalOptions,
+  ): Promise<Revision> {
+    return this.#app.broker.signal(id, signal, value, options);
+  }
+
+  /**
+   * Changes the queue, priority, input or due time of a waiting task, all in one commit. Among
+   * tasks of the same priority, the older one still goes first.
+   *
+   * @throws TaskNotFoundError (`TASK_NOT_FOUND`), TaskRunningError (`TASK_RUNNING`) or
+   *   TaskEndedError (`TASK_ENDED`) when the task does not wait.
+   * @throws InvalidInputError, NotJsonError or PayloadTooLargeError before anything is written.
+   */
+  edit(id: string, change: EditOptions): Promise<Revision> {
+    return this.#app.broker.update(id, change);
+  }
+
+  /** Cancels a task: immediately if it waits, through its worker if it runs. */
+  cancel(id: string, options?: CancelOptions): Promise<CancelReceipt> {
+    return this.#app.broker.cancel(id, options);
+  }
+
+  /** Retries a task that has ended, as a new generation with the same id. */
+  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt> {
+    return this.#app.broker.retry(id, options);
+  }
+
+  /** Retries tasks that match a filter: failed ones, unless `state` selects others. */
+  retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
+    return retryEnded(this.#app, options);
+  }
+
+  /** Cancels all matching tasks that have not ended. */
+  async cancelMany(
+    filter: TaskFilter,
+    options: ManyOptions & Omit<CancelOptions, "ifRevision"> = {},
+  ): Promise<ManyReport> {
+    const { many, own } = splitManyOptions("cancelMany", options, ["reason", "by", "grace"]);
+    resolveCancel(own);
+    return this.#many(filter, OPEN, many, async (id, seen) => {
+      return (await this.cancel(id, { ...own, ...seen })).outcome !== "ended";
+    });
+  }
+
+  /** Removes all matching tasks except running ones and steps, which go with their workflows. */
+  async removeMany(filter: TaskFilter, options: ManyOptions = {}): Promise<ManyReport> {
+    const { many } = splitManyOptions("removeMany", options, []);
+    const can = ({ state, parent }: TaskView) => state !== "running" && parent === undefined;
+    const removable = { state: TASK_STATES, can };
+    return this.#many(filter, removable, many, (id, seen) => this.remove(id, seen));
+  }
+
+  /**
+   * Changes all matching tasks that wait, each as {@link edit} does; `{ in: 0 }` makes them ready
+   * now.
+   */
+  async editMany(
+    filter: TaskFilter,
+    change: Omit<EditOptions, "ifRevision">,
+    options: ManyOptions = {},
+  ): Promise<ManyReport> {
+    const { many } = splitManyOptions("editMany", options, []);
+    resolveEdit("editMany", change, this.#app.clock.now());
+    return this.#many(filter, WAITING, many, async (id, seen) => {
+      try {
+        await this.edit(id, { ...change, ...seen });
+        return true;
+      } catch (error) {
+        // The change is valid, but this task would become ready too late to run.
+        if (error instanceof InvalidOptionsError) return false;
+        throw error;
+      }
+    });
+  }
+
+  #many(
+    filter: TaskFilter,
+    { state, can }: Doable,
+    options: ManyOptions,
+    act: (id: string, seen: IfRevision) => Promise<boolean>,
+  ): Promise<ManyReport> {
+    const { store, clock } = this.#app;
+    const work: ManyWork = {
+      ...fittingTasks(store, filter, { state }, clock.now()),
+      can,
+      act: ({ id, revision }) => act(id, { ifRevision: revision }),
+    };
+    return actOnMany(work, options);
+  }
+
+  /** Removes a task that waits or has ended. Returns whether it existed. */
+  remove(id: string, options?: IfRevision): Promise<boolean> {
+    return this.#app.broker.remove(id, options);
+  }
+
+  /**
+   * Takes a waiting task, to process it without a worker. The caller holds the task until it
+   * finishes or releases it; if this process dies, the task returns to its queue.
+   *
+   * Returns `undefined` if the task does not wait, may not start now, or was taken meanwhile.
+   * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
+   */
+  take(id: string): Promise<TakenTask | undefined> {
+    return this.#app.broker.dequeue(id);
+  }
+}
+
+/** The workers of a store, whichever program runs them. */
+export class Workers {
+  readonly #store: Store;
+  readonly #clock: Clock;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** All live workers in order of registration, on one page. */
+  async list(options: AtOption = {}): Promise<Page<WorkerView>> {
+    requireKnownKeys("list", options, ["at"]);
+    const store = storeAsOf(this.#store, this.#clock, options.at);
+    const revision = await currentRevision(store);
+    return { items: await listWorkers(store), cursor: undefined, revision };
+  }
+
+  /**
+   * The workers that died while they ran tasks, newest first, on one page. They are kept for a
+   * week, up to 200 of them.
+   */
+  async lost(options: AtOption = {}): Promise<Page<LostWorkerView>> {
+    requireKnownKeys("lost", options, ["at"]);
+    const store = storeAsOf(this.#store, this.#clock, options.at);
+    const revision = await currentRevision(store);
+    return { items: await listLostWorkers(store), cursor: undefined, revision };
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Stores the schedules of an app that nobody awaits.
+ *
+ * `await createApp(…)` throws what went wrong, and the program decides what follows. Without
+ * `await` there is nobody to tell, and no later use may ever open the app. So a failure is logged,
+ * and while the store is to blame, the app is opened again after a pause. The pauses do not keep
+ * the process alive.
+ */
+
+import { backoffMs } from "../base/backoff.ts";
+import { isEtaskError } from "../base/errors.ts";
+import { logEvents } from "../base/event-log.ts";
+import { publish } from "../base/events.ts";
+import { Wakeup } from "../base/wakeup.ts";
+import type { AppPlan } from "./app-options.ts";
+
+const PAUSE_FIRST_MS = 250;
+const PAUSE_MAX_MS = 10_000;
+
+/** Calls `open` at once, and returns the function by which the app's promise calls it. */
+export function openForSchedules<App>(open: () => Promise<App>, plan: AppPlan): () => Promise<App> {
+  let isFirstTurn = true;
+  let isAwaited = false;
+  plan.clock.nextTurn(() => {
+    isFirstTurn = false;
+  });
+  open().catch((error: unknown) => (isAwaited ? undefined : keepOpening(open, plan, error)));
+  return () => {
+    // A request that awaits the app later does not take care of its schedules.
+    isAwaited ||= isFirstTurn;
+    return open();
+  };
+}
+
+async function keepOpening(open: () => Promise<unknown>, plan: AppPlan, first: unknown) {
+  const { clock, random } = plan;
+  let error = first;
+  let reported: string | undefined;
+  for (let failures = 0; ; failures += 1) {
+    const code = isEtaskError(error) ? error.code : "";
+    const retrying = mayPass(code);
+    if (!retrying || code !== reported) report(plan, error, retrying);
+    if (!retrying) return;
+    reported = code;
+    await new Wakeup().waitFor(backoffMs(failures, PAUSE_FIRST_MS, PAUSE_MAX_MS, random), clock);
+    try {
+      await open();
+      return;
+    } catch (next) {
+      error = next;
+    }
+  }
+}
+
+/** The options were checked before: an invalid one is a TLS file, which may be mounted later. */
+function mayPass(code: string): boolean {
+  return code === "INVALID_OPTIONS" || (code.startsWith("STORE_") && code !== "STORE_CLOSED");
+}
+
+function report({ schedules, logger }: AppPlan, error: unknown, retrying: boolean): void {
+  // Only an open app listens to events.
+  const stopLogging = logger ? logEvents(logger) : undefined;
+  const names = schedules.map(({ name }) => name);
+  publish("etask:schedule:not-stored", { schedules: names, retrying, error });
+  stopLogging?.();
+}

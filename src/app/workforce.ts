@@ -1,0 +1,111 @@
+/**
+ * The workers that an app runs in this process, and the Beat that starts with the first of them.
+ *
+ * When a worker's `run()` ends and no worker is left, that Beat stops too, or it would keep the
+ * process alive by itself. A stop signal stops them all; see `base/leave-at-signals.ts`.
+ */
+import type { Clock } from "../base/clock.ts";
+import { publish } from "../base/events.ts";
+import { leaveAtSignals } from "../base/leave-at-signals.ts";
+import type { StopSignalName } from "../base/stop-signals.ts";
+import type { Beat } from "../beat/beat.ts";
+import type { BeginNew } from "../broker/enqueue/enqueue.ts";
+import { ReadyWrites } from "../broker/ready-writes.ts";
+import type { Store } from "../store/store.ts";
+import type { Worker } from "../worker/worker.ts";
+
+/** The workers and Beats of one app in this process. */
+export class Workforce {
+  /** The store for the app's broker. It tells these workers when a task was put into a queue. */
+  readonly store: ReadyWrites;
+  readonly #clock: Clock;
+  readonly #workers = new Set<Worker>();
+  readonly #beats = new Set<Beat>();
+  readonly #departures = new Set<Promise<void>>();
+  /** The Beat that started with the workers. */
+  #companion: Beat | undefined;
+  #forgetSignals: (() => void) | undefined;
+
+  constructor(store: Store, clock: Clock) {
+    this.store = new ReadyWrites(store, () => this.#workers.size > 0);
+    this.#clock = clock;
+  }
+
+  /** The workers that have not stopped. */
+  get workers(): ReadonlySet<Worker> {
+    return this.#workers;
+  }
+
+  /** Adds a worker. If there is no Beat yet, starts the one that `createBeat` returns. */
+  addWorker(worker: Worker, createBeat: () => Beat | undefined): void {
+    this.#workers.add(worker);
+    if (this.#beats.size === 0) {
+      this.#companion = createBeat();
+      this.#companion?.start();
+    }
+    this.#heedSignals();
+  }
+
+  /**
+   * Commits a new task. If one of these workers has a free slot, it takes the task in the same
+   * commit.
+   */
+  readonly enqueue: BeginNew = (part, commit) => {
+    for (const worker of this.#workers) {
+      const taken = worker.enqueue(part, commit);
+      if (taken) return taken;
+    }
+    return commit(part);
+  };
+
+  addBeat(beat: Beat): void {
+    this.#beats.add(beat);
+    this.#heedSignals();
+  }
+
+  /** Forgets a worker that has stopped, and needs the store until `departure` resolves. */
+  remove(worker: Worker, departure: Promise<void> | undefined): void {
+    this.#workers.delete(worker);
+    if (!departure) return;
+    this.#departures.add(departure);
+    void departure.then(() => this.#departures.delete(departure));
+  }
+
+  /** Set while stopped workers keep permits for their handlers; resolves when they are done. */
+  get departures(): Promise<unknown> | undefined {
+    return this.#departures.size > 0 ? Promise.all(this.#departures) : undefined;
+  }
+
+  /** Stops the Beat that started with the workers, if no worker is left. */
+  async dismissCompanion(): Promise<void> {
+    const beat = this.#companion;
+    if (this.#workers.size > 0 || !beat) return;
+    this.#companion = undefined;
+    await beat.stop();
+    this.#beats.delete(beat);
+    if (this.#workers.size + this.#beats.size === 0) this.#ignoreSignals();
+  }
+
+  /** Stops all workers, then all Beats. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#workers].map((worker) => worker.stop()));
+    await Promise.all([...this.#beats].map((beat) => beat.stop()));
+    this.#ignoreSignals();
+  }
+
+  #ignoreSignals(): void {
+    this.#forgetSignals?.();
+    this.#forgetSignals = undefined;
+  }
+
+  #heedSignals(): void {
+    this.#forgetSignals ??= leaveAtSignals(this.#clock, async (signal) => {
+      for (const worker of this.#workers) tellStopping(worker, signal);
+      await this.stop();
+    });
+  }
+}
+
+function tellStopping({ id: worker, running }: Worker, signal: StopSignalName): void {
+  if (worker !== undefined) publish("etask:worker:stopping", { worker, signal, running });
+}

@@ -1,0 +1,163 @@
+/**
+ * Reads the tasks that wait in lines (`task/keys/limit-keys.ts`) at a bounded cost, however many
+ * lines there are and however long they are.
+ *
+ * If there are few tasks, all are read. Otherwise only the first tasks of each line are read and
+ * the rest of the line is skipped, which covers some ten thousand lines. If there are more lines,
+ * some are read from each of the buckets over which lines are spread, and most from the fullest
+ * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
+ */
+import { inLanes } from "../../base/lanes.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import {
+  LINE_BUCKETS,
+  lineRange,
+  linesOf,
+  linesRange,
+  namesOfLine,
+} from "../../task/keys/limit-keys.ts";
+import { readyRange } from "../../task/keys/ready-keys.ts";
+
+/** Most tasks that are all read: of a queue, and of limits with the same names. */
+const QUEUE_WHOLE = 500;
+const NAMES_WHOLE = 64;
+/** Most buckets that are read. */
+const BUCKETS_MAX = 512;
+/** Most tasks read per bucket: `MUCH` until {@link COST_MAX} is used up, then `SOME`. */
+const SOME = 4;
+const MUCH = 1_000;
+/** Bytes after which only `SOME` tasks are read per bucket, and what each read counts besides. */
+const COST_MAX = 32 * 1024 * 1024;
+const READ_COST = 1_000;
+/** Tasks per read while lines are short. */
+const PAGE = 64;
+/** Average length from which lines count as long. */
+const SHORT = 8;
+/** Most kinds of lines that are listed. */
+const KINDS_MAX = 1_000;
+/** Most reads to find the kinds of lines. */
+const SKIPS_MAX = 4_000;
+
+/** A line, as far as it was read. */
+export interface LineSeen {
+  readonly range: KeyRange;
+  /** Its first tasks, at least one; all of them unless it is `long`. */
+  readonly heads: readonly Entry[];
+  /** There may be more tasks after these. */
+  readonly long: boolean;
+}
+
+/** The lines of a queue or of some limits, as far as they were read. */
+export interface LineSample {
+  readonly lines: readonly LineSeen[];
+  /** False if there are more lines. */
+  readonly complete: boolean;
+}
+
+/** Lines whose tasks have limits of the same names. */
+export interface LineKind {
+  readonly queue: string;
+  /** Names of the limits, joined by `+`. */
+  readonly names: string;
+}
+
+/** Reads the lines of one queue. */
+export async function sampleLines(store: Store, queue: string): Promise<LineSample> {
+  const all = await sampleFirst(store, linesRange(queue), QUEUE_WHOLE);
+  if (all.complete) return all;
+  return sampleKinds(store, await lineKinds(store, queue));
+}
+
+/** Reads the lines of these kinds. */
+export async function sampleKinds(store: Store, kinds: readonly LineKind[]): Promise<LineSample> {
+  const first = await inLanes(kinds, ({ queue, names }) =>
+    sampleFirst(store, linesOf(queue, names), NAMES_WHOLE),
+  );
+  const cut = kinds.filter((_, index) => first[index]?.complete === false);
+  const searched = cut.slice(0, BUCKETS_MAX / LINE_BUCKETS);
+  const buckets = searched.flatMap(({ queue, names }) =>
+    Array.from({ length: LINE_BUCKETS }, (_, bucket) => linesOf(queue, names, bucket)),
+  );
+  const counts = await inLanes(buckets, (bucket) => countIn(store, bucket));
+  const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
+  let cost = 0;
+  const found = await inLanes(fullest, ([, bucket]) =>
+    sampleBucket(store, bucket, (entries) => {
+      cost += READ_COST + entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+      return cost < COST_MAX ? MUCH : SOME;
+    }),
+  );
+  const rest = first.filter((_, index) => !searched.includes(kinds[index] as LineKind));
+  const looks = [...rest, ...found];
+  return {
+    lines: looks.flatMap(({ lines }) => lines),
+    complete: looks.every(({ complete }) => complete),
+  };
+}
+
+async function sampleFirst(store: Store, range: KeyRange, limit: number): Promise<LineSample> {
+  const { entries, more } = await new PageReader(store).range(range, { limit });
+  return { lines: linesIn(entries, more), complete: !more };
+}
+
+/** `spend` gets the entries of each read, and returns how many tasks may be read of the bucket. */
+async function sampleBucket(
+  store: Store,
+  { start, end }: KeyRange,
+  spend: (entries: readonly Entry[]) => number,
+): Promise<LineSample> {
+  const reader = new PageReader(store);
+  const lines: LineSeen[] = [];
+  let [from, limit, count] = [start, PAGE, 0];
+  for (let most = spend([]); count < most; ) {
+    const { entries, more } = await reader.range({ start: from, end }, { limit });
+    most = spend(entries);
+    count += entries.length;
+    const found = linesIn(entries, more);
+    lines.push(...found);
+    const last = found.at(-1);
+    if (!last?.long) return { lines, complete: true };
+    from = last.range.end;
+    // The first few tasks of a long line are enough.
+    limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : PAGE;
+  }
+  return { lines, complete: false };
+}
+
+/** Groups consecutive entries by line; if there are `more`, the last line may go on. */
+function linesIn(entries: readonly Entry[], more: boolean): LineSeen[] {
+  const lines = new Map<string, { readonly range: KeyRange; readonly heads: Entry[] }>();
+  for (const entry of entries) {
+    const range = lineRange(entry.key);
+    const known = lines.get(range.start);
+    if (known) known.heads.push(entry);
+    else lines.set(range.start, { range, heads: [entry] });
+  }
+  const seen = [...lines.values()];
+  return seen.map((line, index) => ({ ...line, long: more && index === seen.length - 1 }));
+}
+
+/** Lists the kinds of lines in one queue or in all, with one read for each. */
+export async function lineKinds(store: Store, only?: string): Promise<LineKind[]> {
+  const kinds: LineKind[] = [];
+  const { start, end } = only === undefined ? readyRange() : linesRange(only);
+  let from = start;
+  for (let skips = 0; skips < SKIPS_MAX && kinds.length < KINDS_MAX; skips += 1) {
+    const page = await new PageReader(store).range({ start: from, end }, { limit: 1 });
+    const [{ key } = { key: undefined }] = page.entries;
+    if (key === undefined) break;
+    const queue = /^ready\/([^/]+)\//.exec(key)?.[1];
+    const lines = queue === undefined ? undefined : linesRange(queue);
+    const names = namesOfLine(key);
+    if (queue !== undefined && names !== undefined) {
+      kinds.push({ queue, names });
+      from = linesOf(queue, names).end;
+    } else if (lines && key < lines.start) from = lines.start;
+    else if (queue !== undefined && lines && !inRange(lines, key)) from = readyRange(queue).end;
+    // Not a key of etask.
+    else from = afterKey(key);
+  }
+  return kinds;
+}

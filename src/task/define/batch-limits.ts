@@ -1,0 +1,47 @@
+import { type Duration, durationMs } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireInteger, requireKnownKeys } from "../../base/options.ts";
+import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
+
+/** When the handler of a batched task is called. */
+export interface BatchOptions {
+  /** Most tasks per call, 1 to 1,000. */
+  readonly size: number;
+  /** How long the first task waits for others at most, up to 10 minutes. Default 100 ms. */
+  readonly wait?: Duration;
+}
+
+/** {@link BatchOptions}, checked. */
+export interface BatchLimits {
+  readonly size: number;
+  readonly waitMs: number;
+}
+
+/** The members of a task that decide whether it can be batched. */
+interface MayBeBatched {
+  readonly name: string;
+  readonly batch?: BatchLimits;
+  readonly isolate?: IsolateKind | IsolateOptions;
+}
+
+const SIZE_MAX = 1_000;
+const WAIT_MS = 100;
+const WAIT_MS_MAX = 600_000;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function resolveBatch(given: BatchOptions): BatchLimits {
+  requireKnownKeys("batched()", given, ["size", "wait"]);
+  return {
+    size: requireInteger("size", given.size, 1, SIZE_MAX),
+    waitMs: durationMs("wait", given.wait ?? WAIT_MS, 0, WAIT_MS_MAX),
+  };
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task that is batched and isolated. */
+export function refuseIsolatedBatch({ name, batch, isolate }: MayBeBatched): void {
+  if (batch === undefined || resolveIsolate(isolate) === undefined) return;
+  throw new InvalidOptionsError(
+    `Task ${name} is batched, so it cannot be isolated: a runner handles one task at a time. ` +
+      'Remove isolate, or set it to "inline".',
+  );
+}

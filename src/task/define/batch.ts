@@ -1,0 +1,244 @@
+/**
+ * One call of a handler for many tasks.
+ *
+ * A batched task has its own id, fence, result and retries, like any other. Only its `run` does not
+ * do the work itself: it adds the input to a {@link BatchMeeting}, which the worker's context
+ * offers, and waits for its output of the shared call. So everything around a handler (`derive`,
+ * `mapError`, middleware, the check of the input) applies to each task of a batch.
+ *
+ * Without such a meeting, as in a test that calls `run` itself, the batch has one task.
+ */
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Arrived } from "../../base/arrived.ts";
+import { createDeferred } from "../../base/deferred.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { shown } from "../../base/options.ts";
+import type { Store } from "../../store/store.ts";
+import { FinalError, isError } from "../failure.ts";
+import { type BatchOptions, refuseIsolatedBatch, resolveBatch } from "./batch-limits.ts";
+import type { TaskContext } from "./context.ts";
+import type { Directive } from "./outcome.ts";
+import { StepMisusedError, type TaskSteps } from "./steps.ts";
+import { BaseTask, defineTask, type TaskDefinition } from "./task.ts";
+
+/** The context of one task of a batch: that of any task, but without steps. */
+export type BatchedTaskContext<Progress = unknown> = Omit<TaskContext<Progress>, keyof TaskSteps>;
+
+/** The context of one call of a batch's handler. */
+export interface BatchContext<Progress = unknown> {
+  /** One context per input, in the same order. Its `signal` aborts when this one task must stop. */
+  readonly tasks: readonly BatchedTaskContext<Progress>[];
+  /** Aborts when all tasks of the batch must stop. */
+  readonly signal: AbortSignal;
+  /** The app's store. */
+  readonly store: Store;
+}
+
+/**
+ * The handler of a batch. Returns a list with one output per input, in the same order: a result, an
+ * `Error` if that task failed, `snooze(…)` or `retryAt(…)`. If it throws, all of them fail.
+ */
+export type BatchHandler<In, Outputs extends readonly unknown[], Progress = unknown> = (
+  inputs: In[],
+  context: BatchContext<Progress>,
+) => Promise<Outputs> | Outputs;
+
+/** The definition of a task without its handler, for {@link batched}. */
+export type BatchDefinition<In, Progress = unknown> = Omit<
+  TaskDefinition<In, unknown, Progress>,
+  "run" | "isolate"
+>;
+
+/** The results among a handler's outputs. An error is recognised by its `stack`. */
+type ResultIn<Output> = Output extends Directive
+  ? never
+  : Output extends Error
+    ? "stack" extends keyof Output
+      ? never
+      : Output
+    : Output;
+
+/** The result of a batched task, as it comes out of the store. */
+export type BatchOutput<Outputs extends readonly unknown[]> = Arrived<
+  ResultIn<Awaited<Outputs[number]>>
+>;
+
+/** One task in the call of a batch. */
+export interface BatchedCall {
+  readonly input: unknown;
+  readonly context: TaskContext;
+  resolve(output: unknown): void;
+  reject(error: unknown): void;
+}
+
+/**
+ * Calls the handler once for all `calls`; `stop.signal` aborts when all of them must stop. Resolves
+ * when all outputs are known; never rejects.
+ */
+export type CallTogether = (
+  calls: readonly BatchedCall[],
+  stop: { readonly signal: AbortSignal },
+) => Promise<void>;
+
+/** Collects the tasks of a batch. */
+export interface BatchMeeting {
+  /** Adds a task to the batch, whose handler is called when it is complete. */
+  join(call: BatchedCall, callTogether: CallTogether): void;
+}
+
+/** The additional member of a worker's context for batched tasks. */
+export interface MayMeet {
+  readonly meeting: BatchMeeting | undefined;
+}
+
+const STEPS: readonly (keyof TaskSteps)[] = [
+  ...["now", "step", "run", "map", "all", "race", "sleep", "waitFor"],
+] as (keyof TaskSteps)[];
+
+/** The error for a batched task that uses a step. */
+export function stepInBatch(): StepMisusedError {
+  return new StepMisusedError(
+    "A batched task cannot use steps: its handler is called once for many tasks. Put the steps " +
+      "in a separate task that calls the batched one with ctx.run().",
+  );
+}
+
+class BatchCallContext implements BatchContext {
+  readonly tasks: readonly TaskContext[];
+  readonly #stop: { readonly signal: AbortSignal };
+
+  constructor(tasks: readonly TaskContext[], stop: { readonly signal: AbortSignal }) {
+    this.tasks = tasks;
+    this.#stop = stop;
+  }
+
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  get store(): Store {
+    return (this.tasks[0] as TaskContext).store;
+  }
+}
+
+// The compiler refuses steps already; this is for callers in JavaScript.
+for (const name of STEPS) {
+  const get = () => {
+    throw stepInBatch();
+  };
+  Object.defineProperty(BatchCallContext.prototype, name, { get });
+}
+
+/**
+ * Defines a task whose handler is called once for many tasks: when there are `size` of them, or
+ * `wait` after the first one. Takes a definition without `run`, or an existing task, whose handler
+ * is replaced.
+ *
+ * ```ts
+ * const insertRow = batched({ name: "rows.insert", input: Row }, { size: 100 }, (rows) =>
+ *   db.insertMany(rows),
+ * );
+ * await insertRow.delay({ city: "Oslo" });
+ * ```
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name or an option is not allowed.
+ */
+export function batched<
+  Schema extends StandardSchemaV1,
+  Outputs extends readonly unknown[],
+  Progress = unknown,
+>(
+  definition: BatchDefinition<StandardSchemaV1.InferOutput<Schema>, Progress> & {
+    readonly input: Schema;
+  },
+  options: BatchOptions,
+  handler: BatchHandler<StandardSchemaV1.InferOutput<Schema>, Outputs, Progress>,
+): BaseTask<StandardSchemaV1.InferInput<Schema>, BatchOutput<Outputs>, Arrived<Progress>>;
+export function batched<In, Outputs extends readonly unknown[], Progress, Methods>(
+  task: BaseTask<In, unknown, Progress, Methods>,
+  options: BatchOptions,
+  handler: BatchHandler<In, Outputs, Progress>,
+): BaseTask<In, BatchOutput<Outputs>, Progress, Methods>;
+export function batched<
+  In = void,
+  Outputs extends readonly unknown[] = unknown[],
+  Progress = unknown,
+>(
+  definition: BatchDefinition<In, Progress>,
+  options: BatchOptions,
+  handler: BatchHandler<In, Outputs, Progress>,
+): BaseTask<In, BatchOutput<Outputs>, Arrived<Progress>>;
+export function batched(
+  given: BaseTask | BatchDefinition<unknown>,
+  options: BatchOptions,
+  handler: BatchHandler<unknown, unknown[]>,
+): unknown {
+  const batch = resolveBatch(options);
+  if (typeof handler !== "function") {
+    throw new InvalidOptionsError(
+      "The handler of a batch must be a function that takes a list of inputs; got " +
+        `${shown(handler)}.`,
+    );
+  }
+  if (Object(given) !== given) {
+    throw new InvalidOptionsError(
+      `The first argument of batched() must be a definition or a task; got ${shown(given)}.`,
+    );
+  }
+  const run = handlerOfOne(handler);
+  const task =
+    given instanceof BaseTask
+      ? given.derive({ run: (_replaced, input: unknown, context) => run(input, context) })
+      : defineTask(withoutHandler(given, run));
+  Object.assign(task, { batch });
+  refuseIsolatedBatch(task);
+  return task;
+}
+
+function withoutHandler(
+  definition: BatchDefinition<unknown>,
+  run: (input: unknown, context: TaskContext) => unknown,
+): TaskDefinition<unknown, unknown, unknown> {
+  if (!("run" in Object(definition))) return { ...definition, run };
+  throw new InvalidOptionsError(
+    "The definition of a batched task must not have run. Pass the handler as the third argument.",
+  );
+}
+
+/** The handler of a single task: it joins the call for its batch. */
+function handlerOfOne(
+  handler: BatchHandler<unknown, unknown[]>,
+): (input: unknown, context: TaskContext) => Promise<unknown> {
+  const callTogether: CallTogether = async (calls, stop) => {
+    try {
+      const tasks = calls.map(({ context }) => context);
+      const inputs = calls.map(({ input }) => input);
+      const outputs = await handler(inputs, new BatchCallContext(tasks, stop));
+      requireOutputs(outputs, tasks);
+      for (const [index, { resolve }] of calls.entries()) resolve(outputs[index]);
+      await Promise.allSettled(outputs);
+    } catch (error) {
+      for (const { reject } of calls) reject(error);
+    }
+  };
+  return async (input, context) => {
+    const { promise, resolve, reject } = createDeferred<unknown>();
+    const call = { input, context, resolve, reject };
+    const { meeting } = context as Partial<MayMeet>;
+    if (meeting) meeting.join(call, callTogether);
+    else callTogether([call], context);
+    const output = await promise;
+    if (isError(output)) throw output;
+    return output;
+  };
+}
+
+/** A wrong output is final: another attempt would repeat all the work and fail in the same way. */
+function requireOutputs(outputs: unknown, tasks: readonly TaskContext[]): void {
+  if (Array.isArray(outputs) && outputs.length === tasks.length) return;
+  const got = Array.isArray(outputs) ? `a list of ${outputs.length}` : shown(outputs);
+  throw new FinalError(
+    `The handler of ${tasks[0]?.name} was called with ${tasks.length} inputs, so it must return a ` +
+      `list of ${tasks.length} outputs, in the same order; it returned ${got}.`,
+  );
+}

@@ -1,0 +1,129 @@
+/** Which tasks belong to which apps. */
+import { publish } from "../../base/events.ts";
+import { processWide } from "../../base/process-wide.ts";
+import { type Enqueuer, TaskUnboundError } from "./enqueuer.ts";
+
+/** What identifies a task. */
+export interface Named {
+  readonly name: string;
+}
+
+/** An open app, as tasks see it that it does not list. */
+export interface Host {
+  /** Identifies the app's store. */
+  readonly place: unknown;
+  /**
+   * Uses this definition from now on in place of the one with the same name, if there is one, and
+   * returns whether there was. `isOwn`: the task belongs to this app from then on.
+   */
+  takeOver(task: Named, isOwn: boolean): boolean;
+}
+
+/** All open apps of this process, the newest last. */
+const HOSTS = processWide("apps", () => new Set<Host>());
+/** The access to apps that open when it is used first. */
+const COMING = new WeakMap<Named, Enqueuer>();
+const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
+const USED_LAST = new WeakMap<Named, Enqueuer>();
+const MADE_OF = new WeakMap<Named, readonly Named[]>();
+/** Lists from which a closed app was removed. */
+const LEFT = new WeakSet<readonly Enqueuer[]>();
+const NONE: readonly Enqueuer[] = [];
+
+/** Connects a task to an app; the newest open app wins. Returns a function that disconnects it. */
+export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
+  const enqueuers = ENQUEUERS.get(task) ?? [];
+  ENQUEUERS.set(task, enqueuers);
+  enqueuers.push(enqueuer);
+  return () => {
+    const index = enqueuers.indexOf(enqueuer);
+    if (index >= 0) enqueuers.splice(index, 1);
+    LEFT.add(enqueuers);
+  };
+}
+
+/** Connects a task to an app that is opened when the task is used, as long as no other app is. */
+export function bindComing(task: Named, enqueuer: Enqueuer): () => void {
+  COMING.set(task, enqueuer);
+  return () => {
+    if (COMING.get(task) === enqueuer) COMING.delete(task);
+  };
+}
+
+/**
+ * Adds an open app to those that take over tasks which are defined again. Returns a function that
+ * removes it.
+ */
+export function addHost(host: Host, tasks: readonly Named[]): () => void {
+  // Only development servers load modules again. Elsewhere each app keeps to its own definitions.
+  if (process.env.NODE_ENV === "development") {
+    const others = [...HOSTS].filter(({ place }) => place === host.place);
+    for (const task of tasks) for (const other of others) other.takeOver(task, false);
+  }
+  HOSTS.add(host);
+  return () => void HOSTS.delete(host);
+}
+
+/** Connects a task to the apps of those from which it is made, as long as it has none itself. */
+export function bindLike(task: Named, others: readonly Named[]): void {
+  MADE_OF.set(task, others);
+}
+
+/** The access to the apps of a task, or else to those of the first one that it is made of. */
+function enqueuersOf(task: Named): readonly Enqueuer[] {
+  const own = ENQUEUERS.get(task) ?? NONE;
+  const others = own.length > 0 ? undefined : MADE_OF.get(task);
+  if (!others) return own;
+  const all = [own, ...others.map(enqueuersOf)];
+  return all.find((each) => each.length > 0) ?? all.find((each) => LEFT.has(each)) ?? own;
+}
+
+/** The access to an app that the task, or one that it is made of, would open. */
+function comingFor(task: Named): Enqueuer | undefined {
+  return COMING.get(task) ?? (MADE_OF.get(task) ?? []).map(comingFor).find((each) => each);
+}
+
+/** The task that an app can list. */
+function listedFor(task: Named): Named {
+  const [first] = MADE_OF.get(task) ?? [];
+  return first ? listedFor(first) : task;
+}
+
+/**
+ * Gives a task that no app lists to the newest one that lists another of this name: its module was
+ * loaded again, and the app has outlived that. Returns whether there is one.
+ */
+function isTakenOver(task: Named): boolean {
+  if (![...HOSTS].reverse().some((host) => host.takeOver(task, true))) return false;
+  publish("etask:task:defined-again", { name: task.name });
+  return true;
+}
+
+/**
+ * A task's access to the broker of its app.
+ *
+ * @throws TaskUnboundError (`TASK_UNBOUND`) when it belongs to no open app.
+ */
+export function enqueuerOf(task: Named): Enqueuer {
+  const enqueuers = enqueuersOf(task);
+  const enqueuer = enqueuers.at(-1);
+  if (enqueuer && enqueuer !== USED_LAST.get(task)) {
+    USED_LAST.set(task, enqueuer);
+    const elsewhere = enqueuers.some(({ place }) => place !== enqueuer.place);
+    if (elsewhere) publish("etask:task:several-apps", { name: task.name });
+  }
+  if (enqueuer) return enqueuer;
+  const coming = comingFor(task);
+  if (coming) return coming;
+  const listed = listedFor(task);
+  if (!LEFT.has(enqueuers) && isTakenOver(listed)) return enqueuerOf(listed);
+  const { name } = listed;
+  throw new TaskUnboundError(
+    LEFT.has(enqueuers)
+      ? `Task ${name} belongs to a closed app. Use it before app.close(), or list it in ` +
+          "createApp({ tasks: [...] }) again."
+      : `Task ${name} is not registered with an open app. List it in createApp({ tasks: [...] }) ` +
+          "first. If it is already listed, import the module that creates the app, for example: " +
+          'import "./queue.js".',
+  );
+}

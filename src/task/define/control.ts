@@ -1,0 +1,94 @@
+/**
+ * Operations on a task from outside its handler. The broker implements them, handles offer them.
+ */
+import type { Instant } from "../../base/date.ts";
+import type { Duration } from "../../base/duration.ts";
+import type { Revision } from "../../store/store.ts";
+import type { IfRevision } from "../if-revision.ts";
+import type { TaskState } from "../records/state.ts";
+import type { SendSignalOptions, Signal } from "./steps.ts";
+
+/** Options of a cancellation. */
+export interface CancelOptions extends IfRevision {
+  /** Why, in up to 500 characters; shown with the task. */
+  readonly reason?: string;
+  /** The person or program that cancels, in up to 100 characters; shown with the task. */
+  readonly by?: string;
+  /**
+   * How long a running handler has to stop before the worker abandons it. Default 10 s, from 0 to
+   * 1 day.
+   */
+  readonly grace?: Duration;
+}
+
+/** The result of a cancellation. */
+export interface CancelReceipt {
+  readonly id: string;
+  /**
+   * `"cancelled"`: the task was waiting and has ended. `"requested"`: it is running; its worker is
+   * told and records the end, unless the handler finishes first. `"already-requested"`: it is
+   * running and was cancelled before. `"ended"`: it had ended before, as `state` says.
+   */
+  readonly outcome: "cancelled" | "requested" | "already-requested" | "ended";
+  /** The task's state at `revision`. */
+  readonly state: TaskState;
+  /** The revision at which `state` was read or written. */
+  readonly revision: Revision;
+}
+
+/** When a waiting task becomes ready. */
+export type Reschedule = { readonly in: Duration } | { readonly at: Instant } | "now";
+
+/** Changes to a task that waits or is retried; whatever is left out stays. */
+export interface EditOptions extends IfRevision {
+  /** Replaces the input. */
+  readonly input?: unknown;
+  readonly queue?: string;
+  /** 0 to 9; 9 runs first. */
+  readonly priority?: number;
+  /** Ready after this delay. At most 10 years. */
+  readonly in?: Duration;
+  /** Ready at this time; a time in the past means now. At most 10 years from now. */
+  readonly at?: Instant;
+}
+
+/** Changes to a task that has ended and is retried. */
+export type ManualRetryOptions = EditOptions;
+
+/** The result of a manual retry. */
+export interface ManualRetryReceipt {
+  readonly id: string;
+  readonly revision: Revision;
+  /** 2 after the first retry. */
+  readonly generation: number;
+}
+
+/** @deprecated Use {@link ManualRetryOptions}. */
+export type RedriveOptions = ManualRetryOptions;
+
+/** @deprecated Use {@link ManualRetryReceipt}. */
+export type RedriveReceipt = ManualRetryReceipt;
+
+/** The operations behind a handle. Each is one guarded commit, repeated until its guards hold. */
+export interface TaskControl {
+  /** See `TaskHandle.cancel`. */
+  cancel(id: string, options?: CancelOptions): Promise<CancelReceipt>;
+  /** See `TaskHandle.reschedule`. */
+  reschedule(id: string, when: Reschedule): Promise<Revision>;
+  /** Changes a waiting task in several ways at once. */
+  update(id: string, change: EditOptions): Promise<Revision>;
+  /** See `TaskHandle.edit`. */
+  edit(id: string, input: unknown): Promise<Revision>;
+  /** See `TaskHandle.signal`. */
+  signal(...sent: SignalArguments): Promise<Revision>;
+  /** See `TaskHandle.retry`. */
+  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt>;
+}
+
+/** What sending a signal to a task takes. */
+export type SignalArguments = [
+  id: string,
+  signal: Signal | string,
+  value?: unknown,
+  options?: SendSignalOptions,
+];

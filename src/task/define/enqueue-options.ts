@@ -1,0 +1,429 @@
+import { type Instant, instantMs } from "../../base/date.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/options.ts";
+import {
+  type ClaimOptions,
+  checkClaims,
+  type DebounceOptions,
+  type ThrottleOptions,
+  type UniqueOptions,
+} from "../claim.ts";
+import {
+  DEFAULT_PRIORITY,
+  DEFAULT_QUEUE,
+  requireId,
+  requireIdPrefix,
+  requirePriority,
+  requireQueue,
+} from "../keys/names.ts";
+import type {
+  RetentionRecord,
+  RetryRecord,
+  TaskSettings,
+  TimeoutRecord,
+} from "../records/records.ts";
+import { requireTaskHeaders, type TaskHeaders } from "./headers.ts";
+import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
+import type { LimitOptions, LimitsOption } from "./limit-options.ts";
+import {
+  type RetryOptions,
+  resolveRetry,
+  resolveStoredRetry,
+  type StoredRetryOptions,
+} from "./retry-policy.ts";
+import { resolveTimeout, type TimeoutOptions } from "./timeout.ts";
+
+const SECOND_MS = 1_000;
+
+/** Options that can depend on the input of a task. */
+export interface KeyedOptions<In = never> extends ClaimOptions<In> {
+  /**
+   * Limits how many such tasks run at once or start within a period; see the guide on limits. Up to
+   * 3 limits, which all apply.
+   */
+  readonly limit?: LimitsOption<In>;
+}
+
+/** Options of a task's definition and of a single enqueue, which takes precedence. */
+export interface TaskOptions extends KeyedOptions {
+  /** Its name has 1 to 64 letters, digits and `_ . -`. Default `"default"`. */
+  readonly queue?: string;
+  /** 0 to 9; 9 runs first. Default 5. */
+  readonly priority?: number;
+  /** Prefix of the generated id, such as `"node-7/"`; tasks can be listed and watched by it. */
+  readonly idPrefix?: string;
+  /** `{ attempts, backoff, delay, max, jitter, noRetry, retryIf }`. Default: one attempt. */
+  readonly retry?: RetryOptions;
+  /**
+   * How long a task is kept after its end: one duration, or one for success and one for other ends.
+   * Default: 1 hour after a success, otherwise 7 days.
+   */
+  readonly retention?: Duration | RetentionOptions;
+  /** How long one attempt may take. Default: no limit. */
+  readonly timeout?: Duration | TimeoutOptions;
+  /**
+   * How long the task may take in all from when it is first ready: waiting, attempts and the pauses
+   * between them. From 1 s to 10 years. Default: no limit.
+   */
+  readonly totalTimeout?: Duration;
+  /**
+   * The task expires if it has not started this long after it was enqueued. From 1 s to 10 years.
+   */
+  readonly expiresIn?: Duration;
+  /**
+   * `"idle"`: runs only on a host that has room, and after all tasks that are not idle. Default
+   * `"always"`.
+   */
+  readonly when?: "always" | "idle";
+  /**
+   * Whether an idle task can be stopped while it runs, when its host becomes busy or another task
+   * needs its slot or its permit of a limit. `ctx.signal` then aborts with the reason
+   * `"preempted"`, and the task waits again; the attempt is not counted. Default false.
+   */
+  readonly preempt?: boolean;
+  /**
+   * Once the task has begun, only a manual retry starts it again. Where another attempt would
+   * follow a lost worker, a stop or a preemption, it fails with `OUTCOME_UNKNOWN`; `retry` applies
+   * only to attempts that fail before it has begun. Default false.
+   */
+  readonly atMostOnce?: boolean;
+  /**
+   * Where the handler runs: in the worker (`"inline"`, the default), in a thread or in a process of
+   * its own, which can be ended by force. Only for definitions.
+   */
+  readonly isolate?: IsolateKind | IsolateOptions;
+}
+
+/** Options of a single enqueue. */
+export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
+  /**
+   * The whole id; if a task has it already, none is created, and its handle is returned with
+   * `created: false`.
+   */
+  readonly id?: string;
+  /** Replaces the definition's policy. It is stored, so it holds no functions. */
+  readonly retry?: StoredRetryOptions;
+  /** Starts after this delay. At most 10 years. */
+  readonly in?: Duration;
+  /** Starts at this time; a time in the past means now. At most 10 years from now. */
+  readonly at?: Instant;
+  /** The task expires if it has not started by then. For `delay`, it must be after `at` and now. */
+  readonly expiresAt?: Instant;
+  readonly unique?: string | (UniqueOptions & { readonly key: string });
+  readonly throttle?: ThrottleOptions & { readonly key: string };
+  readonly debounce?: DebounceOptions & { readonly key: string };
+  /** Replaces the definition's limits; `false` means none. */
+  readonly limit?: FixedLimit | readonly FixedLimit[] | false;
+  /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** A limit with a fixed key. */
+export type FixedLimit = LimitOptions & { readonly key?: string };
+
+/** {@link DelayOptions} with every default filled in and every bound checked. */
+export interface ResolvedDelayOptions {
+  readonly id: string | undefined;
+  readonly idPrefix: string;
+  readonly delayMs: number | undefined;
+  readonly at: number | undefined;
+  readonly expiresInMs: number | undefined;
+  readonly expiresAt: number | undefined;
+  readonly settings: TaskSettings;
+}
+
+/** Where an option of a task can be given. */
+type Place = "definition" | "delay" | "schedule" | "step";
+
+/**
+ * All options of a task; {@link TaskOptions} and {@link DelayOptions} describe them.
+ *
+ * - `for`: where it is allowed; `"step"` means `ctx.run` and `ctx.map`.
+ * - `stored`: the member of {@link TaskSettings} that holds the result of `check`, unless that is
+ *   `undefined`. With `inherits` the definition's value is stored as the default; without it the
+ *   worker takes the default from its own definition.
+ * - `flag`: its flag on the command line, which sets only `member` if that is given.
+ */
+export const OPTION_TABLE = {
+  queue: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "queue",
+    check: (given: unknown): string => requireQueue(given),
+    inherits: true,
+    default: DEFAULT_QUEUE as string,
+    flag: { name: "--queue <name>", help: 'queue name (default: "default")' },
+  },
+  priority: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "priority",
+    check: (given: unknown): number => requirePriority(given),
+    inherits: true,
+    default: DEFAULT_PRIORITY as number,
+    flag: { name: "--priority <n>", help: "priority, 0 to 9; 9 runs first (default: 5)" },
+  },
+  headers: {
+    for: ["delay", "schedule", "step"],
+    stored: "headers",
+    check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
+    flag: {
+      name: "--header <key=value>",
+      help: "header that the handler reads from ctx.headers; repeatable",
+    },
+  },
+  totalTimeout: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "totalMs",
+    check: (given: Duration): number => durationMs("totalTimeout", given, SECOND_MS, TEN_YEARS_MS),
+    inherits: true,
+    flag: {
+      name: "--total-timeout <duration>",
+      help: "time limit for the whole task, including waiting and retries",
+    },
+  },
+  when: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "when",
+    check: (given: unknown): "idle" | undefined =>
+      requireOneOf("when", given, ["always", "idle"]) === "idle" ? "idle" : undefined,
+    inherits: true,
+    default: "always",
+    flag: {
+      name: "--when <when>",
+      help: "idle runs it only on a host with spare capacity, after other tasks (default: always)",
+      choices: ["always", "idle"],
+    },
+  },
+  preempt: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "preempt",
+    check: (given: unknown): true | undefined => requireBoolean("preempt", given) || undefined,
+    inherits: true,
+    default: false,
+    flag: {
+      name: "--preempt",
+      help: "with --when idle: stop and requeue the task when its host gets busy",
+    },
+  },
+  atMostOnce: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "atMostOnce",
+    check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
+    inherits: true,
+    default: false,
+    flag: {
+      name: "--at-most-once",
+      help: "once the task has started, only a manual retry runs it again",
+    },
+  },
+  timeout: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "timeout",
+    check: (given: Duration | TimeoutOptions): TimeoutRecord => resolveTimeout(given),
+    flag: { name: "--timeout <duration>", help: "time limit per attempt" },
+  },
+  retry: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "retry",
+    check: (given: StoredRetryOptions): RetryRecord => resolveStoredRetry(given),
+    flag: {
+      name: "--attempts <n>",
+      help: "total attempts, including the first (default: 1)",
+      member: "attempts",
+    },
+  },
+  retention: {
+    for: ["definition", "delay", "schedule"],
+    stored: "retention",
+    check: (given: Duration | RetentionOptions): RetentionRecord => resolveRetention(given),
+    inherits: true,
+    flag: {
+      name: "--retention <duration>",
+      help: "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
+    },
+  },
+  expiresIn: {
+    for: ["definition", "delay", "schedule", "step"],
+    flag: {
+      name: "--expires-in <duration>",
+      help: "expire the task if it has not started within this time",
+    },
+  },
+  unique: {
+    for: ["definition", "delay", "schedule"],
+    flag: {
+      name: "--unique <key>",
+      help: "deduplication key: create no task while another with this key is unfinished",
+    },
+  },
+  throttle: { for: ["definition", "delay"] },
+  debounce: { for: ["definition", "delay"] },
+  limit: { for: ["definition", "delay", "schedule"] },
+  isolate: { for: ["definition"] },
+  idPrefix: { for: ["definition", "delay"] },
+  id: { for: ["delay"] },
+  in: { for: ["delay"] },
+  at: { for: ["delay"] },
+  expiresAt: { for: ["delay", "step"] },
+} as const;
+
+type Table = typeof OPTION_TABLE;
+
+/** The names of the options that are allowed in a place. */
+export type OptionFor<Where extends Place> = {
+  [Option in keyof Table]: Where extends Table[Option]["for"][number] ? Option : never;
+}[keyof Table];
+
+/** The row of an option in {@link OPTION_TABLE}. */
+export interface OptionRow {
+  readonly for: readonly Place[];
+  readonly stored?: keyof TaskSettings;
+  readonly check?: (given: never) => unknown;
+  readonly inherits?: true;
+  readonly default?: unknown;
+  readonly flag?: OptionFlag;
+}
+
+/** A flag of the command line, with its value in angle brackets. */
+export interface OptionFlag {
+  readonly name: string;
+  readonly help: string;
+  readonly choices?: readonly string[];
+  readonly member?: string;
+}
+
+// The compiler reports an option without a row here.
+const ROWS: Readonly<Record<keyof TaskOptions | keyof DelayOptions, OptionRow>> = OPTION_TABLE;
+const OPTIONS = Object.entries(ROWS) as readonly [keyof DelayOptions, OptionRow][];
+const STORED = OPTIONS.flatMap(([option, { stored, check, inherits = false, default: normal }]) => {
+  if (!stored || !check) return [];
+  const hasDefault = normal !== undefined;
+  const otherwise = hasDefault ? check(normal as never) : undefined;
+  return [{ option, stored, check, inherits, hasDefault, otherwise }];
+});
+
+/** The names of the options that are allowed in a place. */
+export function optionsFor(place: Place): readonly string[] {
+  return OPTIONS.flatMap(([option, row]) => (row.for.includes(place) ? [option] : []));
+}
+
+/** The names of all {@link TaskOptions}. */
+export const TASK_OPTIONS: readonly string[] = optionsFor("definition");
+/** The {@link DelayOptions} that a schedule can set for its tasks. */
+export const SCHEDULED_TASK_OPTIONS: readonly string[] = optionsFor("schedule");
+const DELAY_OPTIONS = optionsFor("delay");
+
+/**
+ * Merges a definition's options with those of one enqueue.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
+export function resolveDelayOptions(
+  definition: TaskOptions,
+  given: DelayOptions = {},
+): ResolvedDelayOptions {
+  requireKnownKeys("delay", given, DELAY_OPTIONS);
+  if (given.id !== undefined && given.idPrefix !== undefined) {
+    throw new InvalidOptionsError("Set either id or idPrefix, not both.");
+  }
+  requireOneOfTwo(given, "in", "at");
+  requireOneOfTwo(given, "expiresIn", "expiresAt");
+  const idPrefix = given.idPrefix ?? definition.idPrefix;
+  return {
+    id: given.id === undefined ? undefined : requireId(given.id),
+    idPrefix: idPrefix === undefined ? "" : requireIdPrefix(idPrefix),
+    ...resolveTimes(definition, given),
+    settings: resolveSettings(definition, given),
+  };
+}
+
+function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSettings {
+  const settings: Record<string, unknown> = {};
+  // Every enqueue runs this, so it creates no iterator and does not check defaults again.
+  for (let index = 0; index < STORED.length; index += 1) {
+    const row = STORED[index] as (typeof STORED)[number];
+    let value: unknown = given[row.option];
+    if (row.inherits) value ??= (definition as DelayOptions)[row.option];
+    const isSaid = value !== undefined && !(value === null && row.hasDefault);
+    const checked = isSaid ? row.check(value as never) : row.otherwise;
+    if (checked !== undefined) settings[row.stored] = checked;
+  }
+  if (definition.atMostOnce && !settings.atMostOnce) {
+    throw new InvalidOptionsError(
+      "atMostOnce cannot be false for a task defined with atMostOnce: true. Remove the option.",
+    );
+  }
+  if (settings.preempt && settings.when === undefined) {
+    if (given.preempt) {
+      throw new InvalidOptionsError(
+        'preempt only applies to idle tasks. Set when: "idle", or remove preempt.',
+      );
+    }
+    delete settings.preempt;
+  }
+  return settings as unknown as TaskSettings;
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when a definition's options are not allowed. */
+export function checkTaskOptions(definition: TaskOptions): void {
+  resolveDelayOptions(definition);
+  checkClaims(definition);
+  if (definition.retry !== undefined) resolveRetry(definition.retry);
+  if (definition.timeout !== undefined) resolveTimeout(definition.timeout);
+  resolveIsolate(definition.isolate);
+}
+
+function requireOneOfTwo(given: DelayOptions, a: keyof DelayOptions, b: keyof DelayOptions): void {
+  if (given[a] === undefined || given[b] === undefined) return;
+  throw new InvalidOptionsError(`Set either ${a} or ${b}, not both.`);
+}
+
+function resolveTimes(definition: TaskOptions, given: DelayOptions) {
+  const { at, expiresAt } = given;
+  const expiresIn = expiresAt === undefined ? (given.expiresIn ?? definition.expiresIn) : undefined;
+  const bounded = (option: string, duration: Duration | undefined, min: number) =>
+    duration === undefined ? undefined : durationMs(option, duration, min, TEN_YEARS_MS);
+  return {
+    delayMs: bounded("in", given.in, 0),
+    at: at === undefined ? undefined : instantMs("at", at),
+    expiresInMs: bounded("expiresIn", expiresIn, SECOND_MS),
+    expiresAt: expiresAt === undefined ? undefined : instantMs("expiresAt", expiresAt),
+  };
+}
+
+/** How long a task is kept after its end; 0 removes it as soon as its end is known. */
+export interface RetentionOptions {
+  /** After success. Default 1 h, at most 10 years. */
+  readonly succeeded?: Duration;
+  /** After any other end. Default 7 d, at most 10 years. */
+  readonly failed?: Duration;
+}
+
+/** The default retention. */
+export const DEFAULT_RETENTION: RetentionRecord = {
+  succeededMs: 3_600_000,
+  failedMs: 7 * 86_400_000,
+};
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed. */
+export function resolveRetention(given: Duration | RetentionOptions): RetentionRecord {
+  if (typeof given !== "object") {
+    const ms = durationMs("retention", given, 0, TEN_YEARS_MS);
+    return { succeededMs: ms, failedMs: ms };
+  }
+  requireKnownKeys("retention", given, ["succeeded", "failed"]);
+  return {
+    succeededMs: durationMs(
+      "retention.succeeded",
+      given.succeeded ?? DEFAULT_RETENTION.succeededMs,
+      0,
+      TEN_YEARS_MS,
+    ),
+    failedMs: durationMs(
+      "retention.failed",
+      given.failed ?? DEFAULT_RETENTION.failedMs,
+      0,
+      TEN_YEARS_MS,
+    ),
+  };
+}

@@ -1,0 +1,46 @@
+import { resolveClaim } from "../claim.ts";
+import { inputOf } from "../read/task-payloads.ts";
+import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
+import type { EnqueueRequest } from "./enqueuer.ts";
+import { parseWith } from "./input.ts";
+import { resolveLimits, withOnceMore } from "./limit-options.ts";
+import type { RegisteredTask } from "./task.ts";
+import { withChanges } from "./variant.ts";
+
+/** The members of a task that a request needs. */
+export type RequestedTask = TaskOptions &
+  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf">;
+
+/**
+ * Creates the request for one call. Without a schema this is synchronous, so that the broker gets
+ * the input as it is at the call. A schema may take its time, so the input is first copied as JSON.
+ * The schema then sees what the worker will see: an input that passes here passes there.
+ *
+ * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
+ */
+export function requestOf(
+  task: RequestedTask,
+  given: unknown,
+  bytesMax: number,
+  delay: DelayOptions = {},
+  at = "",
+): EnqueueRequest | Promise<EnqueueRequest> {
+  const { name } = task;
+  const options = resolveDelayOptions(task, withChanges(task, delay));
+  const requested = (input: unknown, checked: unknown): EnqueueRequest => {
+    const stored = task.wrap ? task.wrap(input, delay) : input;
+    const claim = resolveClaim(task, delay, checked);
+    const scope = claim && task.claimScope;
+    const scoped = scope ? { ...claim, key: `${scope}/${claim.key}` } : claim;
+    const own = resolveLimits(name, task.limit, delay.limit, checked);
+    const limits = withOnceMore(name, scoped, own);
+    const settings = limits ? { ...options.settings, limits } : options.settings;
+    const request = { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const agent = task.agentOf?.(checked as never);
+    return agent === undefined ? request : { ...request, agent };
+  };
+  if (!task.input) return requested(given, given);
+  const what = `input${at} of ${name}`;
+  const input = inputOf(given, bytesMax, name, at);
+  return parseWith(task.input, what, input).then((checked) => requested(input, checked));
+}

@@ -1,0 +1,133 @@
+import { EtaskError } from "../../base/errors.ts";
+import type { ResolvedClaim } from "../claim.ts";
+import type { ParentRecord } from "../records/records.ts";
+import type { ResolvedDelayOptions } from "./enqueue-options.ts";
+import type { TaskHandle, WaitOptions } from "./handle.ts";
+import type { EnqueuedKind } from "./middleware.ts";
+
+/** One task to enqueue, checked and ready to be written. */
+export interface EnqueueRequest {
+  readonly name: string;
+  readonly input: unknown;
+  readonly options: ResolvedDelayOptions;
+  readonly claim?: ResolvedClaim | undefined;
+  /** The schedule that creates the task, and for which instant. */
+  readonly schedule?: { readonly name: string; readonly tick: number };
+  /** The task of which it is a step. */
+  readonly parent?: ParentRecord;
+  /** The agent that it will call. */
+  readonly agent?: string;
+  /** Its handler runs for each member of its input. */
+  readonly chunk?: true;
+}
+
+/** A value, or a promise of it. */
+export type Coming<T> = T | Promise<T>;
+
+/**
+ * A task's access to the broker. `app/app.ts` provides it, so that tasks need not import the
+ * broker.
+ */
+export interface Enqueuer {
+  /** Identifies the app's store. */
+  readonly place?: unknown;
+  /** Largest input, in bytes of JSON. */
+  readonly payloadBytesMax: number;
+  /** Enqueues one task. */
+  enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle>;
+  /** Enqueues any number of tasks, in order. @throws EnqueuePartialError */
+  enqueueMany(
+    requests: Iterable<Coming<EnqueueRequest>>,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle[]>;
+  /** Enqueues tasks of one kind while their requests are read. @throws EnqueueCutError */
+  enqueueEach(
+    requests: AsyncIterator<EnqueueRequest>,
+    kind: EnqueuedKind,
+    wait?: WaitOptions,
+  ): Promise<EnqueuedCount>;
+  /** A handle of a task that was enqueued earlier or elsewhere. */
+  handle(id: string): TaskHandle;
+}
+
+/** The id belongs to a task of another name. */
+export class IdTakenError extends EtaskError {
+  readonly code = "ID_TAKEN";
+}
+
+/** The task belongs to no open app. List it in `createApp({ tasks })`. */
+export class TaskUnboundError extends EtaskError {
+  readonly code = "TASK_UNBOUND";
+}
+
+/** How many inputs of an iterable were enqueued. */
+export interface EnqueuedCount {
+  /** Number of inputs, from the first one on, that certainly have a task. */
+  readonly accepted: number;
+  /** Number of tasks created for them; the other inputs joined an existing task. */
+  readonly created: number;
+}
+
+/**
+ * Not all tasks of an iterable were accepted: the store failed, an input was refused, or the
+ * iterable itself threw, as `cause` says. `count` says how many were.
+ */
+export class EnqueueCutError extends EtaskError {
+  readonly code = "ENQUEUE_CUT";
+  readonly count: EnqueuedCount;
+  /**
+   * Continues after a failure of the store, with the same ids, so that no task is created twice.
+   * Rejects again if the iterable or an input was the cause. `wait` limits this call; that of the
+   * first call does not apply.
+   */
+  readonly resume: (wait?: WaitOptions) => Promise<EnqueuedCount>;
+
+  constructor(count: EnqueuedCount, cause: unknown, resume: EnqueueCutError["resume"]) {
+    const why = cause instanceof Error ? cause.message : String(cause);
+    super(`Enqueueing was interrupted after ${count.accepted} tasks were accepted. ${why}`, {
+      cause,
+    });
+    this.count = count;
+    this.resume = resume;
+  }
+}
+
+/** A task that the store did not confirm. With `applied: "unknown"` it may have been stored. */
+export interface MissingTask {
+  /** Its index in the given list. */
+  readonly index: number;
+  readonly id: string;
+  readonly applied: "no" | "unknown";
+}
+
+/**
+ * Some of many tasks were not accepted. `landed` and `missing` together are all of them, each in
+ * the given order. `resume()` enqueues the missing ones under the same ids, so that none is created
+ * twice.
+ */
+export class EnqueuePartialError extends EtaskError {
+  readonly code = "ENQUEUE_PARTIAL";
+  readonly landed: readonly TaskHandle[];
+  readonly missing: readonly MissingTask[];
+  /**
+   * Tries again; resolves to the handles of all tasks, in the given order. `wait` limits this call;
+   * that of the first call does not apply.
+   */
+  readonly resume: (wait?: WaitOptions) => Promise<TaskHandle[]>;
+
+  constructor(
+    landed: readonly TaskHandle[],
+    missing: readonly MissingTask[],
+    cause: unknown,
+    resume: EnqueuePartialError["resume"],
+  ) {
+    const total = landed.length + missing.length;
+    const why = cause instanceof Error ? cause.message : String(cause);
+    super(`${landed.length} of ${total} tasks were accepted; call resume() for the rest. ${why}`, {
+      cause,
+    });
+    this.landed = landed;
+    this.missing = missing;
+    this.resume = resume;
+  }
+}

@@ -1,0 +1,44 @@
+import { DEFAULT_QUEUE } from "../keys/names.ts";
+import type { DelayOptions } from "./enqueue-options.ts";
+import type { EnqueuedKind } from "./middleware.ts";
+
+/** The options of all tasks of a `delayMany`, or a function that returns those of each. */
+export type OptionsOfEach<In> = DelayOptions | ((input: In, index: number) => DelayOptions);
+
+/** An iterable whose inputs are read one by one; not a list, which is checked as a whole. */
+export type Source<In> = (Iterable<In> | AsyncIterable<In>) & { readonly length?: undefined };
+
+/** Excludes text, which is iterable, too. */
+export function isSource(inputs: unknown): boolean {
+  if (typeof inputs !== "object" || inputs === null) return false;
+  return Symbol.iterator in inputs || Symbol.asyncIterator in inputs;
+}
+
+/** The name and queue of tasks whose inputs are not read yet. */
+export function kindOfEach(
+  { name, queue = DEFAULT_QUEUE }: { readonly name: string; readonly queue?: string },
+  options: OptionsOfEach<never> | undefined,
+): EnqueuedKind {
+  const own = typeof options === "function" ? undefined : options?.queue;
+  return { name, queue: own ?? queue };
+}
+
+/** Maps a list lazily. */
+export function* mapped<In, To>(
+  inputs: readonly In[],
+  to: (input: In, index: number) => To,
+): Generator<To, void> {
+  for (let index = 0; index < inputs.length; index += 1) yield to(inputs[index] as In, index);
+}
+
+/** Maps an iterable lazily. */
+export async function* mappedLater<In, To>(
+  inputs: Iterable<In> | AsyncIterable<In>,
+  to: (input: In, index: number) => To | Promise<To>,
+): AsyncGenerator<To, void> {
+  let index = 0;
+  for await (const input of inputs) {
+    yield to(input, index);
+    index += 1;
+  }
+}

@@ -1,0 +1,211 @@
+/**
+ * Limits of tasks, as users write them: how many run at once, or start within a period, for each
+ * key. A limit's kind and number belong to its name, so tasks that use the same name share the
+ * limit.
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
+import { parseRate, type RateBounds, rateText } from "../../base/rate.ts";
+import type { KeyOf, ResolvedClaim } from "../claim.ts";
+import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
+import { requireTaskName } from "../keys/names.ts";
+import {
+  LIMIT_KINDS,
+  type LimitKind,
+  type LimitNumber,
+  type LimitRecord,
+  type LimitSettings,
+} from "../limit-record.ts";
+
+/** Most limits of one task. */
+export const LIMITS_MAX = 3;
+/** Highest number of a limit. */
+export const LIMIT_COUNT_MAX = 1_000;
+const STARTS_BOUNDS: RateBounds = {
+  countMax: LIMIT_COUNT_MAX,
+  perMsMin: 100,
+  perMsMax: 86_400_000,
+};
+
+/** One limit of a task: which tasks count together, and exactly one of the four numbers. */
+export interface LimitOptions<In = never> {
+  /**
+   * A text, or a function that derives it from the input. Tasks with the same key count together;
+   * with `undefined` from the function, the limit does not apply. Default: all tasks count
+   * together.
+   */
+  readonly key?: KeyOf<In>;
+  /** The limit's name, by which several kinds of tasks share it. Default: the task's name. */
+  readonly across?: string;
+  /** Most tasks that run at once; one that sleeps or waits for a retry does not count. */
+  readonly running?: number;
+  /** Most tasks that have started and not ended; one that sleeps or waits for a retry counts. */
+  readonly unfinished?: number;
+  /** Most starts within a period, as in `"100/min"`; each attempt counts. From 100 ms to 1 day. */
+  readonly starts?: string;
+  /**
+   * Tasks per turn: keys take turns, and each starts this many in a row. Does not limit how many
+   * run.
+   */
+  readonly ready?: number;
+}
+
+/** The limits of a definition or an enqueue; `false` means none. */
+export type LimitsOption<In = never> = LimitOptions<In> | readonly LimitOptions<In>[] | false;
+
+const MEMBERS = ["key", "across", ...LIMIT_KINDS];
+
+/**
+ * The limits of one enqueue: its own if it has any, else those of the task's definition.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed, or when a
+ *   function that returns a key throws.
+ */
+export function resolveLimits(
+  task: string,
+  definition: LimitsOption | undefined,
+  given: LimitsOption | undefined,
+  input: unknown,
+): readonly LimitRecord[] | undefined {
+  const limits = given ?? definition;
+  if (!limits) return undefined;
+  const keyed = listOf(task, limits).flatMap(({ limit, at, ...rest }) => {
+    const key = keyOf(limit.key, at, input);
+    return limit.key !== undefined && key === undefined ? [] : [{ ...rest, ...(key && { key }) }];
+  });
+  return keyed.length === 0 ? undefined : keyed;
+}
+
+/** Adds the limit that makes a task with `unique` and `again` wait for the running one to end. */
+export function withOnceMore(
+  task: string,
+  claim: ResolvedClaim | undefined,
+  limits: readonly LimitRecord[] | undefined,
+): readonly LimitRecord[] | undefined {
+  if (claim?.kind !== "debounce" || !claim.again) return limits;
+  const name = requireTaskName(onceMoreName(task), 'With again, the task name plus ".again"');
+  return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
+}
+
+/** The limit of {@link withOnceMore}; `undefined` if the task has none. */
+export function limitOnceMore({ name, limits }: TaskWithLimits): LimitRecord | undefined {
+  return limits?.find((limit) => limit.name === onceMoreName(name) && limit.kind === "unfinished");
+}
+
+interface TaskWithLimits {
+  readonly name: string;
+  readonly limits?: readonly LimitRecord[];
+}
+
+function onceMoreName(task: string): string {
+  return `${task}.again`;
+}
+
+/** A limit as a definition declares it: without its key, but with whether it has one. */
+export type DeclaredLimit = Omit<LimitRecord, "key"> & Pick<LimitSettings, "keyed">;
+
+/**
+ * The limits that a definition declares.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when one is not allowed.
+ */
+export function declaredLimits(
+  task: string,
+  limits: LimitsOption | undefined,
+): readonly DeclaredLimit[] {
+  if (!limits) return [];
+  return listOf(task, limits).map(({ limit: { key }, at, ...declared }) => {
+    if (typeof key !== "function" && key !== undefined) {
+      throw new InvalidOptionsError(
+        `${at}.key must be a function of the input, as in ({ customer }) => customer; got ` +
+          `${shown(key)}, which would give every task the same key.`,
+      );
+    }
+    if (declared.kind === "ready" && key === undefined) {
+      throw new InvalidOptionsError(`${at}.ready requires a key: it controls how keys take turns.`);
+    }
+    return key === undefined ? declared : { ...declared, keyed: true };
+  });
+}
+
+/** Whether a limit's key depends on the input, so that it is not known before. */
+export function limitsFollowInput(limits: LimitsOption | undefined): boolean {
+  return [limits || []].flat().some(({ key }) => typeof key === "function");
+}
+
+interface Read extends Omit<LimitRecord, "key"> {
+  readonly limit: LimitOptions;
+  /** Its path in the options, for messages. */
+  readonly at: string;
+}
+
+function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): readonly Read[] {
+  const isList = Array.isArray(given);
+  const limits = (isList ? given : [given]) as readonly LimitOptions[];
+  if (isList && (limits.length === 0 || limits.length > LIMITS_MAX)) {
+    throw new InvalidOptionsError(
+      `limit must list 1 to ${LIMITS_MAX} limits; got ${limits.length}.`,
+    );
+  }
+  const read = limits.map((limit, index) => {
+    const at = isList ? `limit[${index}]` : "limit";
+    requireKnownKeys(at, limit, MEMBERS);
+    const name = limit.across === undefined ? task : requireTaskName(limit.across, `${at}.across`);
+    return { name, ...limitNumberIn(at, limit), limit, at };
+  });
+  for (const [index, { name }] of read.entries()) {
+    if (read.findIndex((other) => other.name === name) === index) continue;
+    throw new InvalidOptionsError(
+      `Task ${task} has two limits named ${name}. Rename one with the "across" option.`,
+    );
+  }
+  return read;
+}
+
+/**
+ * The kind and number of a limit.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is exactly one that is allowed.
+ */
+export function limitNumberIn(
+  at: string,
+  given: Partial<Record<LimitKind, unknown>>,
+): LimitNumber & { readonly kind: LimitKind } {
+  const [kind, second] = LIMIT_KINDS.filter((each) => given[each] !== undefined);
+  if (kind === undefined || second !== undefined) {
+    const got = second === undefined ? "none" : `${kind} and ${second}`;
+    throw new InvalidOptionsError(
+      `${at} must have exactly one of ${LIMIT_KINDS.join(", ")}; got ${got}.`,
+    );
+  }
+  if (kind === "starts") return { kind, ...parseRate(`${at}.starts`, given.starts, STARTS_BOUNDS) };
+  return { kind, count: requireInteger(`${at}.${kind}`, given[kind], 1, LIMIT_COUNT_MAX) };
+}
+
+/** The text of a limit's number, as users write it. */
+export function numberText({
+  count,
+  perMs,
+}: Pick<LimitNumber, "count"> & { readonly perMs?: number | undefined }): string {
+  return perMs === undefined ? String(count) : rateText({ count, perMs });
+}
+
+function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
+  if (wanted === undefined) return undefined;
+  if (typeof wanted !== "function") return storedLimitKey(`${at}.key`, wanted);
+  let key: unknown;
+  try {
+    key = wanted(input as never);
+  } catch (cause) {
+    const why = cause instanceof Error ? cause.message : shown(cause);
+    throw new InvalidOptionsError(`The function ${at}.key threw, so nothing was written: ${why}`, {
+      cause,
+    });
+  }
+  return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
+}
+
+/** A limit's key as it is stored. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function storedLimitKey(option: string, key: unknown): string {
+  return storedKey(option, key, LIMIT_KEY_LENGTH_MAX);
+}

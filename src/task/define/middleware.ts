@@ -1,0 +1,208 @@
+/**
+ * Middleware around every enqueue and every attempt of all tasks, for tenants, request ids, error
+ * reports or traces.
+ *
+ * A middleware can observe, add headers and refuse. It cannot change the outcome, which counts as
+ * soon as it is known, so no middleware can lose or delay a task.
+ */
+import { onAbort } from "../../base/aborted.ts";
+import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { publish } from "../../base/events.ts";
+import { shown } from "../../base/options.ts";
+import { givenUp } from "../../store/bounded-store.ts";
+import type { AttemptEnding } from "../records/statistics.ts";
+import type { TaskContext } from "./context.ts";
+import { addedHeaders, type TaskHeaders } from "./headers.ts";
+
+/** Headers to add; those with the value `undefined` are skipped. */
+export type MoreHeaders = Readonly<Record<string, string | undefined>>;
+
+/** The name and queue of tasks that one call enqueues. */
+export interface EnqueuedKind {
+  readonly name: string;
+  /** The queue of the first task. */
+  readonly queue: string;
+}
+
+/** Tasks of one kind that are about to be enqueued by one call. */
+export interface EnqueueCall extends EnqueuedKind {
+  /** Number of tasks; `undefined` if an iterable yields them during the call. */
+  readonly count: number | undefined;
+  /** The schedule that makes the call. */
+  readonly schedule?: string | undefined;
+}
+
+/** The result of an {@link EnqueueCall}. */
+export interface Enqueued {
+  /** The task's id, if it is a single one. */
+  readonly id?: string;
+  /** Number of accepted tasks. */
+  readonly count: number;
+}
+
+/** An attempt that is about to begin: the context of its handler, and more about its task. */
+export interface AttemptCall extends TaskContext {
+  /** The id of the worker that runs it. */
+  readonly worker: string;
+  /** 1, plus the number of times that the ended task was retried by hand. */
+  readonly generation: number;
+  /** The schedule that created the task. */
+  readonly schedule: string | undefined;
+  /**
+   * For a workflow: the `traceparent` of its trace, from its first step on, or from the start if it
+   * is a step of another task.
+   */
+  readonly trace: string | undefined;
+}
+
+/** How an attempt ended, as it was recorded. */
+export interface AttemptReport {
+  /**
+   * After `retry` and `timeout` another attempt follows; `failed` is final. `lost`: the store
+   * refused the outcome, because the task was taken away from this attempt.
+   */
+  readonly outcome: AttemptEnding | "lost";
+  /** The error that the handler threw, with its name, message, code, stack and cause. */
+  readonly error?: Error;
+  /** How long the task waited although it was ready; only for first attempts. */
+  readonly waitedMs?: number | undefined;
+}
+
+/** Functions around every enqueue and every attempt, for `createApp({ middleware })`. */
+export interface Middleware {
+  /**
+   * Runs around each call that enqueues tasks, also by a schedule. `next(headers)` continues;
+   * headers that a task has already are not replaced. It rejects as the call does. To refuse the
+   * call, throw without calling `next`.
+   */
+  enqueue?(call: EnqueueCall, next: (headers?: MoreHeaders) => Promise<Enqueued>): unknown;
+  /**
+   * Runs around each attempt. `next(headers)` starts it; these headers replace those of the same
+   * names in `ctx.headers`. It resolves when the outcome is recorded, and never rejects. If the
+   * middleware throws without calling `next`, the attempt fails.
+   */
+  run?(attempt: AttemptCall, next: (headers?: MoreHeaders) => Promise<AttemptReport>): unknown;
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when it is not a middleware. */
+export function requireMiddleware(
+  option: string,
+  given: unknown,
+  members: readonly string[] = ["enqueue", "run"],
+): Middleware {
+  const functions = members.map((name) => Object(given)[name]).filter((each) => each !== undefined);
+  if (functions.length > 0 && functions.every((each) => typeof each === "function")) {
+    return given as Middleware;
+  }
+  throw new InvalidOptionsError(
+    `${option} must be an object with functions ${members.join(" or ")}; got ${shown(given)}.`,
+  );
+}
+
+/**
+ * Runs `action` inside all middleware for enqueues, unless `signal` aborts before they reach it.
+ */
+export function aroundEnqueue<Result>(
+  middleware: readonly Middleware[],
+  call: EnqueueCall,
+  action: (headers: TaskHeaders) => Promise<Result>,
+  told: (result: Result) => Enqueued,
+  signal?: AbortSignal,
+): Promise<Result> {
+  if (signal?.aborted) return Promise.reject(givenUp(signal));
+  if (middleware.length === 0) return action({});
+  const layers = middleware.flatMap((each): Layer<Enqueued>[] =>
+    each.enqueue ? [(next) => each.enqueue?.(call, next)] : [],
+  );
+  const result = createDeferred<Result>();
+  const ended = result.promise.then(told);
+  // A middleware that does not await `next()` must not cause an unhandled rejection.
+  ended.catch(() => {});
+  const forget = signal && onAbort(signal, () => result.reject(givenUp(signal)));
+  const enqueue = (headers: MoreHeaders) => {
+    forget?.();
+    return action(addedHeaders(headers));
+  };
+  enter({ layers, ended, result, action: enqueue }, 0, {});
+  return result.promise;
+}
+
+/**
+ * Runs `action`, an attempt, inside all middleware. `ended` resolves when the outcome is recorded.
+ * `pass` receives the headers that each middleware adds, before the next one sees the attempt.
+ */
+export function aroundAttempt<Result>(
+  middleware: readonly Middleware[],
+  attempt: AttemptCall,
+  action: () => Promise<Result>,
+  ended: Promise<AttemptReport>,
+  pass: (headers: MoreHeaders) => void,
+): Promise<Result> {
+  const layers = middleware.flatMap((each): Layer<AttemptReport>[] =>
+    each.run ? [(next) => each.run?.(attempt, next)] : [],
+  );
+  const result = createDeferred<Result>();
+  enter({ layers, ended, result, action, pass }, 0, {});
+  return result.promise;
+}
+
+type Layer<End> = (next: (headers?: MoreHeaders) => Promise<End>) => unknown;
+
+interface Passage<Result, End> {
+  readonly layers: readonly Layer<End>[];
+  readonly ended: Promise<End>;
+  readonly result: Deferred<Result>;
+  readonly action: (headers: MoreHeaders) => Promise<Result>;
+  readonly pass?: (headers: MoreHeaders) => void;
+}
+
+/**
+ * Calls the layer at `index`, which calls the next one synchronously, so that an
+ * `AsyncLocalStorage` that one layer sets up applies to the layers inside it.
+ */
+function enter<Result, End>(
+  passage: Passage<Result, End>,
+  index: number,
+  headers: MoreHeaders,
+): void {
+  const { layers, ended, result, action } = passage;
+  const layer = layers[index];
+  if (!layer) {
+    const begin = async () => action(headers);
+    begin().then(result.resolve, result.reject);
+    return;
+  }
+  let passed = false;
+  const next = (more?: MoreHeaders) => {
+    if (passed) return ended;
+    passed = true;
+    try {
+      passage.pass?.(more ?? {});
+      enter(passage, index + 1, { ...headers, ...more });
+    } catch (error) {
+      result.reject(error);
+    }
+    return ended;
+  };
+  const returned = () => {
+    if (!passed) result.reject(new InvalidOptionsError(NEVER_PASSED));
+  };
+  const threw = async (error: unknown) => {
+    if (!passed) return result.reject(error);
+    // The caller gets the error of the call itself, so only others are published.
+    const own = await ended.then(
+      () => true,
+      (failure) => failure !== error,
+    );
+    if (own) publish("etask:loop:failed", { loop: "middleware", error });
+  };
+  try {
+    Promise.resolve(layer(next)).then(returned, threw);
+  } catch (error) {
+    threw(error);
+  }
+}
+
+const NEVER_PASSED =
+  "A middleware returned without calling next(). Call next() to continue, or throw to reject.";

@@ -1,0 +1,95 @@
+import { type Instant, instantMs } from "../../base/date.ts";
+import { type Duration, durationMs } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import type { Revision } from "../../store/store.ts";
+import type { AgentChoice } from "../keys/call-keys.ts";
+
+/** A handler returns this instead of a result if the task is not done yet. */
+export type Directive = Snooze | RetryAt;
+
+const BRAND: unique symbol = Symbol.for("etask.directive");
+const DAYS_30_MS = 30 * 86_400_000;
+const REASON_LENGTH_MAX = 500;
+
+/** Made by {@link snooze}. */
+export interface Snooze {
+  readonly [BRAND]: "snooze";
+  readonly delayMs: number;
+  readonly reason: string | undefined;
+  /** The task continues sooner if one of these agents has room. */
+  readonly calls?: AgentWait | undefined;
+  /** The agent with the task stopped; this uses up an attempt only if it happens repeatedly. */
+  readonly stopped?: Error | undefined;
+  /** No agent has accepted the call, so the attempt has not begun the task. */
+  readonly unbegun?: true;
+}
+
+/**
+ * The agent that a task waits for, and the revision at which its key was read; 0: it was absent.
+ */
+export interface AgentWait {
+  readonly choice: AgentChoice;
+  readonly seen: Revision;
+  /** It is registered, and recorded as unreachable. */
+  readonly unreachable?: true;
+}
+
+/** Made by {@link retryAt}. */
+export interface RetryAt {
+  readonly [BRAND]: "retry-at";
+  /** Milliseconds from now, or since the epoch. */
+  readonly when: { readonly delayMs: number } | { readonly at: number };
+  readonly reason: string | undefined;
+}
+
+/**
+ * Postpones the task without using up an attempt. Return it from the handler. The pause is 0 to
+ * 30 days; `reason`, at most 500 characters, tells people what the task waits for.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) for another duration or reason.
+ */
+export function snooze(pause: Duration, reason?: string): Snooze {
+  requireReason(reason);
+  return { [BRAND]: "snooze", delayMs: durationMs("snooze", pause, 0, DAYS_30_MS), reason };
+}
+
+/**
+ * Fails this attempt, for `reason`, and sets when the next one begins: a duration, a `Date`, or
+ * text in ISO 8601. If no attempt is left, the task fails. Return it from the handler.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `when` is something else.
+ */
+export function retryAt(when: Duration | Instant, reason?: string): RetryAt {
+  requireReason(reason);
+  return { [BRAND]: "retry-at", when: whenOf(when), reason };
+}
+
+function requireReason(reason: unknown): void {
+  if (reason === undefined) return;
+  if (typeof reason === "string" && reason.length <= REASON_LENGTH_MAX) return;
+  throw new InvalidOptionsError(
+    `reason must be a string of at most ${REASON_LENGTH_MAX} characters.`,
+  );
+}
+
+function whenOf(when: Duration | Instant): RetryAt["when"] {
+  if (when instanceof Date || (typeof when === "string" && /^\d{4}-/.test(when))) {
+    return { at: instantMs("retryAt", when) };
+  }
+  return { delayMs: durationMs("retryAt", when, 0, DAYS_30_MS) };
+}
+
+/** Whether a handler returned a {@link Snooze}, also from another copy of the package. */
+export function isSnooze(value: unknown): value is Snooze {
+  return brandOf(value) === "snooze";
+}
+
+/** Whether a handler returned a {@link RetryAt}, also from another copy of the package. */
+export function isRetryAt(value: unknown): value is RetryAt {
+  return brandOf(value) === "retry-at";
+}
+
+function brandOf(value: unknown): unknown {
+  if (value === null || typeof value !== "object") return undefined;
+  return (value as { [BRAND]?: unknown })[BRAND];
+}

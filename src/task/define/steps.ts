@@ -1,0 +1,225 @@
+/** The steps of a task, for its handler and for those that send it signals. */
+
+import type { Arrived } from "../../base/arrived.ts";
+import type { Instant } from "../../base/date.ts";
+import type { Duration } from "../../base/duration.ts";
+import { EtaskError } from "../../base/errors.ts";
+import { type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
+import { requireSignalName } from "../step-names.ts";
+import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
+import type { Directive } from "./outcome.ts";
+import type { StoredRetryOptions } from "./retry-policy.ts";
+import type { BaseTask } from "./task.ts";
+import type { TimeoutOptions } from "./timeout.ts";
+
+/** Options of a function that runs as a step. */
+export interface StepOptions {
+  /** Replaces the task's own policy. */
+  readonly retry?: StoredRetryOptions;
+  /** The time limits of each try. Replaces the task's own `timeout`. */
+  readonly timeout?: Duration | TimeoutOptions;
+}
+
+/** What the function of a step gets. */
+export interface StepContext {
+  /** A UUID that is the same for every try of this step, and for no other: an idempotency key. */
+  readonly id: string;
+  /** The number of this try, from 1. */
+  readonly attempt: number;
+  /** Aborts when this try must stop: its time is up, its race is lost, or the task must stop. */
+  readonly signal: AbortSignal;
+}
+
+/** The winner of a race of named branches, as a union that `name` discriminates. */
+export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>> = {
+  [Name in keyof Branches]: {
+    name: Name extends number ? `${Name}` : Name;
+    value: Awaited<ReturnType<Branches[Name]>>;
+  };
+}[keyof Branches];
+
+/** Options for sending a signal. */
+export interface SendSignalOptions {
+  /** 1 to 200 characters. A task accepts a signal of one name only once with the same id. */
+  readonly id?: string;
+}
+
+/** Options of a task that runs as a step; all others come from its definition. */
+export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
+  /** The name of the step. Default: that of the task. */
+  readonly as?: string;
+}
+
+/** Options of many tasks that run as one step. */
+export interface MapOptions extends RunOptions {
+  /**
+   * Number of inputs per task, 1 to 10,000. The task handles them one after the other, as if each
+   * had a task of its own; for short work this costs far less. Default 1.
+   */
+  readonly chunk?: number;
+  /** Most tasks that wait or run at the same time, 1 to 10,000. Default 10,000. */
+  readonly open?: number;
+  /**
+   * `"stop"`, the default: after a failure no more tasks start, and the step fails when the running
+   * ones have ended. `"collect"`: all tasks run, and the results include the failures.
+   */
+  readonly failures?: "stop" | "collect";
+}
+
+/** The results of many tasks, which are read page by page. */
+export interface StepResults<Out> extends AsyncIterable<Out> {
+  /** Number of inputs. */
+  readonly count: number;
+  /** Number of inputs that did not succeed. */
+  readonly failed: number;
+  /** The results of those that succeeded, in the order of their inputs. */
+  toArray(): Promise<Out[]>;
+  /** The errors of the others, in the same order. */
+  failures(): AsyncIterable<StepFailedError>;
+}
+
+/** Options of a wait for a signal. */
+export interface SignalOptions {
+  /** Ends the wait if no signal has come by then. At most 10 years. Default: no limit. */
+  readonly timeout?: Duration;
+  /** The name of the step. Default: that of the signal. */
+  readonly as?: string;
+}
+
+/** A message for tasks that wait for it, see {@link defineSignal}. */
+export interface Signal<Value = unknown> {
+  readonly name: string;
+  /** Only its type is used. */
+  readonly value?: Value;
+}
+
+/** The value type of a signal without a value. */
+type NoValue = ReturnType<() => void>;
+
+/** The type that `ctx.waitFor` returns for a signal. */
+export type Heard<Value> = 0 extends 1 & Value
+  ? Value
+  : [Value] extends [NoValue]
+    ? true
+    : Arrived<Value>;
+
+/**
+ * The steps of a task. Each is identified by its name and done once, however often the handler is
+ * called. See the guide on workflows.
+ */
+export interface TaskSteps {
+  /**
+   * The time of the last event that the handler has received, in milliseconds since the epoch;
+   * before the first one, when it was first called. The same in every replay, unlike `Date.now()`.
+   */
+  now(): number;
+  /**
+   * Runs a function as a step. Its result is stored, and returned at once when the handler is
+   * called again. A failure is retried by the task's `retry` policy; the function may also return
+   * `snooze` or `retryAt`.
+   *
+   * @throws StepFailedError (`STEP_FAILED`) when it has failed and is not retried any more.
+   */
+  step<Out>(
+    name: string,
+    work: (step: StepContext) => Out | Directive | Promise<Out | Directive>,
+    options?: StepOptions,
+  ): Promise<Arrived<Out>>;
+  /**
+   * Runs another task, on any worker that has it, and returns its result. Meanwhile this task
+   * sleeps and occupies no slot. The input may be the promise of another `ctx.run`, or of a
+   * `ctx.all` of them: then the task starts as soon as these have ended.
+   *
+   * @throws StepFailedError (`STEP_FAILED`) when it did not succeed.
+   */
+  run<In, Out>(
+    task: BaseTask<In, Out>,
+    input: In | Promise<In>,
+    options?: RunOptions,
+  ): Promise<Out>;
+  /** The same for a task without an input. */
+  run<Out>(task: BaseTask<void, Out>): Promise<Out>;
+  /**
+   * Runs another task for each input of a list or any other iterable, and returns the results. All
+   * inputs are read once and stored before the first task runs. At most 10,000 inputs, or 10,000
+   * chunks of them, and 64 MiB.
+   *
+   * @throws StepFailedError (`STEP_FAILED`) when one did not succeed, unless failures are
+   *   collected.
+   */
+  map<In, Out>(
+    task: BaseTask<In, Out>,
+    inputs: Iterable<In> | AsyncIterable<In>,
+    options?: MapOptions,
+  ): Promise<StepResults<Out>>;
+  /**
+   * Waits for several steps, in a list or by name. With many steps, the task wakes far less often
+   * than if it waited for each.
+   */
+  all<const Parts extends readonly unknown[] | Readonly<Record<string, unknown>>>(
+    parts: Parts,
+  ): Promise<{ -readonly [Part in keyof Parts]: Awaited<Parts[Part]> }>;
+  /**
+   * Calls all functions, and returns the name and value of the first one to settle. The steps of
+   * the others stop, however deeply they are nested, and reject with a `ScopeClosedError`.
+   */
+  race<Branches extends Readonly<Record<string, () => unknown>>>(
+    branches: Branches,
+  ): Promise<RaceWinner<Branches>>;
+  /**
+   * Waits for the first of several steps, as `Promise.race` does. Of the losers it stops only bare
+   * tasks and maps, unless the handler also waits for them elsewhere.
+   */
+  race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
+  /** Sleeps for a duration or until a time, at most 10 years. */
+  sleep(name: string, time: Duration | Instant): Promise<void>;
+  /**
+   * Waits for a signal and returns its value, `true` if it has none; `undefined` if the timeout
+   * passes first.
+   */
+  waitFor<Value>(signal: Signal<Value>, options?: SignalOptions): Promise<Heard<Value> | undefined>;
+}
+
+/**
+ * Defines a signal: a message that is sent to a task with `handle.signal`, and received there with
+ * `ctx.waitFor`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
+ */
+export function defineSignal<Value = void>(name: string): Signal<Value> {
+  return { name: requireSignalName(name) };
+}
+
+/** A step is used in a way that cannot work. The message names the step and the remedy. */
+export class StepMisusedError extends EtaskError implements FailureHints {
+  readonly code = "STEP_MISUSED";
+  readonly final = true;
+}
+
+/** A step belongs to a branch that has lost its race. The error counts as handled. */
+export class ScopeClosedError extends EtaskError implements FailureHints {
+  readonly code = "SCOPE_CLOSED";
+  readonly final = true;
+}
+
+/**
+ * A step has failed and is not retried any more; `cause` is its error. It is thrown again whenever
+ * the handler reaches the step, until the task is retried by hand.
+ */
+export class StepFailedError extends EtaskError implements FailureHints {
+  readonly code = "STEP_FAILED";
+  readonly final = true;
+  /** The name of the step. */
+  readonly step: string;
+  /** The id of the step's task, if the step is a task. */
+  readonly id: string | undefined;
+
+  constructor(step: string, failure: TaskFailure, id?: string) {
+    const { name, message } = failure;
+    super(`The step ${step} failed: ${name}${message && `: ${message}`}`, {
+      cause: rebuildError(failure),
+    });
+    this.step = step;
+    this.id = id;
+  }
+}

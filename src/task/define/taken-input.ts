@@ -1,0 +1,49 @@
+import type { LimitRecord } from "../limit-record.ts";
+import { inputOf } from "../read/task-payloads.ts";
+import { parseWith } from "./input.ts";
+import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
+import type { RegisteredTask } from "./task.ts";
+
+/** The members that differ between the tasks of one `ctx.map`. */
+export interface TakenInput {
+  /** The input as it is stored. */
+  readonly input?: unknown;
+  /** Its limits, if they depend on the input. */
+  readonly limits?: readonly LimitRecord[];
+}
+
+/**
+ * Takes an input as it is at the call, like `delay`. With a schema it copies the input now, and
+ * returns a function that validates the copy.
+ *
+ * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError; the function throws
+ *   InvalidInputError, too.
+ */
+export function takeInput(
+  task: RegisteredTask,
+  given: unknown,
+  bytesMax: number,
+  at = "",
+): TakenInput | (() => Promise<TakenInput>) {
+  const { name, input: schema, limit } = task;
+  const taken = (value: unknown, checked: unknown): TakenInput => {
+    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at);
+    if (!limitsFollowInput(limit)) return { input };
+    const limits = resolveLimits(name, limit, undefined, checked);
+    return { input, ...(limits && { limits }) };
+  };
+  if (!schema) return taken(given, given);
+  const copy = inputOf(given, bytesMax, name, at);
+  return async () => taken(copy, await parseWith(schema, `input${at} of ${name}`, copy));
+}
+
+/** Takes several inputs for one task, which validates each when its turn comes. */
+export function takeChunk(
+  task: RegisteredTask,
+  given: readonly unknown[],
+  bytesMax: number,
+  at = "",
+): TakenInput {
+  const inputs = task.wrap ? given.map((one) => task.wrap?.(one)) : given;
+  return { input: inputOf(inputs, bytesMax, task.name, at) };
+}

@@ -1,0 +1,11 @@
+/**
+ * The API for the kinds of tasks that come with etask (`src/tasks/`): what every user of etask has,
+ * and etask's own checks of options, schemas and reports.
+ */
+
+export { clampPercent, detailOf } from "../progress.ts";
+export type { AgentCalls, AttemptFacts, TaskContext } from "./context.ts";
+export { TASK_OPTIONS } from "./enqueue-options.ts";
+export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
+export { isSnooze, type Snooze, snooze } from "./outcome.ts";
+export { type BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";

@@ -1,0 +1,416 @@
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/arrived.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireKnownKeys, shown } from "../../base/options.ts";
+import { replaces } from "../claim.ts";
+import { requireId, requireTaskName } from "../keys/names.ts";
+import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
+import { bindTask, enqueuerOf } from "./bindings.ts";
+import type { TaskContext } from "./context.ts";
+import type { Handler, HintedDefinition, TaskDefinition, TaskExtension } from "./definition.ts";
+import {
+  checkTaskOptions,
+  type DelayOptions,
+  TASK_OPTIONS,
+  type TaskOptions,
+} from "./enqueue-options.ts";
+import { requestOf } from "./enqueue-request.ts";
+import type { EnqueuedCount, Enqueuer } from "./enqueuer.ts";
+import type { TaskHandle, WaitOptions } from "./handle.ts";
+import { requireSchema } from "./input.ts";
+import {
+  isSource,
+  kindOfEach,
+  mapped,
+  mappedLater,
+  type OptionsOfEach,
+  type Source,
+} from "./inputs.ts";
+import { declaredLimits } from "./limit-options.ts";
+import type { Directive } from "./outcome.ts";
+import { noteDerived } from "./variant.ts";
+
+export type { Handler, TaskDefinition, TaskExtension } from "./definition.ts";
+
+/**
+ * A kind of task: a name, a handler and its defaults. Extend it, use {@link defineTask}, or derive
+ * from a task that exists:
+ *
+ * ```ts
+ * class FormatDisk extends BaseTask<{ device: string }, { seconds: number }> {
+ *   readonly name = "disk.format";
+ *   async run({ device }, ctx) { … }
+ * }
+ * ```
+ *
+ * `Methods` are the additional methods of its handles, see {@link BaseTask.methods}.
+ */
+export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, Methods = unknown>
+  implements RegisteredTask
+{
+  /** Identifies the kind, so it must never change: 1 to 100 letters, digits and `_ . -`. */
+  abstract readonly name: string;
+  /** Schema of the input, checked when the task is enqueued and again before it runs. */
+  readonly input?: StandardSchemaV1 | undefined;
+  readonly queue?: string;
+  readonly priority?: number;
+  readonly idPrefix?: string;
+  readonly retry?: NonNullable<TaskOptions["retry"]>;
+  readonly retention?: NonNullable<TaskOptions["retention"]>;
+  readonly timeout?: NonNullable<TaskOptions["timeout"]>;
+  readonly totalTimeout?: NonNullable<TaskOptions["totalTimeout"]>;
+  readonly expiresIn?: NonNullable<TaskOptions["expiresIn"]>;
+  readonly isolate?: NonNullable<TaskOptions["isolate"]>;
+  readonly when?: NonNullable<TaskOptions["when"]>;
+  readonly preempt?: NonNullable<TaskOptions["preempt"]>;
+  readonly atMostOnce?: NonNullable<TaskOptions["atMostOnce"]>;
+  readonly unique?: NonNullable<TaskOptions["unique"]>;
+  readonly throttle?: NonNullable<TaskOptions["throttle"]>;
+  readonly debounce?: NonNullable<TaskOptions["debounce"]>;
+  readonly limit?: NonNullable<TaskOptions["limit"]>;
+  readonly batch?: BatchLimits;
+  /** @internal */
+  readonly callsAgent?: true;
+  /** @internal */
+  readonly agentOf?: (input: never) => string | undefined;
+  /** The stack trace of its definition, to find a handler that does not stop when it must. */
+  readonly origin: string = new Error("Defined").stack ?? "";
+
+  /**
+   * Does the work. The return value is the task's result and must be JSON; an error fails the
+   * attempt. Return `snooze(…)` or `retryAt(…)` if the task is not done yet.
+   */
+  abstract run(
+    input: In,
+    context: TaskContext<Progress>,
+  ): Promise<Out | Directive> | Out | Directive;
+
+  /**
+   * Replaces the error that `run` threw before it is recorded; `undefined` keeps it. An error can
+   * carry {@link FailureHints}, which control further attempts.
+   */
+  mapError?(error: unknown, context: TaskContext<Progress>): unknown;
+
+  /** Additional methods for its handles, with other names than those of {@link TaskHandle}. */
+  methods?(handle: TaskHandle<Out, Progress>): Methods;
+
+  /**
+   * Derives a new task with other options, another input, or code around the handler. Whatever the
+   * extension leaves out is inherited.
+   *
+   * ```ts
+   * const formatByNode = formatDisk.derive({
+   *   name: "disk.format-by-node",
+   *   input: z.object({ node: z.string() }),
+   *   run: async (format, { node }, ctx) => format({ device: await deviceOf(node) }, ctx),
+   *   mapError: (error) => (isGone(error) ? new FinalError("The disk is gone.") : error),
+   *   methods: (handle) => ({ certificate: () => certificateOf(handle.id) }),
+   * });
+   * ```
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name or an option is not allowed.
+   */
+  derive<Schema extends StandardSchemaV1, NewOut = Out, NewProgress = Progress, More = unknown>(
+    extension: TaskExtension<
+      Handler<In, Out, Progress>,
+      StandardSchemaV1.InferOutput<Schema>,
+      NewOut,
+      NewProgress,
+      More
+    > & { readonly input: Schema },
+  ): BaseTask<StandardSchemaV1.InferInput<Schema>, NewOut, NewProgress, Methods & More>;
+  derive<NewIn = In, NewOut = Out, NewProgress = Progress, More = unknown>(
+    extension: TaskExtension<Handler<In, Out, Progress>, NewIn, NewOut, NewProgress, More>,
+  ): BaseTask<NewIn, NewOut, NewProgress, Methods & More>;
+  derive(extension: object): unknown {
+    requireKnownKeys("derive", extension, EXTENSION);
+    const base = this as unknown as BaseTask;
+    return checked(new DerivedTask(base, extension as AnyExtension));
+  }
+
+  /**
+   * Enqueues a task and returns its handle once it is on disk. `wait` limits how long that takes.
+   *
+   * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError before
+   *   anything is written, naming what is wrong.
+   * @throws StoreError when the store did not confirm the task, or not in time. With
+   *   `applied: "unknown"` it may have been stored; a second call with the error's `id` is safe.
+   */
+  async delay(
+    input: In,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle<Out, Progress> & Methods> {
+    const enqueuer = enqueuerOf(this);
+    const request = requestOf(this, input, enqueuer.payloadBytesMax, options);
+    const made = enqueuer.enqueue(request instanceof Promise ? await request : request, wait);
+    return this.#equipped(await made);
+  }
+
+  /**
+   * Enqueues any number of tasks, in order and in as few commits as possible. All are checked
+   * before the first is written. A long list is read in portions, so do not change its inputs until
+   * the call has ended. `wait` applies to all of them together.
+   *
+   * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) listing the accepted tasks; `resume()` does the
+   *   rest.
+   */
+  delayMany(
+    inputs: readonly In[],
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<(TaskHandle<Out, Progress> & Methods)[]>;
+  /**
+   * Enqueues tasks while it reads their inputs from an iterable, such as a generator or the rows of
+   * a query. However many there are, only a few are in memory at once.
+   *
+   * @throws EnqueueCutError (`ENQUEUE_CUT`) with the number accepted; its `resume()` goes on.
+   */
+  delayMany(
+    inputs: Source<In>,
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<EnqueuedCount>;
+  // Repeated, because `ReturnType` and compiler messages use the last overload.
+  delayMany(
+    inputs: readonly In[],
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<(TaskHandle<Out, Progress> & Methods)[]>;
+  async delayMany(
+    inputs: Iterable<In> | AsyncIterable<In>,
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<(TaskHandle<Out, Progress> & Methods)[] | EnqueuedCount> {
+    const enqueuer = enqueuerOf(this);
+    const request = (input: In, index: number) => {
+      const own = typeof options === "function" ? options(input, index) : options;
+      return requestOf(this, input, enqueuer.payloadBytesMax, own, `[${index}]`);
+    };
+    if (Array.isArray(inputs)) {
+      const handles = await enqueuer.enqueueMany(mapped([...inputs], request), wait);
+      for (const handle of handles) this.#equipped(handle);
+      return handles as (TaskHandle<Out, Progress> & Methods)[];
+    }
+    if (isSource(inputs)) {
+      return enqueuer.enqueueEach(mappedLater(inputs, request), kindOfEach(this, options), wait);
+    }
+    throw new InvalidOptionsError(`inputs must be a list or an iterable; got ${shown(inputs)}.`);
+  }
+
+  /**
+   * Returns the handle of a task of this kind that was enqueued earlier or elsewhere. Reads
+   * nothing, so it does not check that the id belongs to such a task.
+   */
+  handle(id: string): TaskHandle<Out, Progress> & Methods {
+    return this.#equipped(enqueuerOf(this).handle(requireId(id)));
+  }
+
+  /** @internal Connects the task to an app; the newest one wins. Returns how to disconnect it. */
+  bind(enqueuer: Enqueuer): () => void {
+    return bindTask(this, enqueuer);
+  }
+
+  #equipped(handle: TaskHandle): TaskHandle<Out, Progress> & Methods {
+    const own = handle as TaskHandle<Out, Progress>;
+    const methods = this.methods?.(own);
+    for (const [name, method] of Object.entries((methods as object | undefined) ?? {})) {
+      if (name in handle) {
+        throw new InvalidOptionsError(
+          `methods of task ${this.name} defines ${name}, which already exists on every handle. ` +
+            "Choose another name.",
+        );
+      }
+      Object.defineProperty(handle, name, { value: method, enumerable: true });
+    }
+    return own as TaskHandle<Out, Progress> & Methods;
+  }
+}
+
+const DEFINITION = [...["name", "input", "progress", "run"], ...TASK_OPTIONS];
+const EXTENSION = [...DEFINITION, "mapError", "methods"];
+
+class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
+  readonly name: string;
+  override readonly input: StandardSchemaV1 | undefined;
+  readonly #run: TaskDefinition<In, Out, Progress>["run"];
+
+  constructor(definition: TaskDefinition<In, Out, Progress> & { input?: StandardSchemaV1 }) {
+    super();
+    requireKnownKeys("defineTask", definition, DEFINITION);
+    const { name, input, progress: _typeOnly, run, ...options } = definition;
+    requireFunction("run", run, "(the task's handler)");
+    this.name = name;
+    this.input = input;
+    this.#run = run;
+    Object.assign(this, options);
+  }
+
+  override run(
+    input: In,
+    context: TaskContext<Progress>,
+  ): Promise<Out | Directive> | Out | Directive {
+    return this.#run(input, context);
+  }
+}
+
+type AnyExtension = TaskExtension<
+  Handler<unknown, unknown, unknown>,
+  never,
+  unknown,
+  never,
+  unknown
+> & {
+  readonly input?: StandardSchemaV1;
+};
+
+class DerivedTask extends BaseTask {
+  readonly name: string;
+  override readonly input: StandardSchemaV1 | undefined;
+  readonly #base: BaseTask;
+  readonly #extension: AnyExtension;
+
+  constructor(base: BaseTask, extension: AnyExtension) {
+    super();
+    const { name, input, progress: _typeOnly, run, mapError, methods, ...options } = extension;
+    for (const [member, given] of Object.entries({ run, mapError, methods })) {
+      if (given !== undefined) requireFunction(member, given, "or omitted");
+    }
+    this.name = name ?? base.name;
+    this.input = input ?? base.input;
+    this.#base = base;
+    this.#extension = extension;
+    noteDerived(this, base, extension);
+    if (base.batch) Object.assign(this, { batch: base.batch });
+    if (base.callsAgent) Object.assign(this, { callsAgent: true });
+    if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
+    for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
+      const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
+      if (value !== undefined) Object.assign(this, { [option]: value });
+    }
+  }
+
+  override run(input: unknown, context: TaskContext): unknown {
+    const base = (given: unknown, its: TaskContext) => this.#base.run(given, its);
+    const { run } = this.#extension;
+    return run ? run(base, input as never, context as never) : base(input, context);
+  }
+
+  override mapError(error: unknown, context: TaskContext): unknown {
+    const inner = this.#base.mapError?.(error, context) ?? error;
+    return this.#extension.mapError?.(inner, context as never) ?? inner;
+  }
+
+  override methods(handle: TaskHandle): object {
+    const inner = this.#base.methods?.(handle) as object | undefined;
+    const own = this.#extension.methods?.(handle as never) as object | undefined;
+    return { ...inner, ...own };
+  }
+}
+
+function requireFunction(member: string, given: unknown, what: string): void {
+  if (typeof given === "function") return;
+  throw new InvalidOptionsError(`${member} must be a function ${what}; got ${shown(given)}.`);
+}
+
+function checked<T extends RegisteredTask>(task: T): T {
+  checkTask(task);
+  return task;
+}
+
+/** The type of a task that is defined without a schema. */
+export type DefinedBy<In, Out, Progress> =
+  ArrivesSo<In> extends true ? BaseTask<In, Out, Progress> : MistakenTask<In, Out, Progress>;
+
+/** A task whose input changes its type in JSON, as a `Date` does: it cannot be enqueued. */
+export interface MistakenTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
+  delay(
+    input: In & InputMistake,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle<Out, Progress>>;
+  delayMany(
+    inputs: readonly (In & InputMistake)[],
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle<Out, Progress>[]>;
+  delayMany(
+    inputs: Source<In & InputMistake>,
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<EnqueuedCount>;
+  // Repeated for compiler messages, as in `BaseTask`.
+  delayMany(
+    inputs: readonly (In & InputMistake)[],
+    options?: OptionsOfEach<In>,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle<Out, Progress>[]>;
+}
+
+/**
+ * Defines a kind of task. `input` is any Standard Schema (zod, valibot, arktype …) and determines
+ * the input types of `delay` and `run`. Output and progress have the types of `run` and `progress`
+ * as JSON returns them: a `Date` becomes text.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name or an option is not allowed.
+ */
+export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unknown>(
+  definition: TaskDefinition<StandardSchemaV1.InferOutput<Schema>, Out, Progress> & {
+    readonly input: Schema;
+  } & OnlyIfChanged<Out, Progress>,
+): BaseTask<StandardSchemaV1.InferInput<Schema>, Arrived<Out>, Arrived<Progress>>;
+export function defineTask<In = void, Out = unknown, Progress = unknown>(
+  definition: HintedDefinition<In, Out, Progress> & OnlyIfChanged<Out, Progress>,
+): DefinedBy<In, Arrived<Out>, Arrived<Progress>>;
+export function defineTask<Schema extends StandardSchemaV1, Out, Progress = unknown>(
+  definition: TaskDefinition<StandardSchemaV1.InferOutput<Schema>, Out, Progress> & {
+    readonly input: Schema;
+  },
+): BaseTask<StandardSchemaV1.InferInput<Schema>, Out, Progress>;
+export function defineTask<In = void, Out = unknown, Progress = unknown>(
+  definition: TaskDefinition<In, Out, Progress>,
+): DefinedBy<In, Out, Progress>;
+// The compiler reports the errors of the last overload, so this one knows every field.
+export function defineTask<In = void, Out = unknown, Progress = unknown>(
+  definition: HintedDefinition<In, Out, Progress> & {
+    readonly input?: StandardSchemaV1<unknown, In>;
+  },
+): DefinedBy<In, Out, Progress>;
+export function defineTask(definition: object): unknown {
+  return checked(new DefinedTask(definition as TaskDefinition<unknown, unknown, unknown>));
+}
+
+/**
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a task's name or an option is not allowed.
+ */
+export function checkTask(task: RegisteredTask): void {
+  requireTaskName(task.name);
+  requireSchema(task.input);
+  checkTaskOptions(task);
+  declaredLimits(task.name, task.limit);
+  refuseIsolatedBatch(task);
+}
+
+/** A task as an app sees it, without its types. */
+export interface RegisteredTask extends TaskOptions {
+  readonly name: string;
+  readonly input?: StandardSchemaV1 | undefined;
+  /** The stack trace of its definition. */
+  readonly origin?: string;
+  /** Set by `batched`: the size of a batch, and how long it waits for tasks. */
+  readonly batch?: BatchLimits;
+  /** Set by `rpcTask`: the task begins when an agent accepts its call, and may outlive a worker. */
+  readonly callsAgent?: true;
+  /** The name of the agent that an input goes to, if that can be told here. Never throws. */
+  readonly agentOf?: (input: never) => string | undefined;
+  run(input: never, context: TaskContext<never>): unknown;
+  /** See `BaseTask.mapError`. */
+  mapError?(error: unknown, context: TaskContext<never>): unknown;
+  /** Converts an input to the value that is stored. */
+  wrap?(input: unknown, options?: DelayOptions): unknown;
+  /** The name of the step whose result becomes that of the task, if the stored input tells it. */
+  lastStep?(input: unknown): string | undefined;
+  /** Prefix of its claims' keys, for different tasks that share a name. */
+  readonly claimScope?: string;
+  bind(enqueuer: Enqueuer): () => void;
+}

@@ -1,0 +1,101 @@
+/**
+ * Keys of tasks that wait for an agent: `call/{callee}/{order}/{id}`, in the order of ready keys.
+ * The callee is the agent's name, or a digest of labels if any agent with these will do.
+ */
+import { createHash } from "node:crypto";
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { levelOf, type ReadyPosition } from "./ready-keys.ts";
+
+/** The agent that a task calls: the one of this name, or any that has all these labels. */
+export type AgentChoice = string | { readonly labels: Readonly<Record<string, string>> };
+
+/** Prefix of a digest of labels; no name contains it. */
+const LABELS_MARK = "@";
+const DIGEST_LENGTH = 22;
+
+/** The callee in the key of a call. */
+export function calleeOf(choice: AgentChoice): string {
+  if (typeof choice === "string") return choice;
+  const sorted = Object.entries(choice.labels).sort(([a], [b]) => (a < b ? -1 : 1));
+  const digest = createHash("sha256").update(JSON.stringify(sorted)).digest("base64url");
+  return `${LABELS_MARK}${digest.slice(0, DIGEST_LENGTH)}`;
+}
+
+/** `call/{callee}/{order}{mark}/{id}`; see `Form.callKey`. */
+export function callKey(choice: AgentChoice, at: ReadyPosition, id: string, mark: string): string {
+  return `call/${calleeOf(choice)}/${callOrder(at)}${mark}/${id}`;
+}
+
+/** The place of a task in the line of its agent, as text that sorts. */
+export function callOrder(at: ReadyPosition): string {
+  return `${levelOf(at)}${at.sequence}`;
+}
+
+/** Tasks that wait for a callee, in the order in which they resume, with or without idle ones. */
+export function callRange(callee: string, idle: boolean): KeyRange {
+  const { start, end } = prefixRange(`call/${callee}/`);
+  return { start, end: idle ? end : `${start}x` };
+}
+
+/**
+ * `expected/{agent}/{order}/{id}`: a task that is on its way to the agent, which has not accepted
+ * it.
+ */
+export function expectedKey({ callee, order, id }: WaitingCall): string {
+  return `expected/${callee}/${order}/${id}`;
+}
+
+/** The tasks that are on their way to an agent, in their order. */
+export function expectedRange(agent: string): KeyRange {
+  return prefixRange(`expected/${agent}/`);
+}
+
+/** All tasks that wait for an agent by its labels. */
+export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`call/${LABELS_MARK}`);
+
+/** `restart/{agent}/{id}`: the task has stopped its agent, and is done when the agent is back. */
+export function restartKey(agent: string, id: string): string {
+  return `restart/${agent}/${id}`;
+}
+
+/** All tasks that stopped an agent. */
+export function restartsRange(agent: string): KeyRange {
+  return prefixRange(restartKey(agent, ""));
+}
+
+/** The id in a key of {@link restartKey}. */
+export function taskOfRestart(key: string): string {
+  return key.slice(key.indexOf("/", "restart/".length) + 1);
+}
+
+/** `accepted/{agent}/{id}`: the agent has accepted a call of the task; see `acceptances.ts`. */
+export function acceptanceKey(agent: string, id: string): string {
+  return `accepted/${agent}/${id}`;
+}
+
+/** The calls that one agent has accepted, or all agents. */
+export function acceptancesRange(agent?: string): KeyRange {
+  return prefixRange(agent === undefined ? "accepted/" : acceptanceKey(agent, ""));
+}
+
+/** The agent and the id in such a key; `undefined` for other keys. */
+export function parseAcceptanceKey(key: string): { agent: string; id: string } | undefined {
+  const match = /^accepted\/([^/]+)\/(.+)$/.exec(key);
+  return match ? { agent: match[1] as string, id: match[2] as string } : undefined;
+}
+
+/** The parts of a key under `call/` or `expected/`; `undefined` for other keys. */
+export function parseCallKey(key: string): WaitingCall | undefined {
+  const [, callee, order = "", id = ""] = CALL_KEY.exec(key) ?? [];
+  return callee === undefined ? undefined : { callee, order, id };
+}
+
+/** A task in the line of an agent. */
+export interface WaitingCall {
+  readonly callee: string;
+  /** See {@link callOrder}. */
+  readonly order: string;
+  readonly id: string;
+}
+
+const CALL_KEY = /^(?:call|expected)\/([^/]+)\/(x?\d[0-9A-Z]{26})[^/]?\/(.+)$/;

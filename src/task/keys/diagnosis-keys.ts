@@ -1,0 +1,24 @@
+/** Keys for diagnosis, which no queue or task depends on. */
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+
+/** `probe/{nonce}`: a test write of `etask doctor`, on a lease. */
+export function probeKey(nonce: string): string {
+  return `probe/${nonce}`;
+}
+
+/**
+ * `selftest/{nonce}`: exists, on a lease, while a selftest runs; all its other keys are under
+ * `selftest/{nonce}/`.
+ */
+export function selftestKey(nonce: string): string {
+  return `selftest/${nonce}`;
+}
+
+/** The keys of all selftests. */
+export const SELFTEST_RANGE: KeyRange = prefixRange("selftest/");
+
+/** Exists while the store does not let the leading Beat compact its history. */
+export const COMPACTION_KEY = "beat/compaction";
+
+/** On a lease: a Beat that recently did not lead, because its clock seems to be ahead. */
+export const DOUBT_KEY = "beat/doubt";

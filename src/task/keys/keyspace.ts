@@ -1,0 +1,366 @@
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { MARKS } from "../apart.ts";
+
+/**
+ * The keys that etask writes, under the namespace of its store. `docs/keyspace.md` describes them
+ * for users of `etcdctl` and for clients in other languages. Only this file and those in this
+ * folder whose names end in `-key` or `-keys` build and parse keys.
+ *
+ * A task's keys end in `#spec`, `#state`, `#progress`, `#cancel` or `#attempt-{slot}`. No id
+ * contains `#`, so the keys of one task are adjacent, even if other ids begin with its id.
+ */
+export type TaskPart = "spec" | "state" | "progress" | "cancel";
+
+/** Number of earlier attempts of a task that are recorded besides the current one. */
+export const ATTEMPTS_KEPT = 20;
+
+/** More keys than a task can have, as the limit for reads of a whole task. */
+export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
+
+/** Holds the version of the layout. */
+export const META_KEY = "meta";
+
+/** `task/{id}#{part}` */
+export function taskKey(id: string, part: TaskPart): string {
+  return `task/${id}#${part}`;
+}
+
+/**
+ * `task/{id}#attempt-{slot}`: an attempt that did not end the task. The {@link ATTEMPTS_KEPT} slots
+ * are used in turn, so the last attempts are kept.
+ */
+export function attemptKey(id: string, attempt: number): string {
+  return `task/${id}#attempt-${String((attempt - 1) % ATTEMPTS_KEPT).padStart(2, "0")}`;
+}
+
+/** The keys of all recorded attempts of a task, after `attempts` have begun. */
+export function attemptKeys(id: string, attempts: number): string[] {
+  const slots = Math.min(attempts, ATTEMPTS_KEPT);
+  return Array.from({ length: slots }, (_, slot) => attemptKey(id, slot + 1));
+}
+
+/** All keys of all tasks whose id begins with `idPrefix`. */
+export function tasksRange(idPrefix: string): KeyRange {
+  return prefixRange(`task/${idPrefix}`);
+}
+
+/** The keys of one task. */
+export function taskRange(id: string): KeyRange {
+  return prefixRange(`task/${id}#`);
+}
+
+/** The first key after all keys of a task, where a listing continues. */
+export function afterTask(id: string): string {
+  return taskRange(id).end;
+}
+
+/** Parses a task's key; `undefined` for other keys. */
+export function parseTaskKey(key: string): { id: string; part: TaskPart | "attempt" } | undefined {
+  const mark = key.lastIndexOf("#");
+  if (mark < 0 || !key.startsWith("task/")) return undefined;
+  const part = partNamed(key.slice(mark + 1));
+  return part && { id: key.slice(5, mark), part };
+}
+
+function partNamed(text: string): TaskPart | "attempt" | undefined {
+  switch (text) {
+    case "spec":
+    case "state":
+    case "progress":
+    case "cancel":
+      return text;
+    default:
+      return /^attempt-\d\d$/.test(text) ? "attempt" : undefined;
+  }
+}
+
+/** `due/{minute}/{milliseconds}/{id}`: a task that waits for a time. */
+export function dueKey(dueAt: number, id: string): string {
+  return timedKey("due", dueAt, id);
+}
+
+/** All tasks that are due at `now` or before. */
+export function dueRange(now: number): KeyRange {
+  return timedRange("due", now);
+}
+
+/** All tasks that are due after `now` and at `until` or before. */
+export function laterDueRange(now: number, until: number): KeyRange {
+  return { start: dueRange(now).end, end: dueRange(until).end };
+}
+
+/** The time in a due key, in milliseconds since the epoch; `undefined` for other keys. */
+export function dueTime(key: string): number | undefined {
+  return parseTimedKey("due", key)?.at;
+}
+
+/** The id in a due key; `undefined` for other keys. */
+export function idOfDueKey(key: string): string | undefined {
+  return parseTimedKey("due", key)?.id;
+}
+
+/**
+ * `deadline/{minute}/{milliseconds}/{id}`: a task to check when the time has passed, because by
+ * then it must have started or ended, or its handler must have obeyed a cancellation.
+ */
+export function deadlineKey(at: number, id: string): string {
+  return timedKey("deadline", at, id);
+}
+
+/** All deadlines that have passed at `now`. */
+export function deadlineRange(now: number): KeyRange {
+  return timedRange("deadline", now);
+}
+
+/** The time and the id in a deadline key; `undefined` for other keys. */
+export function parseDeadlineKey(key: string): { at: number; id: string } | undefined {
+  return parseTimedKey("deadline", key);
+}
+
+/** The key of the same entry for another time. */
+export function deadlineKeyAt(at: number, key: string): string {
+  return deadlineKey(at, key.split("/").slice(3).join("/"));
+}
+
+/** Whether an entry ordered by time may be one of a task with steps, or with mail. */
+export function mayHaveSteps(key: string): boolean {
+  return MARKED.test(key);
+}
+
+const MARKED = new RegExp(`/[${MARKS}]`);
+
+function timedKey(prefix: string, at: number, id: string): string {
+  return `${prefix}/${minuteOf(at)}/${millis(at)}/${id}`;
+}
+
+function timedRange(prefix: string, now: number): KeyRange {
+  return { start: `${prefix}/`, end: `${prefix}/${minuteOf(now)}/${millis(now + 1)}/` };
+}
+
+function parseTimedKey(prefix: string, key: string): { at: number; id: string } | undefined {
+  const match = key.startsWith(`${prefix}/`) && TIMED_REST.exec(key.slice(prefix.length + 1));
+  return match ? { at: Number(match[1]), id: match[2] as string } : undefined;
+}
+
+const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/[${MARKS}]?(.+)$`);
+
+/** `hand/{worker}/{batch}`: what a worker took in one commit. */
+export function handKey(worker: string, batch: number): string {
+  return `hand/${worker}/${String(batch).padStart(8, "0")}`;
+}
+
+/** All hand entries of one worker, or of all workers. */
+export function handRange(worker?: string): KeyRange {
+  return prefixRange(worker === undefined ? "hand/" : `hand/${worker}/`);
+}
+
+/** The worker in a hand key; `undefined` for other keys. */
+export function workerOfHandKey(key: string): string | undefined {
+  const parts = key.split("/");
+  return parts.length === 3 && parts[0] === "hand" ? parts[1] : undefined;
+}
+
+/** The number in the key of a batch; `undefined` for other keys. */
+export function batchOfHandKey(key: string): number | undefined {
+  const number = /\/(\d+)$/.exec(key)?.[1];
+  return number === undefined ? undefined : Number(number);
+}
+
+/** `worker/{worker}`: exists while the worker's lease lives. */
+export function workerKey(worker: string): string {
+  return `worker/${worker}`;
+}
+
+/** All live workers. */
+export const WORKERS_RANGE: KeyRange = prefixRange("worker/");
+
+/** The worker in a worker key. */
+export function workerOfKey(key: string): string {
+  return key.slice("worker/".length);
+}
+
+/** `lost/{worker}`: this worker died while it ran tasks. */
+export function lostKey(worker: string): string {
+  return `lost/${worker}`;
+}
+
+/** All workers that were lost in the last days. */
+export const LOST_RANGE: KeyRange = prefixRange("lost/");
+
+/** The worker in such a key. */
+export function workerOfLostKey(key: string): string {
+  return key.slice("lost/".length);
+}
+
+/** `agent/{name}`: exists while the agent's lease lives. */
+export function agentKey(name: string): string {
+  return `agent/${name}`;
+}
+
+/** `away/{name}`: an agent of this name was alive, and is not any more. */
+export function awayKey(name: string): string {
+  return `away/${name}`;
+}
+
+/** All agents that are away. */
+export const AWAY_RANGE: KeyRange = prefixRange("away/");
+
+/** The name in such a key. */
+export function agentOfAway(key: string): string {
+  return key.slice("away/".length);
+}
+
+/** All live agents. */
+export const AGENTS_RANGE: KeyRange = prefixRange("agent/");
+
+/** The name in an agent's key. */
+export function agentOfKey(key: string): string {
+  return key.slice("agent/".length);
+}
+
+/**
+ * `expire/{minute}/{id}`: an ended task to sweep from that minute on. With `#` and a name instead
+ * of an id, it stands for several tasks, which its value lists.
+ */
+export function expireKey(expireAt: number, id: string): string {
+  return `expire/${minuteOf(expireAt)}/${id}`;
+}
+
+/** All ended tasks whose minute has passed at `now`. */
+export function expireRange(now: number): KeyRange {
+  return { start: "expire/", end: `expire/${minuteOf(now)}/` };
+}
+
+/** All ended tasks whose minute begins in [`fromMs`, `toMs`). Both are whole minutes. */
+export function expireBetween(fromMs: number, toMs: number): KeyRange {
+  return { start: expireRange(fromMs).end, end: expireRange(toMs).end };
+}
+
+/** The ranges of a minute that hold tasks with steps, or all others. */
+export function expireOf(minuteMs: number, withSteps: boolean): KeyRange[] {
+  const { start, end } = expireBetween(minuteMs, minuteMs + 60_000);
+  const marked = { start: `${start}${MARKS[0]}`, end: prefixRange(`${start}${MARKS.at(-1)}`).end };
+  return withSteps
+    ? [marked]
+    : [
+        { start, end: marked.start },
+        { start: marked.end, end },
+      ];
+}
+
+/** The start of the minute in an expire key; `undefined` for other keys. */
+export function expireTime(key: string): number | undefined {
+  const [, year, month, day, hour, minute] = EXPIRE_KEY.exec(key)?.map(Number) ?? [];
+  if (year === undefined || month === undefined) return undefined;
+  return Date.UTC(year, month - 1, day, hour, minute);
+}
+
+const EXPIRE_KEY = /^expire\/(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)\//;
+
+/** The id in an expire key; `undefined` for other keys. */
+export function idOfExpireKey(key: string): string | undefined {
+  return EXPIRE_ID.exec(key)?.[1];
+}
+
+const EXPIRE_ID = new RegExp(`^expire/\\d{12}/[${MARKS}]?(.+)$`);
+
+/** `failed/{queue}/{milliseconds}/{id}`: a dead letter, by the time of its failure. */
+export function failedKey(queue: string, at: number, id: string): string {
+  return `failed/${queue}/${millis(at)}/${id}`;
+}
+
+/** All dead letters of a queue, or of all queues. */
+export function failedRange(queue?: string): KeyRange {
+  return prefixRange(queue === undefined ? "failed/" : `failed/${queue}/`);
+}
+
+/** Parses a dead letter's key; `undefined` for other keys. */
+export function parseFailedKey(key: string): { queue: string; at: number; id: string } | undefined {
+  const match = FAILED_KEY.exec(key);
+  if (!match) return undefined;
+  return { queue: match[1] as string, at: Number(match[2]), id: match[3] as string };
+}
+
+const FAILED_KEY = /^failed\/([^/]+)\/(\d{13})\/(.+)$/;
+
+/** `signal/{worker}/{id}`: news for the worker about a task that it runs. */
+export function signalKey(worker: string, id: string): string {
+  return `signal/${worker}/${id}`;
+}
+
+/** The inbox of one worker, or of all workers. */
+export function signalRange(worker?: string): KeyRange {
+  return prefixRange(worker === undefined ? "signal/" : `signal/${worker}/`);
+}
+
+/** The worker in a signal key; `undefined` for other keys. */
+export function workerOfSignalKey(key: string): string | undefined {
+  return /^signal\/([^/]+)\/./.exec(key)?.[1];
+}
+
+/** The id in a signal key; `undefined` for other keys. */
+export function idOfSignalKey(key: string): string | undefined {
+  return /^signal\/[^/]+\/(.+)$/.exec(key)?.[1];
+}
+
+/** `queue/{queue}`: the settings of a queue; absent while all are at their defaults. */
+export function queueKey(queue: string): string {
+  return `queue/${queue}`;
+}
+
+/** The settings of all queues. */
+export const QUEUES_RANGE: KeyRange = prefixRange("queue/");
+
+/** The queue in a key of its settings. */
+export function queueOfKey(key: string): string {
+  return key.slice("queue/".length);
+}
+
+/** `schedule/{name}`: a schedule with its last and next run. */
+export function scheduleKey(name: string): string {
+  return `schedule/${name}`;
+}
+
+/** All schedules. */
+export const SCHEDULES_RANGE: KeyRange = prefixRange("schedule/");
+
+/** The name in a schedule's key. */
+export function scheduleOfKey(key: string): string {
+  return key.slice("schedule/".length);
+}
+
+/** Exists while a Beat leads; on its lease. */
+export const LEADER_KEY = "beat/leader";
+
+/** Exists while no new task is accepted, because the store is nearly full. */
+export const ADMISSION_KEY = "beat/admission";
+
+/**
+ * `{prefix}~`: written by the leading Beat at regular intervals, so that watchers of the prefix can
+ * tell a quiet store from a dead watch. No id or name begins with `~`.
+ */
+export function heartbeatKey(prefix: string): string {
+  return `${prefix}~`;
+}
+
+/** Whether a key is one of the leading Beat's {@link heartbeatKey}s. */
+export function isHeartbeatKey(key: string): boolean {
+  return key.endsWith("/~");
+}
+
+/** `202611241406`: a minute of UTC as 12 digits. */
+function minuteOf(ms: number): string {
+  const minute = Math.floor(ms / 60_000);
+  if (minute !== lastMinute.number) {
+    const text = new Date(minute * 60_000).toISOString().slice(0, 16).replace(/[-T:]/g, "");
+    lastMinute = { number: minute, text };
+  }
+  return lastMinute.text;
+}
+
+/** Cached, because most keys fall into the same minute and formatting a date is slow. */
+let lastMinute = { number: 0, text: "197001010000" };
+
+function millis(ms: number): string {
+  return String(ms).padStart(13, "0");
+}

@@ -1,0 +1,124 @@
+/**
+ * The keys of limits.
+ *
+ * A task waits in one line with all tasks that have the same limits: `ready/{queue}/9/{names}/
+ * {bucket}/{keys}/{order}`. If the first task of a line cannot start, none of the line can, and
+ * other lines are not blocked. The names and keys of several limits are joined by `+`, and a `/` in
+ * a key is written as `~`; no name or key contains either.
+ */
+import { hash } from "../../base/hash.ts";
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+import type { LimitRecord } from "../limit-record.ts";
+import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
+
+/**
+ * Number of ranges over which lines are spread, because on etcd a read costs as much as all keys of
+ * its range.
+ */
+export const LINE_BUCKETS = 64;
+
+/** The settings of all limits. */
+export const LIMITS_RANGE: KeyRange = prefixRange("limit/");
+
+const PERMITS = "permit/";
+const WANTS = "permit//";
+
+/** All permits that are taken. */
+export const PERMITS_RANGE: KeyRange = prefixRange("permit/");
+
+/** `limit/{name}`: the settings of a limit; absent if no app has declared it. */
+export function limitKey(name: string): string {
+  return `limit/${name}`;
+}
+
+/** The limit in a key of its settings. */
+export function limitOfKey(key: string): string {
+  return key.slice("limit/".length);
+}
+
+/** The pool to which a limit's permits belong: `{name}/{key}`. */
+export function poolOf({ name, key = "" }: Pick<LimitRecord, "name" | "key">): string {
+  return `${name}/${key}`;
+}
+
+/** `permit/{name}/{key}#{number}`: exists while this permit is taken. */
+export function permitKey(pool: string, number: number): string {
+  return `permit/${pool}#${number}`;
+}
+
+/**
+ * `permit//{name}/{key}#{number}`: exists while tasks that are not idle wait for this permit, which
+ * an idle task must return. No limit has an empty name, so no permit has such a key.
+ */
+export function wantKey(permit: string): string {
+  return `${WANTS}${permit.slice(PERMITS.length)}`;
+}
+
+/** The permit in a key of {@link wantKey}; `undefined` for other keys. */
+export function wantedPermit(key: string): string | undefined {
+  return key.startsWith(WANTS) ? `${PERMITS}${key.slice(WANTS.length)}` : undefined;
+}
+
+/** The permits of one pool, or of all pools of a limit. */
+export function permitRange({ name, key }: { name: string; key?: string | undefined }): KeyRange {
+  return prefixRange(key === undefined ? `permit/${name}/` : `permit/${name}/${key}#`);
+}
+
+/** Parses a permit's key; `undefined` for other keys. */
+export function parsePermitKey(
+  key: string,
+): { pool: string; name: string; key: string; number: number } | undefined {
+  const mark = key.indexOf("#");
+  const slash = key.indexOf("/", PERMITS.length);
+  const isOurs = key.startsWith(PERMITS) && slash > PERMITS.length && mark > slash;
+  const number = isOurs && mark + 1 < key.length ? Number(key.slice(mark + 1)) : -1;
+  if (!Number.isInteger(number) || number < 0) return undefined;
+  const pool = key.slice(PERMITS.length, mark);
+  return { pool, name: key.slice(PERMITS.length, slash), key: key.slice(slash + 1, mark), number };
+}
+
+/** The line in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
+export function lineOf(limits: readonly LimitRecord[]): string {
+  const names = limits.map(({ name }) => name).join("+");
+  const keys = limits.map(({ key = "" }) => key.replaceAll("/", "~")).join("+");
+  return `${names}/${bucketText(hash(keys) % LINE_BUCKETS)}/${keys}`;
+}
+
+function bucketText(bucket: number): string {
+  return String(bucket).padStart(2, "0");
+}
+
+/** The key of a task that waits in a line. */
+export function lineKey(line: string, at: ReadyPosition): string {
+  return `${linesPrefix(at.queue)}${line}/${levelOf(at)}${at.sequence}`;
+}
+
+/** The range of the line in which the task with this key waits. */
+export function lineRange(key: string): KeyRange {
+  return prefixRange(key.slice(0, key.length - readyOrder(key).length));
+}
+
+/** All lines of a queue. */
+export function linesRange(queue: string): KeyRange {
+  return prefixRange(linesPrefix(queue));
+}
+
+/** The lines of a queue whose tasks have limits of these names; of one bucket, or of all. */
+export function linesOf(queue: string, names: string, bucket?: number): KeyRange {
+  const of = `${linesPrefix(queue)}${names}/`;
+  return prefixRange(bucket === undefined ? of : `${of}${bucketText(bucket)}/`);
+}
+
+/** Whether a waiting task's key is in a line. */
+export function isLineKey(key: string): boolean {
+  return key.startsWith("9/", key.indexOf("/", "ready/".length) + 1);
+}
+
+/** The names of the limits, joined, in a key or prefix of a line; `undefined` for other keys. */
+export function namesOfLine(key: string): string | undefined {
+  return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];
+}
+
+function linesPrefix(queue: string): string {
+  return `ready/${queue}/9/`;
+}

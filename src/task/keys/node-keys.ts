@@ -1,0 +1,31 @@
+/** Keys about nodes, which outlast the lives of their agents. */
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+
+/** `node/{name}`: an agent of this name has registered. */
+export function nodeKey(name: string): string {
+  return `node/${name}`;
+}
+
+/** All nodes that are known. */
+export const NODES_RANGE: KeyRange = prefixRange(nodeKey(""));
+
+/** `drain/{name}`: the node gets no new calls. */
+export function drainKey(name: string): string {
+  return `drain/${name}`;
+}
+
+/** All nodes that are drained. */
+export const DRAINS_RANGE: KeyRange = prefixRange(drainKey(""));
+
+/** `unreachable/{name}`: the agent is registered, but a worker could not reach it. */
+export function unreachableKey(name: string): string {
+  return `unreachable/${name}`;
+}
+
+/** All agents that are unreachable. */
+export const UNREACHABLE_RANGE: KeyRange = prefixRange(unreachableKey(""));
+
+/** The name in one of these keys. */
+export function nodeOfKey(key: string): string {
+  return key.slice(key.indexOf("/") + 1);
+}

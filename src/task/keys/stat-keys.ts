@@ -1,0 +1,52 @@
+/** The keys of statistics, per worker and minute, and per hour for all workers. */
+import { MINUTE_MS } from "../../base/minute.ts";
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+
+/** `stat/{minute}/{worker}`: the statistics of a worker in that minute of UTC. */
+export function minuteStatKey(at: number, worker: string): string {
+  return `stat/${digits(at, 12)}/${worker}`;
+}
+
+/** The minute in a key of {@link minuteStatKey}, as text. */
+export function minuteOfStatKey(key: string): string {
+  return key.split("/")[1] as string;
+}
+
+/** The worker in a key of {@link minuteStatKey}. */
+export function workerOfStatKey(key: string): string {
+  return key.split("/")[2] as string;
+}
+
+/** The time at which a minute from {@link minuteOfStatKey} begins. */
+export function timeOfMinute(minute: string): number {
+  const [, year, month, day, hour, minutes] =
+    /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)$/.exec(minute) ?? [];
+  return Date.parse(`${year}-${month}-${day}T${hour}:${minutes}:00Z`);
+}
+
+/** The statistics of all workers in the minutes that begin in [`fromMs`, `toMs`). */
+export function minuteStatRange(fromMs: number, toMs: number): KeyRange {
+  // A minute that began before `fromMs` is left out, because it is not whole.
+  const [start, end] = [fromMs, toMs].map((ms) => Math.ceil(ms / MINUTE_MS) * MINUTE_MS);
+  return {
+    start: `stat/${digits(start as number, 12)}/`,
+    end: `stat/${digits(end as number, 12)}/`,
+  };
+}
+
+/** `stat/hour/{hour}`: the statistics of all workers in that hour of UTC. */
+export function hourStatKey(at: number): string {
+  return `${HOURS}${digits(at, 10)}`;
+}
+
+/** All hours that began before `ms`. */
+export function hourStatsBefore(ms: number): KeyRange {
+  return { start: prefixRange(HOURS).start, end: hourStatKey(ms) };
+}
+
+const HOURS = "stat/hour/";
+
+/** The first `length` digits of the time in UTC as `YYYYMMDDHHMM`. */
+function digits(ms: number, length: number): string {
+  return new Date(ms).toISOString().replace(/\D/g, "").slice(0, length);
+}

@@ -1,0 +1,146 @@
+/**
+ * The agents in the store: live ones, those that are away, the tasks that wait for them, and the
+ * outcomes of calls that stopped an agent. `src/tasks/rpc/` describes agents and how they are
+ * called.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
+import { del, put, type Write } from "../../store/part.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import {
+  callRange,
+  expectedKey,
+  expectedRange,
+  LABEL_CALLS_RANGE,
+  parseCallKey,
+  restartKey,
+  restartsRange,
+  taskOfRestart,
+  type WaitingCall,
+} from "../keys/call-keys.ts";
+import { AGENTS_RANGE, AWAY_RANGE, agentOfAway, agentOfKey, LEADER_KEY } from "../keys/keyspace.ts";
+import { isIdleOrder } from "../keys/ready-keys.ts";
+import { decodeAgent, decodeAway, decodeLeader, decodeRestart } from "../records/decode-members.ts";
+import type { AgentRecord, AwayRecord, RestartRecord } from "../records/member-records.ts";
+import { encodeRecord } from "../records/records.ts";
+import { readOr } from "./task-reader.ts";
+
+export type { AgentChoice } from "../keys/call-keys.ts";
+export { agentKey, agentOfKey } from "../keys/keyspace.ts";
+export type { AgentRecord, RestartRecord, RoomRecord } from "../records/member-records.ts";
+
+/** A record and the name of the agent that it is about. */
+interface OfAgent<T> {
+  readonly name: string;
+  readonly record: T;
+}
+
+/** Reads an agent's record; a damaged one is reported and read as `undefined`. */
+export function agentIn(entry: Entry): AgentRecord | undefined {
+  return readOr(entry, decodeAgent);
+}
+
+/** The value of an agent's key. */
+export function encodeAgent(record: AgentRecord): Uint8Array {
+  return encodeRecord(record);
+}
+
+/** Every live agent, by name. */
+export async function listLiveAgents(store: Store): Promise<readonly OfAgent<AgentRecord>[]> {
+  const { entries } = await listAll(store, AGENTS_RANGE);
+  return entries.flatMap((entry) => {
+    const record = agentIn(entry);
+    return record ? [{ name: agentOfKey(entry.key), record }] : [];
+  });
+}
+
+/**
+ * Agents that have disappeared while a Beat was leading, and not come back; kept for up to 30 days.
+ */
+export async function listAwayAgents(store: Store): Promise<readonly OfAgent<AwayRecord>[]> {
+  const { entries } = await listAll(store, AWAY_RANGE);
+  return entries.flatMap((entry) => {
+    const record = readOr(entry, decodeAway);
+    return record ? [{ name: agentOfAway(entry.key), record }] : [];
+  });
+}
+
+/** Follows the keys of all agents, see {@link follow}. Does not keep the process alive. */
+export function followAgents(
+  store: Store,
+  sink: FollowerSink,
+  signal: AbortSignal,
+  clock: Clock,
+): Promise<void> {
+  return follow(store, AGENTS_RANGE, sink, signal, clock, true);
+}
+
+/** The first tasks that wait for an agent by its name, in their order. */
+export async function readLine(store: Store, agent: string, limit: number): Promise<WaitingCall[]> {
+  const { entries } = await store.range(callRange(agent, true), { limit });
+  return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+}
+
+/** The first tasks that are on their way to an agent, in their order. */
+export async function readExpected(
+  store: Store,
+  agent: string,
+  limit: number,
+): Promise<WaitingCall[]> {
+  const { entries } = await store.range(expectedRange(agent), { limit });
+  return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
+}
+
+/** Deletes the entries of at most 32 such tasks. They only lose their place. */
+export async function forgetExpected(store: Store, calls: readonly WaitingCall[]): Promise<void> {
+  if (calls.length > 0)
+    await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);
+}
+
+/** Which kind of task waits for an agent, given the order of the first one that names it. */
+export async function waitingFor(
+  store: Store,
+  first: string | undefined,
+): Promise<"ordinary" | "idle" | undefined> {
+  if (first !== undefined && !isIdleOrder(first)) return "ordinary";
+  const byLabels = await store.range(LABEL_CALLS_RANGE, { limit: 1 });
+  if (byLabels.entries.length > 0) return "ordinary";
+  return first === undefined ? undefined : "idle";
+}
+
+/** Whether the leading Beat resumes tasks when an agent has room. */
+export async function beatKnowsCalls(store: Store): Promise<boolean> {
+  const leader = await store.get(LEADER_KEY).catch(() => undefined);
+  return leader !== undefined && readOr(leader, decodeLeader)?.calls === true;
+}
+
+/** The outcomes of calls that stopped an agent, by task; damaged records are `undefined`. */
+export async function listRestarts(
+  store: Store,
+  agent: string,
+): Promise<ReadonlyMap<string, RestartRecord | undefined>> {
+  const { entries } = await listAll(store, restartsRange(agent));
+  return new Map(
+    entries.map((entry) => [taskOfRestart(entry.key), readOr(entry, decodeRestart)] as const),
+  );
+}
+
+/** The outcome of a task's call, if it stopped the agent. */
+export async function readRestart(
+  store: Store,
+  agent: string,
+  task: string,
+): Promise<RestartRecord | undefined> {
+  const entry = await store.get(restartKey(agent, task));
+  return entry && readOr(entry, decodeRestart);
+}
+
+/** Records the outcome of a task's call; `undefined` deletes it. */
+export function restartWrite(
+  agent: string,
+  task: string,
+  record: RestartRecord | undefined,
+): Write {
+  const key = restartKey(agent, task);
+  return record ? put(key, encodeRecord(record)) : del(key);
+}

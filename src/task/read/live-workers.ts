@@ -1,0 +1,39 @@
+import { listAll } from "../../coordination/follower.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { WORKERS_RANGE, workerOfKey } from "../keys/keyspace.ts";
+import { decodeWorker } from "../records/decode-members.ts";
+import type { WorkerRecord } from "../records/member-records.ts";
+import { readOr } from "./task-reader.ts";
+
+/** A worker's record with its id and the revision at which it registered. */
+export interface LiveWorker extends WorkerRecord {
+  readonly id: string;
+  readonly revision: Revision;
+}
+
+/** The records of all live workers, in the order in which they registered. */
+export async function readWorkers(store: Store): Promise<LiveWorker[]> {
+  const { entries } = await listAll(store, WORKERS_RANGE);
+  return entries
+    .flatMap((entry) => {
+      const record = readOr(entry, decodeWorker);
+      const { key, createRevision } = entry;
+      return record ? [{ ...record, id: workerOfKey(key), revision: createRevision }] : [];
+    })
+    .sort((a, b) => a.revision - b.revision);
+}
+
+/** Most tasks of a queue that its workers can run at once. */
+export function slotsOf(
+  workers: readonly Pick<LiveWorker, "queues" | "concurrency" | "hanging">[],
+  queue: string,
+): number {
+  return workers
+    .filter(({ queues }) => queues.includes(queue))
+    .reduce((sum, { concurrency, hanging = 0 }) => sum + Math.max(0, concurrency - hanging), 0);
+}
+
+/** How many of a worker's running tasks wait for steps, and so use no slot. */
+export function awakeIn({ awake = {} }: Pick<LiveWorker, "awake">): number {
+  return Object.values(awake).reduce((sum, count) => sum + count, 0);
+}

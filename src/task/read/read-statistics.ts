@@ -1,0 +1,91 @@
+import { afterKey } from "../../store/range.ts";
+import type { Store } from "../../store/store.ts";
+import {
+  minuteOfStatKey,
+  minuteStatRange,
+  timeOfMinute,
+  workerOfStatKey,
+} from "../keys/stat-keys.ts";
+import {
+  decodeStatistics,
+  type KindStatistics,
+  Statistics,
+  type StatisticsRecord,
+} from "../records/statistics.ts";
+import { readOr } from "./task-reader.ts";
+
+/** Records per read: each has up to 60 KB. */
+const PAGE = 100;
+
+/** Statistics of all workers over a period, and the number of minutes in it that have any. */
+export interface MinutesRead {
+  readonly kinds: readonly KindStatistics[];
+  readonly minutes: number;
+}
+
+/** Reads the statistics of all workers for the minutes that begin in [`fromMs`, `toMs`). */
+export async function readMinutes(
+  store: Store,
+  fromMs: number,
+  toMs: number,
+): Promise<MinutesRead> {
+  const statistics = new Statistics();
+  const minutes = new Set<string>();
+  for await (const [key, record] of recordsBetween(store, fromMs, toMs)) {
+    statistics.add(record);
+    minutes.add(minuteOfStatKey(key));
+  }
+  return { kinds: statistics.kinds, minutes: minutes.size };
+}
+
+/** Reads the statistics of each minute that has any, by the time at which it begins. */
+export function readEachMinute(
+  store: Store,
+  fromMs: number,
+  toMs: number,
+): Promise<ReadonlyMap<number, readonly KindStatistics[]>> {
+  return readEach(store, fromMs, toMs, (key) => timeOfMinute(minuteOfStatKey(key)));
+}
+
+/** Reads the statistics of each worker for the minutes that begin in [`fromMs`, `toMs`). */
+export function readEachWorker(
+  store: Store,
+  fromMs: number,
+  toMs: number,
+): Promise<ReadonlyMap<string, readonly KindStatistics[]>> {
+  return readEach(store, fromMs, toMs, workerOfStatKey);
+}
+
+async function readEach<Group>(
+  store: Store,
+  fromMs: number,
+  toMs: number,
+  groupOf: (key: string) => Group,
+): Promise<ReadonlyMap<Group, readonly KindStatistics[]>> {
+  const found = new Map<Group, Statistics>();
+  for await (const [key, record] of recordsBetween(store, fromMs, toMs)) {
+    const group = groupOf(key);
+    const statistics = found.get(group) ?? new Statistics();
+    found.set(group, statistics);
+    statistics.add(record);
+  }
+  return new Map([...found].map(([group, { kinds }]) => [group, kinds]));
+}
+
+async function* recordsBetween(
+  store: Store,
+  fromMs: number,
+  toMs: number,
+): AsyncGenerator<readonly [key: string, StatisticsRecord], void> {
+  let { start, end } = minuteStatRange(fromMs, toMs);
+  for (let more = true; more; ) {
+    const page = await store.range({ start, end }, { limit: PAGE });
+    for (const entry of page.entries) {
+      const record = readOr(entry, decodeStatistics);
+      if (record) yield [entry.key, record];
+    }
+    const last = page.entries.at(-1);
+    more = page.more && last !== undefined;
+    if (last) start = afterKey(last.key);
+  }
+}

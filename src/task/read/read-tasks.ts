@@ -1,0 +1,59 @@
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import type { RangeSource } from "../../store/page-reader.ts";
+import { afterKey, type KeyRange } from "../../store/range.ts";
+import type { Entry, Revision } from "../../store/store.ts";
+import { parseTaskKey } from "../keys/keyspace.ts";
+
+/**
+ * Most keys that a listing reads, about: a search for a rare task must not read the whole store.
+ */
+export const KEYS_READ_MAX = 20_000;
+
+/** The records of one task. */
+export interface TaskEntries {
+  readonly id: string;
+  readonly entries: readonly Entry[];
+}
+
+/** The result of one read of a range. */
+export interface TasksRead {
+  /** Whole tasks, in the order of their ids. */
+  readonly groups: readonly TaskEntries[];
+  readonly revision: Revision;
+  /** Number of keys read. */
+  readonly keys: number;
+  /** The rest of the range; `undefined` at its end. */
+  readonly rest: KeyRange | undefined;
+}
+
+/** Reads the first tasks of a range, of at most `limit` keys. */
+export async function readTasks(
+  source: RangeSource,
+  range: KeyRange,
+  limit: number = RANGE_LIMIT_MAX,
+): Promise<TasksRead> {
+  const { entries, more, revision } = await source.range(range, { limit });
+  const groups = groupsOf(entries);
+  const lastKey = entries.at(-1)?.key;
+  const read = { groups, revision, keys: entries.length };
+  if (!more || lastKey === undefined) return { ...read, rest: undefined };
+  // The last task may continue on the next page, so it is read again there.
+  const cut = groups.length > 1 ? groups.pop() : undefined;
+  const start = cut?.entries[0]?.key ?? afterKey(lastKey);
+  return { ...read, rest: { start, end: range.end } };
+}
+
+/**
+ * Groups entries by task. They must be in the order of their keys, in which a task's are adjacent.
+ */
+export function groupsOf(entries: readonly Entry[]): TaskEntries[] {
+  const groups: { id: string; entries: Entry[] }[] = [];
+  for (const entry of entries) {
+    const id = parseTaskKey(entry.key)?.id;
+    if (id === undefined) continue;
+    const group = groups.at(-1);
+    if (group?.id === id) group.entries.push(entry);
+    else groups.push({ id, entries: [entry] });
+  }
+  return groups;
+}

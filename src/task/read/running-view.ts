@@ -1,0 +1,85 @@
+import { inLanes } from "../../base/lanes.ts";
+import { listAll } from "../../coordination/follower.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { handKey, handRange, taskKey, workerOfHandKey } from "../keys/keyspace.ts";
+import { decodeHand, decodeState } from "../records/decode.ts";
+import { readOr } from "./task-reader.ts";
+
+/** Most tasks checked by default; each costs a read. */
+export const RUNNING_READS_MAX = 2_000;
+
+/** A running task. */
+export interface RunningTask {
+  readonly id: string;
+  /** The worker that took it, which may have died since. */
+  readonly worker: string;
+  /** The queue it was taken from. */
+  readonly queue: string;
+  readonly attempt: number;
+  /** When it was taken, by the worker's clock. */
+  readonly takenAt: Date | undefined;
+}
+
+/** The result of {@link listRunning}. */
+export interface RunningList {
+  readonly tasks: readonly RunningTask[];
+  /** Whether these are all; false if there were more tasks to check than allowed. */
+  readonly complete: boolean;
+}
+
+interface Held {
+  readonly hand: string;
+  readonly worker: string;
+  readonly queue: string;
+  readonly id: string;
+}
+
+/**
+ * Lists running tasks of one worker or of all, taken from one queue or from any.
+ *
+ * The entries under `hand/` name the candidates, and each task's own state decides. Tasks begin and
+ * end meanwhile, so this is not a snapshot.
+ */
+export async function listRunning(
+  store: Store,
+  options: { worker?: string; queue?: string; looks?: number } = {},
+): Promise<RunningList> {
+  const { worker, queue, looks = RUNNING_READS_MAX } = options;
+  const hands = await listAll(store, handRange(worker));
+  const held = hands.entries
+    .flatMap(heldIn)
+    .filter((each) => queue === undefined || each.queue === queue);
+  const found = await inLanes(held.slice(0, looks), (each) => pollAt(store, each));
+  return {
+    tasks: found.filter((task) => task !== undefined),
+    complete: held.length <= looks,
+  };
+}
+
+/** The ids of all tasks that may be running, without a check of each; some may have ended. */
+export async function listHeld(store: Store): Promise<readonly string[]> {
+  const { entries } = await listAll(store, handRange());
+  return entries.flatMap(heldIn).map(({ id }) => id);
+}
+
+function heldIn(entry: Entry): Held[] {
+  const worker = workerOfHandKey(entry.key);
+  const record = worker === undefined ? undefined : readOr(entry, decodeHand);
+  if (worker === undefined || record === undefined) return [];
+  return Object.entries(record.queues).flatMap(([queue, ids]) =>
+    ids.map((id) => ({ hand: entry.key, worker, queue, id })),
+  );
+}
+
+async function pollAt(
+  store: Store,
+  { hand, worker, queue, id }: Held,
+): Promise<RunningTask | undefined> {
+  const entry = await store.get(taskKey(id, "state"));
+  const state = entry && readOr(entry, decodeState);
+  if (state?.state !== "running" || state.worker !== worker) return undefined;
+  // An older batch of the same worker may still list the task.
+  if (state.hand === undefined || handKey(worker, state.hand) !== hand) return undefined;
+  const takenAt = state.takenAt === undefined ? undefined : new Date(state.takenAt);
+  return { id, worker, queue, attempt: state.attempt, takenAt };
+}

@@ -1,0 +1,73 @@
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { readingSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
+import { readTasks, type TasksRead } from "./read-tasks.ts";
+import { joinTask, type StoredTask } from "./task-reader.ts";
+
+/** A task that is a step of another one, or of one of its steps. */
+export interface TaskBelow {
+  readonly task: StoredTask;
+  /** All of its records. */
+  readonly entries: readonly Entry[];
+}
+
+/** The revision of a read. */
+export interface ReadAt {
+  /** At that revision. */
+  readonly revision?: Revision;
+  /** At that revision or later, as in `store/read-since.ts`. */
+  readonly since?: Revision;
+}
+
+/** Approximate size of a read: results may be large, and there may be thousands of them. */
+const PAGE_BYTES = 4 * 1024 * 1024;
+const PAGE_FIRST = 100;
+
+/**
+ * All tasks below a task, each after its parent. Other tasks whose ids begin in the same way are
+ * skipped.
+ */
+export async function* tasksBelow(
+  store: Store,
+  id: string,
+  { revision, since = 0 }: ReadAt,
+): AsyncGenerator<TaskBelow, void> {
+  const reader = new PageReader(store);
+  const source: Pick<PageReader, "range"> =
+    revision === undefined
+      ? readingSince(reader, since)
+      : { range: (range, options) => reader.range(range, { ...options, revision }) };
+  const parents = new Set([id]);
+  let limit = PAGE_FIRST;
+  for (let rest: ReturnType<typeof tasksRange> | undefined = tasksRange(`${id}/`); rest; ) {
+    const read = await readTasks(source, rest, limit);
+    const bytes = sizeOf(read.groups.flatMap(({ entries }) => entries));
+    const fitting = Math.floor((read.keys * PAGE_BYTES) / Math.max(1, bytes));
+    limit = Math.min(RANGE_LIMIT_MAX, Math.max(2 * TASK_KEYS_MAX, fitting));
+    yield* amongThese(read, parents);
+    rest = read.rest;
+  }
+}
+
+/** The total size of the entries' values, in bytes. */
+export function sizeOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+}
+
+/**
+ * The tasks that are steps of `parents`, and their steps; those with steps of their own are added
+ * to `parents`.
+ */
+export function* amongThese(
+  { groups, revision }: Pick<TasksRead, "groups" | "revision">,
+  parents: Set<string>,
+): Generator<TaskBelow, void> {
+  for (const { entries } of groups) {
+    const task = joinTask(entries, revision);
+    if (!task?.spec.parent || !parents.has(task.spec.parent.id)) continue;
+    if (task.state?.steps === 1) parents.add(task.id);
+    yield { task, entries };
+  }
+}

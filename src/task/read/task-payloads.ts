@@ -1,0 +1,18 @@
+/** Inputs and results of tasks as they are stored. */
+import { payloadOf } from "../../base/payload.ts";
+
+const SETTING = "payloadBytesMax (up to 1 MiB)";
+
+/**
+ * A copy of the result of a handler.
+ *
+ * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
+ */
+export function resultOf(name: string, result: unknown, bytesMax: number): unknown {
+  return payloadOf(result, { what: "result", of: name, bytesMax, setting: SETTING });
+}
+
+/** A copy of an input; `of` and `at` name it in errors. */
+export function inputOf(input: unknown, bytesMax: number, of?: string, at = ""): unknown {
+  return payloadOf(input, { what: "input", at, of, bytesMax, setting: SETTING });
+}

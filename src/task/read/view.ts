@@ -1,0 +1,248 @@
+import type { Revision } from "../../store/store.ts";
+import type { TaskFailure } from "../failure.ts";
+import { keyText } from "../keys/key-text.ts";
+import { currentState } from "../records/current.ts";
+import type {
+  AttemptOutcome,
+  AttemptRecord,
+  CancelFacts,
+  CancelRecord,
+  FailReason,
+  ProgressRecord,
+  SpecRecord,
+  StateRecord,
+  TaskSettings,
+} from "../records/records.ts";
+import { isFinal, type TaskState } from "../records/state.ts";
+
+/** Settings that a task and a schedule's tasks have in common. */
+export interface SettingsView {
+  /** `"idle"`: runs only on a host that has room, after all other tasks. */
+  readonly when: "always" | "idle";
+  /** Whether it can be stopped while it runs, when its host has no room any more. */
+  readonly preempt: boolean;
+  /** Set if only a manual retry starts it again once it has begun. */
+  readonly atMostOnce?: true;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** Fills in the defaults. */
+export function settingsView(settings: TaskSettings): SettingsView {
+  const { when = "always", preempt = false, headers = {} } = settings;
+  return { when, preempt, ...(settings.atMostOnce && { atMostOnce: true }), headers };
+}
+
+/** A task with its state, settings and attempts, as of one moment. */
+export interface TaskView<Progress = unknown> extends SettingsView {
+  readonly id: string;
+  readonly name: string;
+  readonly queue: string;
+  readonly priority: number;
+  readonly state: TaskState;
+  /** Attempts begun, not counting those given back or snoozed. */
+  readonly attempt: number;
+  /** 1, plus the number of retries by hand after it had ended. */
+  readonly generation: number;
+  /** How often its handler snoozed it. */
+  readonly snoozed: number;
+  /** While it is snoozed: the reason, if its handler gave one. */
+  readonly waitsFor: string | undefined;
+  /** It is in progress, and waits for the step in `waitsFor`. */
+  readonly asleep?: true;
+  /** The last attempts, at most 21, in order. */
+  readonly attempts: readonly AttemptView[];
+  readonly input: unknown;
+  /**
+   * The last reported progress. If the handler reports none, it is the share of the task's steps
+   * that is done. A task that succeeded is at 100, with the last detail.
+   */
+  readonly progress: ProgressView<Progress> | undefined;
+  /** The worker that runs it, or ran the last attempt. */
+  readonly worker: string | undefined;
+  /** The agent that has it, or had it last; may be missing for the first second of a call. */
+  readonly agent?: string | undefined;
+  /** The return value of the handler, if the task succeeded. */
+  readonly result: unknown;
+  /** What its method returned at an agent after the task had ended without it. */
+  readonly lateResult?: { readonly agent: string; readonly result?: unknown };
+  /** Why it failed, or why the last attempt did. */
+  readonly error: TaskFailure | undefined;
+  /** Of a failed task: the kind of reason. */
+  readonly reason: FailReason | undefined;
+  /** Its cancellation, also while the handler has not stopped yet. */
+  readonly cancel: CancelView | undefined;
+  /** The id of the task that it is a step of. */
+  readonly parent: string | undefined;
+  /** The schedule that created it, and for which instant. */
+  readonly schedule: { readonly name: string; readonly tick: Date } | undefined;
+  /** Its `unique` key, which it holds while it waits or runs. */
+  readonly unique: string | undefined;
+  /** The key for which no other task is created before `until`. */
+  readonly throttle: { readonly key: string; readonly until: Date } | undefined;
+  /** The key whose calls postpone it while it waits, to `latestAt` at the latest. */
+  readonly debounce: { readonly key: string; readonly latestAt: Date } | undefined;
+  readonly createdAt: Date;
+  readonly startedAt: Date | undefined;
+  readonly finishedAt: Date | undefined;
+  /** Of a scheduled task: when it becomes ready. */
+  readonly dueAt: Date | undefined;
+  /** When it expires if it has not started. */
+  readonly expiresAt: Date | undefined;
+  /** When it fails if it has not ended. */
+  readonly deadlineAt: Date | undefined;
+  /** The revision of the newest change that this view shows. */
+  readonly revision: Revision;
+}
+
+/** The progress of a task. */
+export interface ProgressView<Progress = unknown> {
+  readonly percent: number;
+  /** As the handler reported it, without validation. */
+  readonly detail: Progress | undefined;
+  /** When it was reported, or when the task succeeded. */
+  readonly at: Date;
+}
+
+/** One attempt at a task. */
+export interface AttemptView {
+  readonly attempt: number;
+  readonly worker: string;
+  readonly agent?: string | undefined;
+  readonly startedAt: Date;
+  /** Absent while it runs. */
+  readonly endedAt: Date | undefined;
+  readonly outcome: AttemptOutcome | "running";
+  readonly error: TaskFailure | undefined;
+}
+
+/** The cancellation of a task. */
+export interface CancelView {
+  readonly reason: string | undefined;
+  readonly by: string | undefined;
+  readonly at: Date;
+  /** Whether the handler did not stop in time and was abandoned. */
+  readonly forced: boolean;
+}
+
+/** The records of one task, as far as they exist, and the newest of their revisions. */
+export interface ViewedRecords {
+  readonly spec: SpecRecord;
+  readonly state?: StateRecord | undefined;
+  readonly progress?: ProgressRecord | undefined;
+  readonly cancel?: CancelRecord | undefined;
+  readonly attempts?: readonly AttemptRecord[];
+  readonly revision: Revision;
+}
+
+/** Builds the view of a task from its records. */
+export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords): TaskView {
+  const current = currentState(spec, state);
+  return {
+    id: spec.id,
+    name: spec.name,
+    queue: current.queue ?? spec.queue,
+    priority: current.priority ?? spec.priority,
+    state: current.state,
+    ...settingsView(spec),
+    attempt: current.attempt,
+    generation: current.generation ?? 1,
+    snoozed: current.snoozed ?? 0,
+    waitsFor: current.state === "scheduled" ? current.waitsFor : undefined,
+    ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
+    attempts: attemptViews(rest.attempts ?? [], current),
+    input: spec.input,
+    progress: progressView(progress, current),
+    worker: current.worker,
+    agent: agentOf(progress, current),
+    result: current.result,
+    ...(progress?.late && { lateResult: progress.late }),
+    error: current.error,
+    reason: current.reason,
+    cancel: cancelView(current.cancel ?? cancel),
+    parent: spec.parent?.id,
+    schedule: spec.schedule && { name: spec.schedule.name, tick: new Date(spec.schedule.tick) },
+    ...claimViews(spec),
+    createdAt: new Date(spec.createdAt),
+    // A task that no agent has accepted was taken, but has not begun.
+    startedAt: current.refused && current.attempt === 0 ? undefined : dateOf(current.takenAt),
+    finishedAt: isFinal(current.state) ? dateOf(current.at) : undefined,
+    // While a task sleeps between steps, its record's `dueAt` is only when the Beat checks on it.
+    dueAt: dateOf(current.asleep ? current.asleep.until : current.dueAt),
+    expiresAt: dateOf(spec.expiresAt),
+    deadlineAt: dateOf(spec.deadlineAt),
+    revision: rest.revision,
+  };
+}
+
+function claimViews({ unique, throttle, debounce }: SpecRecord) {
+  return {
+    unique: keyText(unique),
+    throttle: throttle && { key: keyText(throttle.key), until: new Date(throttle.until) },
+    debounce: debounce && { key: keyText(debounce.key), latestAt: new Date(debounce.latestAt) },
+  };
+}
+
+function attemptViews(earlier: readonly AttemptRecord[], state: StateRecord): AttemptView[] {
+  const views = earlier.map(
+    ({ startedAt, endedAt, error, ...attempt }): AttemptView => ({
+      ...attempt,
+      startedAt: new Date(startedAt),
+      endedAt: new Date(endedAt),
+      error,
+    }),
+  );
+  const outcome = lastOutcome(state);
+  const { attempt, worker, agent, takenAt } = state;
+  const known = views.at(-1)?.attempt === attempt;
+  // An attempt that was given back before its end is left out.
+  if (!outcome || known || attempt === 0) return views;
+  if (worker === undefined || takenAt === undefined) return views;
+  const running = outcome === "running";
+  const endedAt = running ? undefined : new Date(state.at);
+  const error = running ? undefined : state.error;
+  const startedAt = new Date(takenAt);
+  return [...views, { attempt, worker, agent, startedAt, endedAt, outcome, error }];
+}
+
+function lastOutcome({ state, reason }: StateRecord): AttemptView["outcome"] | undefined {
+  switch (state) {
+    case "running":
+    case "succeeded":
+    case "cancelled":
+      return state;
+    case "failed":
+      return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
+    default:
+      return undefined;
+  }
+}
+
+function cancelView(cancel: CancelFacts | undefined): CancelView | undefined {
+  if (!cancel) return undefined;
+  const { reason, by, at, forced = false } = cancel;
+  return { reason, by, at: new Date(at), forced };
+}
+
+function progressView(
+  progress: ProgressRecord | undefined,
+  { state, at }: StateRecord,
+): ProgressView | undefined {
+  const { detail } = progress ?? {};
+  if (state === "succeeded") return { percent: 100, detail, at: new Date(at) };
+  if (!progress || progress.silent) return undefined;
+  const percent = progress.bySteps ? Math.round(progress.percent) : progress.percent;
+  return { percent, detail, at: new Date(progress.at) };
+}
+
+/** While a task runs, only its progress record names the agent. */
+function agentOf(
+  progress: ProgressRecord | undefined,
+  { state, attempt, agent }: StateRecord,
+): string | undefined {
+  const runs = state === "running" && progress?.attempt === attempt;
+  return (runs ? progress.agent : undefined) ?? agent;
+}
+
+function dateOf(ms: number | undefined): Date | undefined {
+  return ms === undefined ? undefined : new Date(ms);
+}

@@ -1,0 +1,78 @@
+/** Decodes the records of limits, see `limit-record.ts`. */
+import {
+  LIMIT_KINDS,
+  LIMIT_NUMBER,
+  LIMIT_PAUSE,
+  LIMIT_RECORD,
+  LIMIT_SETTINGS,
+  type LimitKind,
+  type LimitKinds,
+  type LimitNumber,
+  type LimitSettings,
+  PERMIT,
+  type PermitRecord,
+} from "../limit-record.ts";
+import {
+  COMMON,
+  type Decoder,
+  decoder,
+  fitting,
+  type Guards,
+  isListOf,
+  malformed,
+} from "./record-members.ts";
+
+const GUARDS: Guards<LimitKinds> = {
+  ...COMMON,
+  limitKind: (value) => LIMIT_KINDS.some((known) => known === value),
+  count: (value) => Number.isInteger(value) && Number(value) > 0,
+  perMs: (value) => Number(value) > 0,
+  numbersByKey: (value) => Object.values(Object(value)).every((each) => isNumber(each)),
+  pausesByKey: (value) => Object.values(Object(value)).every((each) => isPause(each)),
+};
+
+const isNumber = fitting(GUARDS, LIMIT_NUMBER);
+const isPause = fitting(GUARDS, LIMIT_PAUSE);
+const isRecord = fitting(GUARDS, { ...LIMIT_NUMBER, ...LIMIT_RECORD });
+const settingsIn: Decoder<LimitSettings> = decoder(GUARDS, {
+  ...LIMIT_NUMBER,
+  ...LIMIT_SETTINGS,
+});
+
+/** Whether these are the limits of a task. */
+export function isLimitRecords(given: unknown): boolean {
+  const isLimit = (each: unknown) => isRecord(each) && isTimed(each);
+  return isListOf(given, isLimit) && (given as unknown[]).length > 0;
+}
+
+/** Only a limit of the kind `starts` has a period. */
+function isTimed({ kind, perMs }: LimitNumber & { readonly kind: LimitKind }): boolean {
+  return (kind === "starts") === (perMs !== undefined);
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a limit's settings. */
+export function decodeLimit(bytes: Uint8Array): LimitSettings {
+  const settings = settingsIn(bytes);
+  if (isTimed(settings)) return settings;
+  throw malformed("perMs");
+}
+
+const PREEMPT = Buffer.from('"preempt":true');
+const START = Buffer.from('"at":');
+
+/**
+ * Whether the task that holds a permit returns it when others wait for it. This runs for every
+ * permit of the store, so it searches the bytes and decodes nothing; no id contains a quotation
+ * mark.
+ */
+export function isGivenBack(permit: Uint8Array): boolean {
+  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(PREEMPT);
+}
+
+/** Whether a permit is for a start and counts for a period; also searches the bytes. */
+export function isForStart(permit: Uint8Array): boolean {
+  return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(START);
+}
+
+/** Reads a permit. */
+export const decodePermit: Decoder<PermitRecord> = decoder(COMMON, PERMIT);

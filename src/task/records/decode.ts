@@ -1,0 +1,138 @@
+/**
+ * Decodes the records of `task/records/records.ts`, and checks them: other programs may write to
+ * the store.
+ */
+import { decodeJson } from "../../base/json.ts";
+import { parsePermitKey } from "../keys/limit-keys.ts";
+import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
+import { isLimitRecords } from "./decode-limit.ts";
+import { CANCEL_FACTS } from "./entry-records.ts";
+import {
+  COMMON,
+  checked,
+  decodeObject,
+  fitting,
+  type Guards,
+  isListOf,
+  isObject,
+  malformed,
+} from "./record-members.ts";
+import {
+  ASLEEP,
+  COUNTED,
+  type DueRecord,
+  type MetaRecord,
+  NEXT_STEP,
+  PARENT,
+  READY,
+  RETENTION,
+  RETRY,
+  type ReadyRecord,
+  SETTINGS,
+  SPEC,
+  type SpecRecord,
+  STATE,
+  type StateRecord,
+  type TaskKinds,
+  TIMEOUT,
+} from "./records.ts";
+import { TASK_STATES } from "./state.ts";
+
+export {
+  decodeAttempt,
+  decodeCall,
+  decodeCancel,
+  decodeClaim,
+  decodeExpire,
+  decodeFailed,
+  decodeHand,
+  decodeLog,
+  decodeProgress,
+} from "./entry-records.ts";
+
+const GUARDS: Guards<TaskKinds> = {
+  ...COMMON,
+  state: (value) => TASK_STATES.some((state) => state === value),
+  idle: (value) => value === "idle",
+  sequence: isSequence,
+  retry: fitting(COMMON, RETRY),
+  timeout: fitting(COMMON, TIMEOUT),
+  retention: fitting(COMMON, RETENTION),
+  limits: isLimitRecords,
+  permits: (value) => isListOf(value, isPermitKey),
+  schedule: fitting(COMMON, { tick: "number" }),
+  throttle: fitting(COMMON, { key: "id", until: "number" }),
+  debounce: fitting(COMMON, { key: "id", latestAt: "number" }),
+  parent: fitting(COMMON, PARENT),
+  cancel: fitting(COMMON, CANCEL_FACTS),
+  task: fitting(COMMON, { id: "id", name: "text", queue: "queue", priority: "priority" }),
+  asleep: (value) => isAsleep(value),
+  nextSteps: (value) => isListOf(value, isNextStep),
+  spec: (value) => isObject(value) && asSpec(value) !== undefined,
+};
+
+const READY_COUNTS = { ...COUNTED, attempt: "number?" } as const;
+const READY_MEMBERS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...READY_COUNTS }));
+
+const isAsleep = fitting(GUARDS, ASLEEP);
+const isNextStep = fitting(GUARDS, NEXT_STEP);
+const asSpecMembers: (record: unknown) => SpecRecord = checked(GUARDS, { ...SPEC, ...SETTINGS });
+const asState: (record: unknown) => StateRecord = checked(GUARDS, { ...COUNTED, ...STATE });
+const asReady = checked(GUARDS, { ...READY, ...READY_COUNTS });
+const asReadySpec = checked(GUARDS, { ...SPEC, ...SETTINGS, ...READY_COUNTS });
+const asDue = checked(GUARDS, { id: "id", name: "text" });
+const asMeta: (record: unknown) => MetaRecord = checked(COMMON, { schema: "number" });
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a spec. */
+export function decodeSpec(bytes: Uint8Array): SpecRecord {
+  return asSpec(decodeObject(bytes));
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a ready entry. */
+export function decodeReady(bytes: Uint8Array): ReadyRecord {
+  const record = decodeObject(bytes);
+  const spec = "createdAt" in record ? sequenced(asReadySpec(record)) : undefined;
+  if (spec === undefined) asReady(record);
+  const ready: Record<string, unknown> = {};
+  for (const member in record) if (READY_MEMBERS.has(member)) ready[member] = record[member];
+  if (record.preempt === true) ready.preempt = true;
+  if (spec !== undefined) ready.spec = spec;
+  return ready as unknown as ReadyRecord;
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a due entry. */
+export function decodeDue(bytes: Uint8Array): DueRecord {
+  const record = decodeObject(bytes);
+  const { id, name } = asDue(record);
+  const { priority } = record;
+  return {
+    ...{ id, name },
+    ...(COMMON.priority(priority) ? { priority: priority as number } : undefined),
+    ...("createdAt" in record ? { spec: asSpec(record) } : undefined),
+  };
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a state. */
+export function decodeState(bytes: Uint8Array): StateRecord {
+  const state = asState(decodeObject(bytes));
+  if (state.state === "running" && state.worker === undefined) throw malformed("worker");
+  return state;
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not the meta record. */
+export function decodeMeta(bytes: Uint8Array): MetaRecord {
+  return asMeta(decodeJson(bytes));
+}
+
+function asSpec(record: unknown): SpecRecord {
+  return sequenced(asSpecMembers(record));
+}
+
+function sequenced(spec: SpecRecord): SpecRecord {
+  if (isSequence(spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH))) return spec;
+  throw malformed("sequence");
+}
+
+function isPermitKey(value: unknown): boolean {
+  return typeof value === "string" && parsePermitKey(value) !== undefined;
+}

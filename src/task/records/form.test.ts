@@ -1,0 +1,84 @@
+import { expect, test } from "vitest";
+import { inRange } from "../../store/range.ts";
+import { LEVELS } from "../apart.ts";
+import { expireOf, idOfExpireKey, mayHaveSteps, parseDeadlineKey } from "../keys/keyspace.ts";
+import { isId } from "../keys/names.ts";
+import {
+  firstShardLike,
+  parseReadyKey,
+  rareRange,
+  readyKey,
+  shardsOf,
+} from "../keys/ready-keys.ts";
+import { formOf, WITH_STEPS } from "./form.ts";
+import { KNOWLEDGE, mayTakeFrom, mayTouch } from "./may-touch.ts";
+import { encodeRecord } from "./records.ts";
+
+const MINUTE = 60_000;
+const AT = 30_000_000 * MINUTE;
+const PLACE = { queue: "q", priority: 5, sequence: "0".repeat(26) };
+const PLAIN = formOf({});
+const parent = { id: "p", generation: 1 };
+const limits = [{ name: "l", kind: "running", count: 1 }] as const;
+
+test("form: a task has another one from its first step on, or as a step, or with limits", () => {
+  expect(formOf({}, { attempt: 3, steps: 0 })).toBe(PLAIN);
+  for (const form of [formOf({ parent }), formOf({ limits }), formOf({}, { steps: 1 })]) {
+    expect(form).toBe(WITH_STEPS);
+  }
+  expect(WITH_STEPS).not.toBe(PLAIN);
+});
+
+test("form: once it has ended a task with limits is swept like all others, one with steps not", () => {
+  expect(formOf({ limits }, {}, true)).toBe(PLAIN);
+  expect(formOf({ limits }, { steps: 1 }, true)).toBe(WITH_STEPS);
+});
+
+test("form: what every version may touch has the keys and records that it always had", () => {
+  expect(PLAIN.readyKey("a", PLACE)).toBe(readyKey("a", PLACE));
+  expect(PLAIN.encode({ a: 1 })).toEqual(encodeRecord({ a: 1 }));
+});
+
+test("form: no two levels share a place, and each is read by those who know it", () => {
+  const places = LEVELS.flatMap(({ version, mark, shard }) => [version, mark, `shard ${shard}`]);
+  expect(new Set(places).size).toBe(places.length);
+  for (const { mark, shard } of LEVELS) {
+    expect(isId(`${mark}a`)).toBe(mark === "");
+    expect(firstShardLike(shard)).toBe(shard);
+  }
+  const key = WITH_STEPS.readyKey("a", PLACE);
+  expect(parseReadyKey(key)).toEqual(PLACE);
+  expect(shardsOf("q").filter(({ prefix }) => key.startsWith(prefix))).toHaveLength(1);
+  expect([key, PLAIN.readyKey("a", PLACE)].map((each) => inRange(rareRange("q"), each))).toEqual([
+    true,
+    false,
+  ]);
+  expect(parseDeadlineKey(WITH_STEPS.deadlineKey(AT, "a/b"))).toEqual({ at: AT, id: "a/b" });
+});
+
+test("form: the ranges of a minute part what is swept with its steps from all others", () => {
+  for (const form of [PLAIN, WITH_STEPS]) {
+    for (const id of ["a", "A/b", "9", "#shared"]) {
+      const key = form.expireKey(AT, id);
+      const within = [false, true].map((withSteps) =>
+        expireOf(AT, withSteps).some((range) => inRange(range, key)),
+      );
+      expect(within).toEqual([form === PLAIN, form === WITH_STEPS]);
+      expect(mayHaveSteps(key)).toBe(form === WITH_STEPS);
+      expect(idOfExpireKey(key)).toBe(id);
+    }
+  }
+});
+
+test("form: a process touches what it knows, and a newer one all of that, too", () => {
+  const [old, newer] = [{}, { ...KNOWLEDGE, knows: LEVELS.length }];
+  const shards = shardsOf("q").map(({ shard }) => shard);
+  expect([old, KNOWLEDGE, newer].map((each) => mayTouch(each, { limits }))).toEqual([
+    false,
+    true,
+    true,
+  ]);
+  expect(mayTouch(old, {})).toBe(true);
+  expect(shards.filter((shard) => mayTakeFrom(old, shard))).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
+  expect(shards.filter((shard) => mayTakeFrom(KNOWLEDGE, shard))).toEqual(shards);
+});

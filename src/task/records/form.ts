@@ -1,0 +1,66 @@
+/**
+ * The form in which a task is stored: its keys, and the version of its records. It follows from the
+ * task's features, so that only versions of etask that know them all handle the task (`apart.ts`).
+ */
+import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
+import { type AgentChoice, callKey } from "../keys/call-keys.ts";
+import { deadlineKey, dueKey, expireKey } from "../keys/keyspace.ts";
+import { type ReadyPosition, readyKeyIn, shardOf } from "../keys/ready-keys.ts";
+import { type Counts, type RecordEncoder, recordEncoder } from "./records.ts";
+
+/** The same object for all tasks that the same versions can handle. */
+export class Form {
+  readonly #level: Level;
+  /** Encodes the task's records, and those of its index entries. */
+  readonly encode: RecordEncoder;
+
+  constructor(level: Level) {
+    this.#level = level;
+    this.encode = recordEncoder(level.version);
+  }
+
+  /** The key under which it waits to be taken. */
+  readyKey(id: string, at: ReadyPosition): string {
+    return readyKeyIn(this.#level.shard + shardOf(id), at);
+  }
+
+  /** The key under which it waits for a time. */
+  dueKey(dueAt: number, id: string): string {
+    return dueKey(dueAt, this.#marked(id));
+  }
+
+  /**
+   * The key under which it waits for an agent. A Beat deletes the entry of a task that it cannot
+   * read, but leaves one with a mark. Those that know these entries can all read version 2.
+   */
+  callKey(choice: AgentChoice, at: ReadyPosition, id: string): string {
+    return callKey(choice, at, id, this.#level.version > 2 ? this.#level.mark : "");
+  }
+
+  /** The key by which the Beat checks it when the time has passed. */
+  deadlineKey(at: number, id: string): string {
+    return deadlineKey(at, this.#marked(id));
+  }
+
+  /** The key by which it is swept. */
+  expireKey(expireAt: number, id: string): string {
+    return expireKey(expireAt, this.#marked(id));
+  }
+
+  #marked(id: string): string {
+    return `${this.#level.mark}${id}`;
+  }
+}
+
+const FORMS = LEVELS.map((level) => new Form(level));
+
+/**
+ * The form of a task; `counts` are those of its state, if it has one. `ended`: the form of the
+ * entries that it has after its end, when all versions can read its state.
+ */
+export function formOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolean): Form {
+  return FORMS[neededLevel(task, counts, ended)] as Form;
+}
+
+/** The form of step records and mail. */
+export const WITH_STEPS: Form = formOf({}, { steps: 1 });

@@ -1,0 +1,236 @@
+/**
+ * The index entries of a task, which follow from its state alone:
+ *
+ * | state | entries |
+ * |---|---|
+ * | pending | `ready/`, so that a worker finds it; `expected/` if its agent is known |
+ * | scheduled | `due/`, so that the promoter finds it; `call/` when it waits for an agent |
+ * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
+ * | succeeded, cancelled, expired | `expire/`, so that the sweeper finds it |
+ * | failed | `expire/` and `failed/`, its dead letter |
+ *
+ * A step that has ended has no entry, because it is found through its parent.
+ *
+ * A `unique` task also holds its key from its creation to its end. `broker/moves/move.ts` writes
+ * entries and state together. Throttle and debounce keys do not follow from the state, and
+ * `deadline/` only says when to check a task, so neither is here.
+ */
+
+import { briefFailure, type TaskFailure } from "../failure.ts";
+import { callOrder, expectedKey } from "../keys/call-keys.ts";
+import { claimKey } from "../keys/claim-keys.ts";
+import { failedKey } from "../keys/keyspace.ts";
+import { lineKey, lineOf } from "../keys/limit-keys.ts";
+import type { LimitRecord } from "../limit-record.ts";
+import { type Form, formOf } from "./form.ts";
+import { positionOf } from "./position.ts";
+import {
+  type BriefTask,
+  type CallRecord,
+  type Counts,
+  countsOf,
+  type DueRecord,
+  type ExpireRecord,
+  encodeRecord,
+  type FailedRecord,
+  type ReadyRecord,
+  type SpecRecord,
+  type StateRecord,
+} from "./records.ts";
+import { isFinal } from "./state.ts";
+
+/**
+ * An entry of an index. The value is created only when it is written, because often only the key is
+ * needed.
+ */
+export interface IndexEntry {
+  readonly key: string;
+  /** It is written once, and does not change between states that have it. */
+  readonly stays?: boolean;
+  value(): Uint8Array;
+}
+
+/** A task as far as its entries need it, even if its spec cannot be read or is not needed. */
+export type IndexedTask = SpecRecord | BriefTask;
+
+/**
+ * Specs up to this size are copied into the ready and due indexes, so that a take or promotion
+ * needs no read.
+ */
+export const SPEC_COPY_BYTES_MAX = 4_096;
+
+/**
+ * The entries of a task that is in this state. `attempts` is the number of recorded ones: all that
+ * were begun, or without the last one if that ended the task.
+ */
+export function entriesOf(
+  task: IndexedTask,
+  state: StateRecord,
+  attempts: number = state.attempt,
+): IndexEntry[] {
+  const ended = isFinal(state.state);
+  const entries = ended ? [] : [...uniqueEntry(task), ...permitEntries(task, state)];
+  const { id, parent } = task;
+  const form = formOf(task, state, ended);
+  switch (state.state) {
+    case "running":
+      return [...entries, ...expectedEntry(task, state)];
+    case "pending": {
+      const key = waitingKey(task, state);
+      const ready = { key, value: () => readyValue(task, state, form) };
+      return [...entries, ready, ...expectedEntry(task, state)];
+    }
+    case "scheduled": {
+      const value = () => dueValue(task, positionOf(task, state).priority, form);
+      const due = { key: form.dueKey(state.dueAt ?? 0, id), value };
+      return [...entries, due, ...callEntry(task, state)];
+    }
+    case "failed":
+      if (!parent) entries.push(failedEntry(task, state));
+  }
+  // A task that is removed right after a retry may have none.
+  if (state.expireAt === undefined || parent) return entries;
+  const value = () => form.encode(expireRecord(task, state, attempts));
+  return [...entries, { key: form.expireKey(state.expireAt, id), value }];
+}
+
+function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
+  if (unique === undefined) return [];
+  const key = claimKey("unique", name, unique);
+  return [{ key, stays: true, value: () => encodeRecord({ id }) }];
+}
+
+/** The entry by which an agent keeps the place of a task that is ready, or was just taken. */
+export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
+  if (task.agent === undefined) return [];
+  const key = expectedKey({
+    callee: task.agent,
+    order: callOrder(positionOf(task, state)),
+    id: task.id,
+  });
+  return [{ key, stays: true, value: () => new Uint8Array() }];
+}
+
+function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
+  const { calls } = state;
+  if (calls === undefined) return [];
+  const labels = typeof calls === "string" ? undefined : calls;
+  const value = () => encodeRecord({ ...labels } satisfies CallRecord);
+  return [{ key: formOf(task, state).callKey(calls, positionOf(task, state), task.id), value }];
+}
+
+/**
+ * The take of a task writes its permits; they are deleted together with the state that needs them.
+ */
+function permitEntries({ id }: IndexedTask, { state, ...has }: StateRecord): IndexEntry[] {
+  const { permits = [], kept = [], worker = "" } = has;
+  const keys = state === "running" ? [...permits, ...kept] : kept;
+  return keys.map((key) => ({ key, stays: true, value: () => encodeRecord({ id, worker }) }));
+}
+
+/**
+ * The key under which a task waits to be taken: in the line of its limits, unless it has all their
+ * permits.
+ */
+export function waitingKey(task: IndexedTask, state: StateRecord | undefined): string {
+  const at = positionOf(task, state);
+  const open = openLimits(task, state);
+  if (open.length > 0) return lineKey(lineOf(open), at);
+  return formOf(task, state).readyKey(task.id, at);
+}
+
+/**
+ * The limits for which a task still needs a permit; those that it keeps until its end are left out.
+ */
+export function openLimits(
+  { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
+  { kept }: Partial<Counts> = {},
+): readonly LimitRecord[] {
+  return kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
+}
+
+const NO_LIMITS: readonly LimitRecord[] = [];
+
+/** The dead letter of a task that failed. */
+export function failedEntry(task: IndexedTask, state: StateRecord): IndexEntry {
+  const { at, attempt, reason = "error", error = NO_ERROR } = state;
+  const letter: FailedRecord = { name: task.name, reason, attempt, error: briefFailure(error) };
+  const { queue } = positionOf(task, state);
+  return { key: failedKey(queue, at, task.id), value: () => encodeRecord(letter) };
+}
+
+const NO_ERROR: TaskFailure = { name: "Error", message: "" };
+
+/**
+ * The entry by which the sweeper removes a task without reading it. `bytes` is the approximate size
+ * of its records; by default it is computed.
+ */
+export function expireRecord(
+  task: IndexedTask,
+  state: StateRecord,
+  attempts: number,
+  bytes: number = sizeOf(task) + encodeRecord(state).byteLength,
+): ExpireRecord {
+  return {
+    queue: positionOf(task, state).queue,
+    bytes,
+    ...(attempts > 0 ? { attempts } : undefined),
+    ...(state.state === "failed" ? { failedAt: state.at } : undefined),
+    ...(state.logged ? { logged: true } : undefined),
+  };
+}
+
+function sizeOf(task: IndexedTask): number {
+  return isWhole(task) ? encodeRecord(task).byteLength : 0;
+}
+
+function isWhole(task: IndexedTask): task is SpecRecord {
+  return "createdAt" in task;
+}
+
+/**
+ * The first entry of a task that has no state yet and waits as its spec says; `encoded` is the spec
+ * in bytes.
+ */
+export function firstEntry(spec: SpecRecord, encoded: Uint8Array): IndexEntry {
+  const { id, dueAt, priority } = spec;
+  const small = encoded.byteLength <= SPEC_COPY_BYTES_MAX;
+  const form = formOf(spec);
+  if (dueAt === undefined) {
+    const since = spec.parent && { since: spec.createdAt };
+    const value = () => (small ? encoded : form.encode({ ...briefOf(spec), ...since }));
+    return { key: waitingKey(spec, undefined), value };
+  }
+  const value = () => (small ? encoded : dueValue(spec, priority, form));
+  return { key: form.dueKey(dueAt, id), value };
+}
+
+function dueValue({ id, name }: IndexedTask, priority: number, form: Form): Uint8Array {
+  return form.encode({ id, name, priority } satisfies DueRecord);
+}
+
+/** The entry is written together with the state, so it holds the same counters. */
+function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Array {
+  // Tasks with steps, and steps themselves, keep an older place.
+  const since = (task.parent || state.steps === 1) && { since: state.at };
+  const counted = { ...countsOf(state), ...since };
+  if (isWhole(task)) {
+    const full = form.encode({ ...task, ...counted });
+    if (full.byteLength <= SPEC_COPY_BYTES_MAX) return full;
+  }
+  return form.encode({ ...briefOf(task), ...counted });
+}
+
+/** The members that a worker needs to take a task without reading its spec. */
+export function briefOf(task: ReadyRecord): ReadyRecord {
+  const { id, name, expiresAt, preempt, parent, limits, atMostOnce } = task;
+  return {
+    id,
+    name,
+    ...(expiresAt === undefined ? undefined : { expiresAt }),
+    ...(preempt === undefined ? undefined : { preempt }),
+    ...(parent === undefined ? undefined : { parent }),
+    ...(limits === undefined ? undefined : { limits }),
+    ...(atMostOnce === undefined ? undefined : { atMostOnce }),
+  };
+}

@@ -1,0 +1,26 @@
+/** Which processes may handle a task: those that know all of its features, see `apart.ts`. */
+import { LEVELS, neededLevel, type TaskNeeds } from "../apart.ts";
+import { firstShardLike } from "../keys/ready-keys.ts";
+import type { Knowledge } from "./member-records.ts";
+import type { Counts } from "./records.ts";
+
+const LEVEL = LEVELS.length - 1;
+
+/** The knowledge of processes of this version. */
+export const KNOWLEDGE: Knowledge = { steps: true, ...(LEVEL > 1 && { knows: LEVEL }) };
+
+/** Whether a process with this knowledge may handle a task; `counts` as in `formOf`. */
+export function mayTouch(knowledge: Knowledge, task: TaskNeeds, counts?: Partial<Counts>): boolean {
+  return knowledgeIn(knowledge) >= neededLevel(task, counts);
+}
+
+/** Whether a worker with this knowledge takes tasks from a shard. */
+export function mayTakeFrom(knowledge: Knowledge, shard: number): boolean {
+  const first = firstShardLike(shard);
+  return knowledgeIn(knowledge) >= LEVELS.findIndex((level) => level.shard === first);
+}
+
+/** The highest level that a process knows, as an index of `LEVELS`. */
+export function knowledgeIn({ steps, knows = steps ? 1 : 0 }: Knowledge): number {
+  return knows;
+}

@@ -1,0 +1,259 @@
+/**
+ * Records that workers, agents and the Beat keep about themselves, and those about agents that
+ * left.
+ */
+import type { TaskFailure } from "../failure.ts";
+import type { Kinds, RecordOf } from "./record-members.ts";
+
+/** The features that a process knows, see `may-touch.ts`. */
+export interface Knowledge {
+  /** It knows steps and limits. */
+  readonly steps?: true;
+  /** The highest level that it knows, if that is more. */
+  readonly knows?: number;
+  /** It replays events by their recorded positions, and not by their revisions alone. */
+  readonly positions?: true;
+}
+
+/** Why a worker leaves a slot free while a task waits for one. */
+export const OBSTACLE_CODES = [
+  "beside-suspect",
+  "paused",
+  "queue-limit",
+  "limit",
+  "no-idle-host",
+  "spare-place",
+] as const;
+
+/** One of the {@link OBSTACLE_CODES}. */
+export type ObstacleCode = (typeof OBSTACLE_CODES)[number];
+
+/** The members of {@link ObstacleRecord}. */
+export const OBSTACLE = {
+  /** One of {@link OBSTACLE_CODES}, or a code of a newer version. */
+  code: "text",
+  /** What the worker does because of it, as the end of a sentence: "worker X …". */
+  text: "text",
+  /** When it began, by the worker's clock. */
+  at: "number",
+} as const;
+
+/** The reason why a worker has not filled a free slot for at least a second. */
+export interface ObstacleRecord extends RecordOf<typeof OBSTACLE> {}
+
+/** Kinds of members in these records. */
+export interface MemberKinds extends Kinds {
+  readonly obstacle: ObstacleRecord | undefined;
+  readonly scale: { readonly min: number; readonly max: number };
+  readonly room: RoomRecord;
+  readonly methodEnd: MethodEnd;
+  /** A number; `undefined` clears the previous one. */
+  readonly hanging: number | undefined;
+  /** Numbers by queue; `undefined` clears the previous ones. */
+  readonly awake: Readonly<Record<string, number>> | undefined;
+}
+
+/** The checked members of {@link WorkerRecord}. */
+export const WORKER = {
+  host: "text",
+  pid: "number",
+  queues: "texts",
+  kinds: "texts",
+  /** Number of its slots now. */
+  concurrency: "number",
+  /** Slots among these that are occupied by handlers that go on after their attempts have ended. */
+  hanging: "hanging?",
+  /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
+  awake: "awake?",
+  /** Absent: nothing keeps it from starting tasks, or no slot is free. */
+  obstacle: "obstacle?",
+  startedAt: "number",
+  version: "text",
+  /** The bounds within which `concurrency` follows the load; absent: it is fixed. */
+  scale: "scale?",
+  /** Absent: it takes no idle tasks, or has not measured yet. */
+  room: "room?",
+} as const;
+
+/** `worker/{worker}` */
+export interface WorkerRecord extends Knowledge, RecordOf<typeof WORKER, MemberKinds> {}
+
+/** The checked members of {@link RoomRecord}. */
+export const ROOM = {
+  /** Why there is no room, as text; empty while there is. */
+  why: "texts",
+  /** CPU used by other processes, as a share of what this process may use, 0 to 1. */
+  cpu: "number",
+  /** Free memory, as a share of what this process may use, 0 to 1. */
+  memoryFree: "number",
+  /** Share of the time in which other processes wait for disks, 0 to 1; absent: unknown. */
+  diskWait: "number?",
+  eventLoopDelayMs: "number",
+  /** When this was measured, by the clock of the process. */
+  at: "number",
+} as const;
+
+/**
+ * The capacity of a process's host, measured when it last became enough for idle tasks or too
+ * little.
+ */
+export interface RoomRecord extends RecordOf<typeof ROOM> {
+  /** Whether there is room for idle tasks. */
+  readonly idle: boolean;
+}
+
+/** The members of {@link LostRecord}. */
+export const LOST = {
+  /** When its tasks were put back, by the clock of the process that did it. */
+  at: "number",
+  /** Where it ran; absent: nobody who was alive had seen it. */
+  host: "text?",
+  pid: "number?",
+  /** How many tasks it ran, and the first of them. */
+  count: "whole",
+  tasks: "ids",
+} as const;
+
+/** `lost/{worker}`: a worker that died while it ran tasks. */
+export interface LostRecord extends RecordOf<typeof LOST> {
+  /** It had been told to stop, or an error that nobody handled ended its process. */
+  readonly how?: "stopping" | "crashed";
+}
+
+/** `beat/leader`, as far as other processes depend on it. */
+export interface LeaderRecord extends Knowledge {
+  /** It resumes tasks that wait for an agent. */
+  readonly calls?: true;
+}
+
+/** The members of {@link AwayRecord}. */
+export const AWAY = {
+  /** When its key disappeared. */
+  since: "number",
+  /** Where it ran. */
+  host: "text",
+  /** Absent in records of older versions. */
+  labels: "textsByName?",
+} as const;
+
+/** `away/{name}` */
+export interface AwayRecord extends RecordOf<typeof AWAY> {}
+
+/** The members of {@link NodeRecord}. */
+export const KNOWN_NODE = {
+  host: "text",
+  labels: "textsByName",
+  /** When its agent last registered. */
+  at: "number",
+} as const;
+
+/** `node/{name}` */
+export interface NodeRecord extends RecordOf<typeof KNOWN_NODE> {}
+
+/** The members of {@link DrainRecord}. */
+export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
+
+/** `drain/{name}` */
+export interface DrainRecord extends RecordOf<typeof DRAIN> {}
+
+/** The members of {@link UnreachableRecord}. */
+export const UNREACHABLE = {
+  /** The life of the agent that was called. */
+  incarnation: "text",
+  /** Why the call failed. */
+  error: "text",
+  /** The host of the worker that called. */
+  from: "text",
+  at: "number",
+} as const;
+
+/** `unreachable/{name}` */
+export interface UnreachableRecord extends RecordOf<typeof UNREACHABLE> {}
+
+/** Why the outcome of a call is unknown, as the code of its error. */
+export type CallLoss = "AGENT_GONE" | "AGENT_RESTARTED" | "AGENT_NOT_BACK";
+
+/** How the method of an accepted call has ended. */
+export type MethodEnd =
+  | { readonly is: "result"; readonly result?: unknown }
+  /** `failure` has the members of `Failure` in `agent.proto`. */
+  | { readonly is: "failure"; readonly failure: TaskFailure }
+  /** It was told to stop, by its agent or a worker that stopped in good order, or preempted. */
+  | { readonly is: "stopped" }
+  /** Its agent is gone, and has left no result. */
+  | { readonly is: "lost"; readonly code: CallLoss };
+
+/** The members of {@link AcceptanceRecord}. */
+export const ACCEPTANCE = {
+  /** The life of the agent that has accepted the call, and its address. */
+  incarnation: "text",
+  address: "text",
+  /** A digest of method and input. */
+  call: "text",
+  /** The task's edition, its number of outcomes, and the fence, as the call had them. */
+  edition: "text",
+  outcomes: "number",
+  fence: "number",
+  /** How often a method has begun for the task, including this time. */
+  begun: "number",
+  at: "number",
+  /** Absent while the method runs. */
+  end: "methodEnd?",
+} as const;
+
+/** `accepted/{agent}/{id}` */
+export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, MemberKinds> {}
+
+/** The checked members of {@link RestartRecord}. */
+export const RESTART = {
+  method: "text",
+  /** The task's edition, which changes when the task is created again. */
+  edition: "text",
+  /** When the agent must be back, by its clock. */
+  by: "number",
+} as const;
+
+/** `restart/{agent}/{id}`: the outcome of a call that stopped its agent. */
+export interface RestartRecord extends RecordOf<typeof RESTART> {
+  readonly result?: unknown;
+}
+
+/** The checked members of {@link AgentRecord}. */
+export const AGENT = {
+  /** A random id, new for each start of the agent. */
+  incarnation: "text",
+  /** Its address for calls, as `host:port`. */
+  address: "text",
+  labels: "textsByName",
+  methods: "texts",
+  /** The version of the agent's protocol. */
+  protocol: "number",
+  /** The version of etask that it runs. */
+  version: "text",
+  host: "text",
+  pid: "number",
+  startedAt: "number",
+  /** How long after its death the key is deleted. */
+  ttlMs: "number",
+  /**
+   * Number of further calls that it accepted when it last refused one or had room again; absent:
+   * not reported.
+   */
+  free: "number?",
+  /** Its host's room for idle calls; absent: not reported. */
+  room: "room?",
+} as const;
+
+/** `agent/{name}` */
+export interface AgentRecord extends RecordOf<typeof AGENT, MemberKinds> {
+  /** Whether it is called over TLS. */
+  readonly tls: boolean;
+  /** It is stopping: calls under way go on, and new ones are refused. */
+  readonly leaving?: true;
+  /** If a caller disappears, its call goes on for a while, for the task's next attempt. */
+  readonly keeps?: true;
+  /** It records the calls that it accepts, and can be drained. */
+  readonly records?: true;
+  /** Its node is drained, and its last call has ended. */
+  readonly drained?: true | undefined;
+}

@@ -1,0 +1,21 @@
+import { type ReadyPosition, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
+import type { SpecRecord, StateRecord } from "./records.ts";
+
+/** The members of a task that determine its place in the queue. */
+export type PlacedTask = Pick<SpecRecord, "id" | "queue" | "priority"> &
+  Partial<Pick<SpecRecord, "sequence" | "when">>;
+
+/** The sequence that a task got when it was enqueued. */
+export function sequenceOf(spec: PlacedTask): string {
+  return spec.sequence ?? spec.id.slice(-SEQUENCE_LENGTH);
+}
+
+/** The place of a waiting task: that in its spec, unless its state has another. */
+export function positionOf(spec: PlacedTask, state: StateRecord | undefined): ReadyPosition {
+  return {
+    queue: state?.queue ?? spec.queue,
+    priority: state?.priority ?? spec.priority,
+    sequence: state?.sequence ?? sequenceOf(spec),
+    ...(spec.when === "idle" ? { idle: true } : undefined),
+  };
+}

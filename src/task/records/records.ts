@@ -1,0 +1,399 @@
+import type { AgentChoice } from "../keys/call-keys.ts";
+import type { LimitRecord } from "../limit-record.ts";
+import type { CancelFacts } from "./entry-records.ts";
+import type { Kinds, RecordOf } from "./record-members.ts";
+import type { TaskState } from "./state.ts";
+
+export type {
+  AttemptOutcome,
+  AttemptRecord,
+  CallRecord,
+  CancelFacts,
+  CancelRecord,
+  ClaimRecord,
+  ExpireRecord,
+  FailedRecord,
+  HandRecord,
+  LogRecord,
+  ProgressRecord,
+} from "./entry-records.ts";
+
+/**
+ * Values are JSON with a version member `v`. Readers ignore members that they do not know, so a new
+ * member needs no new version. The members in a table are checked when a record is read, see
+ * `record-members.ts`; those that are only shown to people are in the interface alone.
+ */
+export const RECORD_VERSION = 1;
+
+/** Kinds of members in these records. */
+export interface TaskKinds extends Kinds {
+  readonly state: TaskState;
+  readonly idle: "idle";
+  readonly sequence: string;
+  readonly retry: RetryRecord;
+  readonly timeout: TimeoutRecord;
+  readonly retention: RetentionRecord;
+  readonly limits: readonly LimitRecord[];
+  /** The keys of permits. */
+  readonly permits: readonly string[];
+  readonly schedule: { readonly name: string; readonly tick: number };
+  readonly throttle: { readonly key: string; readonly until: number };
+  readonly debounce: { readonly key: string; readonly latestAt: number };
+  readonly parent: ParentRecord;
+  readonly cancel: CancelFacts;
+  readonly asleep: AsleepRecord;
+  readonly nextSteps: readonly NextStep[];
+  readonly spec: SpecRecord;
+  readonly task: BriefTask;
+}
+
+/** The checked members of {@link TaskSettings}. */
+export const SETTINGS = {
+  queue: "queue",
+  priority: "priority",
+  headers: "textsByName?",
+  /** How long the task may take in all. */
+  totalMs: "number?",
+  /** The task runs only on a host that has room; absent: on any host. */
+  when: "idle?",
+  /** How long one attempt may take, if the producer set it. */
+  timeout: "timeout?",
+  /** The retry policy, if the producer set it. */
+  retry: "retry?",
+  /** How long to keep the task after its end, if the producer set it. */
+  retention: "retention?",
+  /** Its limits; at least one. */
+  limits: "limits?",
+  /** 1: once it has begun, only a person starts it again. */
+  atMostOnce: "number?",
+} as const;
+
+/** The settings of a task with defaults filled in, as its spec and a schedule store them. */
+export interface TaskSettings extends RecordOf<typeof SETTINGS, TaskKinds> {
+  /**
+   * A running idle task can be stopped when its host has no room any more, or others need its slot.
+   */
+  readonly preempt?: true;
+}
+
+/** The checked members of {@link SpecRecord}. */
+export const SPEC = {
+  id: "id",
+  name: "text",
+  /** Milliseconds since the epoch, by the producer's clock. */
+  createdAt: "number",
+  /** When it becomes ready for the first time; absent: at once. */
+  dueAt: "number?",
+  /** The task expires if it has not started by then. */
+  expiresAt: "number?",
+  /** The task fails if it has not ended by then: `totalMs` after it was created or due. */
+  deadlineAt: "number?",
+  /**
+   * 1: `dueAt` or `expiresAt` was given as a date, and so does not count from `createdAt`. The
+   * doctor reads it, and it keeps Beats of older versions from moving these times.
+   */
+  dated: "number?",
+  /** The schedule that created it, and for which instant. */
+  schedule: "schedule?",
+  /** Held under `unique/` while it waits or runs. */
+  unique: "id?",
+  /** Held under `throttle/` until that time. */
+  throttle: "throttle?",
+  /** Held under `debounce/` while it waits for its first attempt, which is due by `latestAt`. */
+  debounce: "debounce?",
+  /** The task that it is a step of. */
+  parent: "parent?",
+  /** The agent that it will call, if its producer knew that. Only for its place in the order. */
+  agent: "taskName?",
+} as const;
+
+/**
+ * `task/{id}#spec`: the task as it was enqueued. Changed only while the task waits or has ended.
+ */
+export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKinds> {
+  /** Absent when the task was given no input. */
+  readonly input?: unknown;
+  /**
+   * Its place among tasks of the same priority; absent if it is the last 26 characters of the id.
+   */
+  readonly sequence?: string;
+  /** Its handler runs for each member of its input. */
+  readonly chunk?: true | undefined;
+}
+
+/** The checked members of {@link ParentRecord}. */
+export const PARENT = {
+  id: "id",
+  generation: "number",
+  /** The topmost task above it, unless that is the parent; absent in records of older versions. */
+  root: "id?",
+  /** 1: its success wakes the parent like a failure, because it makes room for another task. */
+  wakes: "number?",
+  /** 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it. */
+  atMostOnce: "number?",
+} as const;
+
+/**
+ * The task that a step belongs to, and the last generation of it that needed the step: a failure
+ * counts only for that one.
+ */
+export interface ParentRecord extends RecordOf<typeof PARENT> {
+  /**
+   * Permits that the parent and the tasks above it hold until they end, each with the id of its
+   * holder.
+   */
+  readonly held?: Readonly<Record<string, string>>;
+}
+
+/** The checked members of {@link RetryRecord}. */
+export const RETRY = { attempts: "number", delayMs: "number", maxMs: "number" } as const;
+
+/** A retry policy with every default filled in. */
+export interface RetryRecord extends RecordOf<typeof RETRY> {
+  readonly backoff: "immediate" | "constant" | "linear" | "exponential";
+  /** Absent: `"half"` for exponential pauses, `"none"` for others. */
+  readonly jitter?: "none" | "half" | "full";
+  /** Names and codes of errors that are final. */
+  readonly noRetry?: readonly string[];
+}
+
+/** The members of {@link TimeoutRecord}. */
+export const TIMEOUT = {
+  /** After this time the handler is told to stop. */
+  softMs: "number?",
+  /** After this time the attempt has failed, whatever the handler does. */
+  hardMs: "number?",
+} as const;
+
+/** Time limits of one attempt. */
+export interface TimeoutRecord extends RecordOf<typeof TIMEOUT> {}
+
+/** The members of {@link RetentionRecord}. */
+export const RETENTION = { succeededMs: "number", failedMs: "number" } as const;
+
+/** How long a task is kept after its end; 0: not at all. */
+export interface RetentionRecord extends RecordOf<typeof RETENTION> {}
+
+/** The members of {@link Counts}, in the order in which they are written. */
+export const COUNTED = {
+  /** Attempts begun, not counting those given back or snoozed. */
+  attempt: "number",
+  /** Of these, attempts whose worker vanished, if that counts against the task. */
+  lost: "number?",
+  /** How often in a row it was the last task that a lost worker had started. */
+  accused: "number?",
+  /**
+   * Of these, attempts that no longer count: those of earlier generations and of other lost
+   * workers.
+   */
+  spent: "number?",
+  /** How often the handler snoozed it. */
+  snoozed: "number?",
+  /** How often in a row an agent stopped while it had the task. */
+  stopped: "number?",
+  /** How often an agent has begun a method for it. */
+  accepted: "number?",
+  /** How often it was given back because no agent accepted it. */
+  refused: "number?",
+  /** Attempts that were lost before any agent had accepted it. */
+  unbegun: "number?",
+  /** 1, plus the number of retries by hand after it had ended; absent: 1. */
+  generation: "number?",
+  /** 1 if there may be entries under `log/`. */
+  logged: "number?",
+  /** 1 if there may be entries under `step/`, and tasks that are its steps. */
+  steps: "number?",
+  /** Set with `steps`: the trace of all its attempts, as `traceparent`. */
+  trace: "text?",
+  /**
+   * Number of log lines and reports of progress that its handler had written when it was left at a
+   * step, and the last result that it had received by then. The next call does not repeat them.
+   */
+  told: "number?",
+  toldAt: "number?",
+  /** How long its handler stays awake, if a branch of it was left behind too early. */
+  awakeMs: "number?",
+  /** The keys of permits that it holds until it ends. */
+  kept: "permits?",
+} as const;
+
+/** The counters of a task. */
+export interface Counts extends RecordOf<typeof COUNTED, TaskKinds> {}
+
+/** The checked members of {@link ReadyRecord}, besides {@link COUNTED} and its spec. */
+export const READY = {
+  id: "id",
+  name: "text",
+  /** When it became ready, if its place in the queue is that of an earlier time. */
+  since: "number?",
+  expiresAt: "number?",
+  parent: "parent?",
+  limits: "limits?",
+  atMostOnce: "number?",
+} as const;
+
+/**
+ * `ready/…`: enough to take a task without reading its records, and its whole spec if that is
+ * small.
+ */
+export interface ReadyRecord extends Partial<Counts>, RecordOf<typeof READY, TaskKinds> {
+  readonly preempt?: true;
+  /**
+   * Present if and only if `task/{id}#state` exists; both were then written at the same revision.
+   */
+  readonly attempt?: number;
+  readonly spec?: SpecRecord;
+}
+
+/** `due/…`: the task that becomes ready, with its whole spec if it has no state and is small. */
+export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
+  /** Decides which is promoted first if many are due at once. */
+  readonly priority?: number;
+  readonly spec?: SpecRecord;
+}
+
+/** Why a task failed. */
+export type FailReason =
+  "error" | "no-retry" | "invalid" | "timeout" | "total-timeout" | "worker-lost";
+
+/** The checked members of {@link StateRecord}, besides {@link COUNTED}. */
+export const STATE = {
+  state: "state",
+  /** The worker that runs the task, or ran the last attempt. */
+  worker: "text?",
+  /** The batch in which that worker took it. Worker and batch together are the record's nonce. */
+  hand: "number?",
+  /** When the running or last attempt was taken, by the worker's clock. */
+  takenAt: "number?",
+  /** Running: the keys of permits that it holds while it runs. */
+  permits: "permits?",
+  /** Running: 1 if it has `atMostOnce`, and this attempt has begun. */
+  began: "number?",
+  /** Running: how often it has changed its worker since its method ended at an agent. */
+  adopted: "number?",
+  /** When this record was written, by the writer's clock. */
+  at: "number",
+  /** Why the task failed, or why its last attempt did. */
+  error: "failure?",
+  /** Cancelled: by whom, and why. */
+  cancel: "cancel?",
+  /** Waiting again, or moved: its place, where that differs from the spec. */
+  queue: "queue?",
+  priority: "priority?",
+  sequence: "sequence?",
+  /** Scheduled: when it becomes ready. */
+  dueAt: "number?",
+  /** 1: `dueAt` was given as a date, or is older than `at`, and so does not count from `at`. */
+  dated: "number?",
+  /** Asleep between two of its steps: what wakes it. */
+  asleep: "asleep?",
+  /** Ended: when its retention is over; its entry under `expire/` has the same time. */
+  expireAt: "number?",
+} as const;
+
+/**
+ * `task/{id}#state`: the authoritative state of a task. Absent: it waits as its spec says, and was
+ * never taken.
+ */
+export interface StateRecord extends Counts, RecordOf<typeof STATE, TaskKinds> {
+  /** The last agent that had an attempt of it. */
+  readonly agent?: string;
+  /** The worker that requeued or failed it, after `worker` had vanished. */
+  readonly by?: string;
+  readonly result?: unknown;
+  /** Failed: the kind of reason. */
+  readonly reason?: FailReason;
+  /** As `queue`, `priority` and `sequence`. */
+  readonly idle?: true;
+  /** Snoozed by its handler: the reason given. */
+  readonly waitsFor?: string;
+  /** Scheduled until an agent has room: the agent. */
+  readonly calls?: AgentChoice;
+}
+
+/** The members of {@link AsleepRecord}. */
+export const ASLEEP = {
+  /** The tasks whose end wakes it; at most 16. */
+  on: "ids",
+  /** 1: any other step that does not succeed wakes it, too. */
+  failures: "number?",
+  /** The signals that wake it. */
+  signals: "texts?",
+  /** Steps that begin while it sleeps. */
+  next: "nextSteps?",
+  /** When it resumes by itself; absent: at `dueAt` the Beat checks whether it was forgotten. */
+  until: "number?",
+  /** Progress in percent that the end of each step adds; see `step-progress.ts`. */
+  share: "number?",
+  /** The members of the task that are needed to wake it. */
+  task: "task",
+} as const;
+
+/** How a task that sleeps between two of its steps is woken. */
+export interface AsleepRecord extends RecordOf<typeof ASLEEP, TaskKinds> {}
+
+/** The checked members of {@link NextStep}. */
+export const NEXT_STEP = {
+  after: "ids",
+  names: "texts?",
+  /** Without its input. */
+  spec: "spec",
+} as const;
+
+/** A step that begins when the steps in `after` have succeeded. */
+export interface NextStep extends Joined, RecordOf<typeof NEXT_STEP, TaskKinds> {
+  /** Fields of its record that only the handler knows; see `step-record.ts`. */
+  readonly asked?: object;
+}
+
+/** How the results of steps form an input: as an object, a list, or the only result itself. */
+export interface Joined {
+  /** The names of the object's members, one per result. */
+  readonly names?: readonly string[];
+  readonly list?: 1;
+}
+
+/** The members of a task that its index entries need besides its state. */
+export interface BriefTask
+  extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
+    Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}
+
+/** `meta` */
+export interface MetaRecord {
+  /** Version of the key layout. */
+  readonly schema: number;
+  readonly createdAt: number;
+}
+
+/** Writes a record. */
+export type RecordEncoder = (record: object) => Buffer;
+
+/** Creates an encoder for records of a version: `v` first, then the members in their order. */
+export function recordEncoder(version: number): RecordEncoder {
+  const head = `{"v":${version}`;
+  return (record) => {
+    const members = JSON.stringify(record);
+    if (members === "{}") return Buffer.from(`${head}}`, "latin1");
+    // The comma after the version overwrites the brace before the members, so no text is copied.
+    const bytes = Buffer.allocUnsafe(head.length + Buffer.byteLength(members));
+    bytes.write(members, head.length, "utf8");
+    bytes.write(`${head},`, 0, "latin1");
+    return bytes;
+  };
+}
+
+/** Encodes records that every version of etask may read. */
+export const encodeRecord: RecordEncoder = recordEncoder(RECORD_VERSION);
+
+const COUNTS = Object.entries(COUNTED)
+  .filter(([, kind]) => kind.startsWith("number"))
+  .map(([member]) => member as keyof Counts);
+
+/** The counters of a task, without those at their default. */
+export function countsOf(from: Partial<Counts>): Counts {
+  const counts: Record<string, unknown> = { attempt: from.attempt ?? 0 };
+  for (const member of COUNTS) if (from[member]) counts[member] = from[member];
+  if (from.trace !== undefined) counts.trace = from.trace;
+  if (from.kept !== undefined) counts.kept = from.kept;
+  return counts as unknown as Counts;
+}

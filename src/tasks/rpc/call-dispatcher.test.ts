@@ -1,0 +1,192 @@
+import { EventEmitter } from "node:events";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import type { ServiceError } from "@grpc/grpc-js";
+import { expect, test } from "vitest";
+import { IdleRoom } from "../../host/room/idle-room.ts";
+import { createSeededRandom } from "../../testing/seeded-random.ts";
+import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clock.ts";
+import type { AgentMethod } from "./agent-method.ts";
+import { CallDispatcher, type CallDispatcherOptions } from "./call-dispatcher.ts";
+import type { CallStream } from "./outbox.ts";
+import { type CallEvent, type CallRequest, CODE_TRAILER, encodeValue } from "./protocol.ts";
+
+/** A stream whose other side accepts everything, and the events that it got. */
+function createStream(fence: number, facts = {}) {
+  const told: string[] = [];
+  const task = {
+    task: "t",
+    attempt: 1,
+    method: "x",
+    input: Buffer.alloc(0),
+    headers: {},
+    ...facts,
+  };
+  const emitter = new EventEmitter();
+  emitter.on("error", (error: ServiceError) => {
+    told.push(String(error.metadata.get(CODE_TRAILER)[0]));
+  });
+  const stream = Object.assign(emitter, {
+    writableNeedDrain: false,
+    cancelled: false,
+    request: { ...task, protocol: 1, incarnation: "", fence },
+    write: ({ event }: CallEvent) => told.push(event) > 0,
+    end: () => void told.push("end"),
+  });
+  return { stream: stream as unknown as CallStream, told };
+}
+
+function dispatcherOf(
+  x: AgentMethod,
+  clock: VirtualClock,
+  more: Partial<CallDispatcherOptions> = {},
+) {
+  const methods = new Map([["x", x]]);
+  const isWanted = async () => true;
+  const dispatcher = new CallDispatcher({
+    ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
+    wasAway: () => false,
+    idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
+    line: { admits: async () => true, refused: () => {} },
+    book: {
+      accept: async () => true,
+      ended: () => {},
+      flush: async () => {},
+      isWriting: () => false,
+    },
+    refused: () => {},
+    freed: () => {},
+    random: createSeededRandom(1),
+    stopping: new AbortController().signal,
+    restarts: () => undefined,
+    ...more,
+  });
+  dispatcher.open = true;
+  return dispatcher;
+}
+
+function createDispatcher(more?: Partial<CallDispatcherOptions>) {
+  const clock = createVirtualClock();
+  const ends: (() => void)[] = [];
+  const dispatcher = dispatcherOf(
+    () => new Promise<void>((resolve) => ends.push(resolve)),
+    clock,
+    more,
+  );
+  const admit = (fence: number, facts?: Partial<CallRequest>) => {
+    const { stream, told } = createStream(fence, facts);
+    dispatcher.admit(stream);
+    return told;
+  };
+  return { clock, dispatcher, ends, admit };
+}
+
+test("dispatcher: a handler that ignores its signal keeps its task, and the newer attempt is refused", async () => {
+  const { clock, dispatcher, ends, admit } = createDispatcher();
+  const older = admit(1);
+  await clock.settle();
+  const newer = admit(2);
+  await clock.settle();
+  expect([older, newer]).toEqual([["accepted", "ATTEMPT_STALE"], ["accepted"]]);
+  await clock.advance(29_000);
+  expect(newer).toEqual(["accepted"]);
+  await clock.advance(2_000);
+  expect(newer).toEqual(["accepted", "AGENT_BUSY"]);
+  expect([dispatcher.running, ends.length]).toEqual([1, 1]);
+  const newest = admit(3);
+  ends[0]?.();
+  await clock.settle();
+  ends[1]?.();
+  await clock.settle();
+  expect(newest).toEqual(["accepted", "result", "end"]);
+  expect(dispatcher.running).toBe(0);
+});
+
+test("dispatcher: it is idle when no call runs or waits", async () => {
+  const { clock, dispatcher, ends, admit } = createDispatcher();
+  let idle = false;
+  await dispatcher.idle();
+  admit(1);
+  await clock.settle();
+  admit(2);
+  dispatcher.idle().then(() => {
+    idle = true;
+  });
+  ends[0]?.();
+  await clock.settle();
+  expect(idle).toBe(false);
+  ends[1]?.();
+  await clock.settle();
+  expect(idle).toBe(true);
+});
+
+test("dispatcher: when closed, it refuses new calls and lets running ones continue", async () => {
+  const { clock, dispatcher, ends, admit } = createDispatcher();
+  const call = admit(1);
+  await clock.settle();
+  dispatcher.open = false;
+  expect(admit(2)).toEqual(["AGENT_GONE"]);
+  ends[0]?.();
+  await clock.settle();
+  expect(call).toEqual(["accepted", "result", "end"]);
+});
+
+test("dispatcher: a handler that throws because it was told to stop reports that the agent is gone", async () => {
+  const clock = createVirtualClock();
+  const x = (_input: unknown, { signal }: { signal: AbortSignal }) =>
+    new Promise((_resolve, reject) => {
+      signal.addEventListener("abort", () => reject(signal.reason));
+    });
+  const dispatcher = dispatcherOf(x, clock);
+  const { stream, told } = createStream(1);
+  dispatcher.admit(stream);
+  await clock.settle();
+  dispatcher.abortAll("stopping");
+  await dispatcher.idle();
+  expect(told).toEqual(["accepted", "AGENT_GONE"]);
+});
+
+test("dispatcher: an ended call keeps no input, and still knows its own request", async () => {
+  const clock = createVirtualClock();
+  let calls = 0;
+  const dispatcher = dispatcherOf(() => {
+    calls += 1;
+  }, clock);
+  const call = async (task: string, text: string) => {
+    const input = encodeValue(text.repeat(100_000));
+    const { stream } = createStream(1, { task, keep: true, input });
+    dispatcher.admit(stream);
+    await dispatcher.idle();
+    return new WeakRef(input.buffer);
+  };
+  const inputs = [await call("a", "x"), await call("a", "x"), await call("b", "x")];
+  expect(calls).toBe(2);
+  await call("a", "y");
+  expect(calls).toBe(3);
+  // A reference is kept until the turn that made it is over.
+  await new Promise(setImmediate);
+  setFlagsFromString("--expose-gc");
+  runInNewContext("gc")();
+  expect(inputs.map((each) => each.deref())).toEqual([undefined, undefined, undefined]);
+});
+
+test("dispatcher: failures and progress count towards the size of ended calls", async () => {
+  const clock = createVirtualClock();
+  let calls = 0;
+  const error = new Error("x".repeat(4_000));
+  const dispatcher = dispatcherOf((_input, call) => {
+    calls += 1;
+    call.progress(1, "x".repeat(16_000));
+    throw error;
+  }, clock);
+  const call = async (task: string) => {
+    dispatcher.admit(createStream(1, { task, keep: true }).stream);
+    await dispatcher.idle();
+  };
+  // More than 32 MiB together.
+  for (let n = 0; n < 1_700; n += 1) await call(`${n}`);
+  await call("1699");
+  expect(calls).toBe(1_700);
+  await call("0");
+  expect(calls).toBe(1_701);
+});

@@ -1,0 +1,65 @@
+import { expect, test } from "vitest";
+import type { Clock } from "../../../base/clock.ts";
+import { createMemoryStorage } from "../../../store/memory/index.ts";
+import { put } from "../../../store/part.ts";
+import { lineKey, lineOf } from "../../../task/keys/limit-keys.ts";
+import type { LimitRecord } from "../../../task/limit-record.ts";
+import { formOf } from "../../../task/records/form.ts";
+import { createSeededRandom } from "../../../testing/seeded-random.ts";
+import { createVirtualClock } from "../../../testing/virtual-clock.ts";
+import { LineFollower } from "./line-follower.ts";
+import type { PermitView } from "./permit-view.ts";
+
+const LINES = 90;
+
+/** A clock on which time passes with each look at it, as if every line took a millisecond. */
+function createBusyClock(): Clock {
+  const clock = createVirtualClock();
+  let looks = 0;
+  return {
+    now: () => clock.now(),
+    monotonic: () => {
+      looks += 1;
+      return looks;
+    },
+    sleep: (ms, signal) => clock.sleep(ms, signal),
+    after: (ms, action) => clock.after(ms, action),
+    nextTurn: (action) => clock.nextTurn(action),
+  };
+}
+
+test("line follower: other work has its turn after a few lines of a page", async () => {
+  const clock = createBusyClock();
+  const store = createMemoryStorage({ clock: createVirtualClock() }).open();
+  const parts = Array.from({ length: LINES }, (_, at) => {
+    const limits: LimitRecord[] = [{ name: "order", key: `${at}`, kind: "running", count: 1 }];
+    const sequence = String(at).padStart(26, "0");
+    const record = { id: `${at}`, name: "order", limits };
+    const key = lineKey(lineOf(limits), { queue: "default", priority: 5, sequence });
+    return { guards: [], writes: [put(key, formOf(record).encode(record))] };
+  });
+  await store.commit(parts);
+  const follower = new LineFollower(
+    {
+      store,
+      world: { clock, random: createSeededRandom(1) },
+      permits: { listen: () => () => {}, known: false } as unknown as PermitView,
+      knows: () => true,
+      changed: () => {},
+      share: () => ({ part: 0, count: 1 }),
+      prefers: () => true,
+    },
+    "default",
+  );
+  const ends = new AbortController();
+  const running = follower.run(ends.signal);
+  const sizes = [0];
+  while (sizes.at(-1) !== LINES) {
+    await new Promise((resolve) => setImmediate(resolve));
+    sizes.push(follower.window.size);
+  }
+  const steps = sizes.map((size, at) => size - (sizes[at - 1] ?? 0));
+  expect(Math.max(...steps)).toBeLessThan(10);
+  ends.abort();
+  await running;
+});

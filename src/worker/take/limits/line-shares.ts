@@ -1,0 +1,54 @@
+/**
+ * Decides which worker takes what from a line, so that workers do not race for each permit. While a
+ * limit has permits for all known tasks of the line, each worker takes the tasks of its own share.
+ * Otherwise, one worker is the first to take from the line. Every worker may take what is still
+ * there after a moment.
+ */
+import type { Clock } from "../../../base/clock.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import { openLimits } from "../../../task/records/index-entries.ts";
+import type { ReadyFeed } from "../ready-feed.ts";
+import { isInShare, type Share } from "../shares.ts";
+import type { PermitView } from "./permit-view.ts";
+
+/** How long a worker leaves a task to the one that should take it. */
+export const PATIENCE_MS = 25;
+/** Every worker may take tasks behind this many others. */
+const BEFORE_MAX = 192;
+
+/** The shares of a queue's workers, and the free permits. */
+export interface SharingWorld {
+  readonly clock: Clock;
+  readonly permits: Pick<PermitView, "room" | "hasSpare">;
+  /** The share of the queue's tasks that this worker takes before others do. */
+  share(): Share;
+  /** Whether this worker is the first to take from a line. */
+  prefers(line: string): boolean;
+}
+
+/** A line from which several workers may take. */
+export interface SharedLine {
+  readonly key: string;
+  readonly feed: ReadyFeed;
+  /** The task that is left to another worker, and since when. */
+  left?: { readonly key: string; readonly since: number };
+}
+
+/** The task that this worker should take now from a line whose first task, `head`, may start. */
+export function ownOf(
+  line: SharedLine,
+  head: ReadyEntry,
+  { clock, permits, share, prefers }: SharingWorld,
+): ReadyEntry | undefined {
+  const own = share();
+  if (own.count === 1) return head;
+  const { entries } = line.feed.window;
+  const limits = openLimits(head.record, head.record);
+  if (permits.room(limits) >= entries.length) {
+    const next = entries.find(({ record }) => isInShare(own, record.id)) ?? entries[BEFORE_MAX];
+    if (next) return next;
+  } else if (permits.hasSpare(limits) || prefers(line.key)) return head;
+  const now = clock.monotonic();
+  if (line.left?.key !== head.key) line.left = { key: head.key, since: now };
+  return now - line.left.since >= PATIENCE_MS ? head : undefined;
+}

@@ -1,0 +1,395 @@
+/**
+ * The lines in which tasks with limits wait, as one window from which a worker takes.
+ *
+ * Lines take turns: after its turn, a line goes behind everything that waited by then, so a
+ * customer with 100,000 tasks does not delay one with ten. Lines with the same first key share
+ * their turns; a `ready` limit sets the number of tasks per turn. Priority comes before turns.
+ * Among the other tasks of the queue, a line has the position of its first task, or that of its
+ * last turn if later.
+ *
+ * A line whose limit has no permit left is put aside until the limit may have one again. Other
+ * lines that wait for the same limit stay behind it, in turn (`aside.ts`).
+ *
+ * Any number of lines get their turns. Beyond {@link NEAR_MAX}, only the position of a line is
+ * known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
+ * {@link READS_MAX} lines, so that the process can do other work.
+ *
+ * All workers of a queue see all lines; `line-shares.ts` decides which worker takes what.
+ */
+import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
+import { OrderedMap } from "../../../store/memory/ordered-map.ts";
+import { afterKey, prefixRange } from "../../../store/range.ts";
+import type { Entry, WatchEvent } from "../../../store/store.ts";
+import { lineRange } from "../../../task/keys/limit-keys.ts";
+import { readyOrder } from "../../../task/keys/ready-keys.ts";
+import type { LimitRecord } from "../../../task/limit-record.ts";
+import { openLimits } from "../../../task/records/index-entries.ts";
+import type { TakingWindow } from "../picker.ts";
+import { readReady } from "../read-ready.ts";
+import { type FeedWorld, ReadyFeed } from "../ready-feed.ts";
+import { Aside } from "./aside.ts";
+import { FarLines } from "./far-lines.ts";
+import { ownOf, PATIENCE_MS, type SharedLine, type SharingWorld } from "./line-shares.ts";
+import { type LineName, LineTurns, placeOf } from "./line-turns.ts";
+import type { PermitView } from "./permit-view.ts";
+
+/** Tasks known per line, at first and at most. */
+const KNOWN_MIN = 8;
+const KNOWN_MAX = 512;
+/** Most lines whose first tasks are known. */
+const NEAR_MAX = 20_000;
+/** At least this many of them may have a task to take, even if all others wait for permits. */
+const OPEN_MIN = 1_000;
+/** Most far lines that are read at the same time. */
+const COMING_MAX = 64;
+/** Most lines checked in one turn of the event loop. */
+const READS_MAX = 256;
+
+/** Context of {@link Lines}. */
+export interface LinesWorld extends FeedWorld, SharingWorld {
+  readonly permits: PermitView;
+}
+
+interface Line extends LineName, SharedLine {
+  /** The map that contains the line, and its key there. */
+  at?: { readonly map: OrderedMap<Line>; readonly order: string } | undefined;
+}
+
+interface Next {
+  readonly line: Line;
+  readonly order: string;
+  readonly entry: ReadyEntry;
+}
+
+/** The lines of one queue. */
+export class Lines implements TakingWindow {
+  readonly #with: LinesWorld;
+  readonly #lines = new Map<string, Line>();
+  readonly #turns: LineTurns;
+  /** Lines that may have a task to take. */
+  #open = new OrderedMap<Line>();
+  /** Lines that wait for a permit. */
+  readonly #aside: Aside<Line>;
+  readonly #low = new Set<Line>();
+  readonly #far: FarLines<LineName>;
+  /** Lines that were far, and are being read. */
+  readonly #coming = new Set<Line>();
+  #next: Next | "none" | undefined;
+  #isReading = false;
+
+  constructor(world: LinesWorld) {
+    this.#with = world;
+    const changed = () => {
+      this.#next = undefined;
+      world.changed();
+    };
+    this.#aside = new Aside(world.clock, changed);
+    this.#far = new FarLines(world.clock, changed);
+    this.#turns = new LineTurns(world.clock, (limit) => world.permits.numberOf(limit));
+  }
+
+  get size(): number {
+    return this.#open.size + this.#aside.freed;
+  }
+
+  get ordinary(): number {
+    const { head } = this;
+    return head && !head.position.idle ? Math.max(1, this.#open.size) : 0;
+  }
+
+  get head(): ReadyEntry | undefined {
+    return this.#find()?.entry;
+  }
+
+  get headOrder(): string | undefined {
+    return this.#find()?.order;
+  }
+
+  /** A line that has not been read yet counts as one that starts later. */
+  readonly knownBefore = undefined;
+
+  /** Removes and returns the next task, with the permits that it needs. */
+  takeHead(): ReadyEntry | undefined {
+    const next = this.#find();
+    // If the permits are gone by now, another task is next.
+    this.#next = undefined;
+    const permits = next && this.#with.permits.reserve(limitsOf(next.entry), next.entry);
+    if (!permits) return undefined;
+    const { line, entry } = next;
+    const { window } = line.feed;
+    window.takeAt(window.entries.indexOf(entry));
+    this.#turns.had(line, limitsOf(entry));
+    this.#file(line);
+    const { key, modRevision, record, bytes, position } = entry;
+    return { key, modRevision, record, bytes, position, permits };
+  }
+
+  /** Puts back a task that was not taken. */
+  putBack({ permits, ...entry }: ReadyEntry): void {
+    this.#with.permits.release(permits);
+    if (this.#isFar(entry.key)) return;
+    const known = this.#lines.get(lineRange(entry.key).start);
+    const line = known ?? this.#lineOf(entry.key, entry);
+    if (!line) return;
+    // The line was forgotten when this task was removed, because nothing else was in it.
+    if (!known) this.#noteEmpty(line);
+    line.feed.window.putBack(entry);
+    this.#file(line);
+  }
+
+  /** Forgets a task that was removed but is not for this worker. */
+  pass({ permits }: ReadyEntry): void {
+    this.#with.permits.release(permits);
+  }
+
+  waitsFor(pool: string): boolean {
+    return this.#aside.waitsFor(pool) || this.#far.waitsFor(pool);
+  }
+
+  get lacksPermit(): boolean {
+    return this.#aside.isShort;
+  }
+
+  /** The limits of tasks that are not idle and wait for a permit of this pool, in order. */
+  *neededOf(pool: string): Iterable<readonly LimitRecord[]> {
+    for (const { feed } of this.#aside.ordinary(pool)) {
+      const { entries, ordinary } = feed.window;
+      for (let at = 0; at < ordinary; at += 1) yield limitsOf(entries[at] as ReadyEntry);
+    }
+  }
+
+  /** Reads more of long lines of which little is known, and reads lines that come near. */
+  refill(): readonly Promise<void>[] {
+    this.#bringNear();
+    const low = [...this.#low];
+    this.#low.clear();
+    return low.map(async (line) => {
+      line.feed.window.grow(Math.min(KNOWN_MAX, 2 * line.feed.window.capacity));
+      try {
+        await line.feed.refill();
+      } catch (error) {
+        this.#low.add(line);
+        throw error;
+      }
+    });
+  }
+
+  /** Forgets all lines. Until {@link allRead}, there may be lines that are not known. */
+  restart(): void {
+    this.#isReading = true;
+    this.#next = undefined;
+    // One by one, 100,000 lines would block the event loop.
+    this.#lines.clear();
+    this.#open = new OrderedMap();
+    this.#aside.clear();
+    this.#low.clear();
+    this.#far.clear();
+    this.#coming.clear();
+    this.#turns.clear();
+  }
+
+  /** Notes that every line that existed at {@link restart} is known. */
+  allRead(): void {
+    this.#isReading = false;
+  }
+
+  /** Adds the head of a line; `isWhole`: nothing else waits there. */
+  read(entries: readonly Entry[], isWhole: boolean): void {
+    const [first] = entries;
+    // A line that got a new task meanwhile is known already, and read by its feed.
+    if (!first || this.#lines.has(lineRange(first.key).start) || this.#isFar(first.key)) return;
+    const head = readReady(first);
+    const line = this.#lineOf(first.key, head);
+    if (!line) return;
+    const { window } = line.feed;
+    const last = entries.at(-1) as Entry;
+    window.extend(isWhole ? window.range.end : afterKey(last.key));
+    for (const entry of entries) line.feed.insert(entry, entry === first ? head : undefined);
+    this.#file(line);
+  }
+
+  /** Applies an event of the watch. */
+  apply(event: WatchEvent): void {
+    if (this.#isFar(event.key, event.type === "put")) return;
+    const known = this.#lines.get(lineRange(event.key).start);
+    if (event.type === "delete") {
+      const gone = known?.feed.window.remove(event.key, event.modRevision);
+      if (!known || !gone) return;
+      // Another worker has taken it.
+      this.#turns.had(known, limitsOf(gone));
+      this.#file(known);
+      return;
+    }
+    const entry = known ? undefined : readReady(event.entry);
+    const line = known ?? this.#lineOf(event.key, entry);
+    if (!line) return;
+    if (!known) this.#noteEmpty(line);
+    line.feed.insert(event.entry, entry);
+    this.#file(line);
+  }
+
+  /** Notes that a pool may have a permit again; `undefined`: any pool. */
+  room(pool: string | undefined): boolean {
+    const waited = [this.#aside.room(pool), this.#far.room(pool)].includes(true);
+    if (waited || pool === undefined) this.#next = undefined;
+    return waited;
+  }
+
+  /** Cancels all pending work. */
+  end(): void {
+    this.#aside.end();
+    this.#far.end();
+  }
+
+  #find(): Next | undefined {
+    this.#next ??= this.#check() ?? "none";
+    return this.#next === "none" ? undefined : this.#next;
+  }
+
+  #check(): Next | undefined {
+    if (!this.#with.permits.known) return undefined;
+    for (let looks = 0; looks < READS_MAX; looks += 1) {
+      const line = this.#firstLine();
+      if (!line) return undefined;
+      const { head } = line.feed.window;
+      const order = orderOf(line);
+      if (!head || order !== line.at?.order) this.#file(line);
+      else if (isTooLate(head, this.#with.clock.now())) {
+        line.feed.window.takeHead();
+        this.#file(line);
+      } else {
+        const obstacle = this.#with.permits.obstacle(limitsOf(head), head);
+        const entry = obstacle ? undefined : ownOf(line, head, this.#with);
+        if (entry) return { line, order, entry };
+        if (obstacle) this.#putAside(line, order, obstacle);
+        else this.#putAside(line, order, { pool: LEFT, until: 0 });
+      }
+    }
+    this.#with.clock.nextTurn(() => {
+      this.#next = undefined;
+      this.#with.changed();
+    });
+    return undefined;
+  }
+
+  /** The line whose turn it is, among those that may have a task to take. */
+  #firstLine(): Line | undefined {
+    const { first } = this.#open;
+    const freed = this.#aside.first;
+    return (freed && !(first && first[0] <= freed[0]) ? freed : first)?.[1];
+  }
+
+  #putAside(line: Line, order: string, { pool, until }: { pool: string; until: number }): void {
+    this.#leave(line);
+    const isFar = pool !== LEFT && this.#lines.size > NEAR_MAX;
+    if (isFar) this.#moveAway(line, order, pool);
+    else line.at = { map: this.#aside.put(pool, order, line), order };
+    if (!Number.isFinite(until)) return;
+    const ms = pool === LEFT ? PATIENCE_MS : Math.max(1, until - this.#with.clock.now());
+    (isFar ? this.#far : this.#aside).wakeAt(pool, until, ms);
+  }
+
+  /** Forgets everything about a line except its position. */
+  #moveAway(line: Line, order: string, pool?: string): void {
+    this.#leave(line);
+    this.#low.delete(line);
+    this.#lines.delete(line.key);
+    const { key, mark, group, turn } = line;
+    this.#far.put(order, { key, mark, group, turn }, pool);
+  }
+
+  /** Starts to read far lines whose turn has come, or for which there is room. */
+  #bringNear(): void {
+    if (this.#far.firstOrder === undefined) return;
+    const next = this.headOrder;
+    while (this.#coming.size < COMING_MAX) {
+      const order = this.#far.firstOrder;
+      const isNext = order !== undefined && (next === undefined || order < next);
+      const line = isNext || this.#lines.size < NEAR_MAX / 2 ? this.#far.takeFirst() : undefined;
+      if (!line) return;
+      const near = this.#hold(line);
+      this.#coming.add(near);
+      this.#low.add(near);
+    }
+  }
+
+  /** Whether only the position of this key's line is known; notes the new task if `isNew`. */
+  #isFar(key: string, isNew = true): boolean {
+    const { start } = lineRange(key);
+    const line = this.#far.get(start);
+    if (line && isNew) this.#far.sooner(start, placeOf(readyOrder(key), line));
+    return line !== undefined;
+  }
+
+  /** Moves a line to where it belongs; an empty one is forgotten. */
+  #file(line: Line): void {
+    this.#next = undefined;
+    this.#leave(line);
+    this.#coming.delete(line);
+    const { feed } = line;
+    if (feed.window.size === 0 && feed.window.complete) {
+      this.#drop(line);
+      return;
+    }
+    if (feed.isLow) this.#low.add(line);
+    if (!feed.window.head) return;
+    const order = orderOf(line);
+    this.#open.set(order, line);
+    line.at = { map: this.#open, order };
+    const [last, furthest] = this.#open.last ?? [];
+    const isFull = this.#lines.size > NEAR_MAX && this.#open.size > OPEN_MIN;
+    if (isFull && last !== undefined && furthest) this.#moveAway(furthest, last);
+  }
+
+  /** A line that was not known was empty, unless it has yet to be read. */
+  #noteEmpty({ feed: { window } }: Line): void {
+    if (!this.#isReading) window.extend(window.range.end);
+  }
+
+  #leave(line: Line): void {
+    line.at?.map.delete(line.at.order);
+    line.at = undefined;
+  }
+
+  #drop(line: Line): void {
+    this.#next = undefined;
+    this.#leave(line);
+    this.#low.delete(line);
+    this.#coming.delete(line);
+    if (this.#lines.delete(line.key)) this.#turns.end(line);
+  }
+
+  /** A new line for an entry that was read; `undefined` if the entry is damaged. */
+  #lineOf(key: string, entry: ReadyEntry | undefined): Line | undefined {
+    const name = entry && this.#turns.begin(lineRange(key).start, limitsOf(entry));
+    return name && this.#hold(name);
+  }
+
+  #hold(name: LineName): Line {
+    const { store, knows } = this.#with;
+    const changed = () => {
+      // It may have been forgotten during the read.
+      if (this.#lines.get(line.key) === line) this.#file(line);
+      this.#with.changed();
+    };
+    const feed = new ReadyFeed({ store, knows, changed }, prefixRange(name.key), KNOWN_MIN);
+    feed.restart();
+    const { key, mark, group, turn } = name;
+    const line: Line = { key, mark, group, turn, feed, at: undefined };
+    this.#lines.set(line.key, line);
+    return line;
+  }
+}
+
+/** Pool name for lines whose next task is left to another worker. No real pool has it. */
+const LEFT = "";
+
+/** The limits of which a task still needs permits. */
+function limitsOf({ record }: ReadyEntry): readonly LimitRecord[] {
+  return openLimits(record, record);
+}
+
+/** The position of a line: that of its first task, or that of its last turn if later. */
+function orderOf(line: Line): string {
+  return placeOf(line.feed.window.headOrder ?? "", line);
+}

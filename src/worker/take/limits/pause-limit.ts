@@ -1,0 +1,33 @@
+import type { LoopWorld } from "../../../base/loop.ts";
+import { Limits } from "../../../broker/limits.ts";
+import type { Store } from "../../../store/store.ts";
+import { hintsOf } from "../../../task/failure.ts";
+import type { SpecRecord } from "../../../task/records/records.ts";
+
+/** Shorter pauses are over before other workers learn of them. */
+const PAUSE_MS_MIN = 10;
+
+/**
+ * Pauses a limit if `thrown` says that the called service wants a pause, so that all tasks with
+ * this limit wait and not only this one. It is the task's limit of starts if there is one,
+ * otherwise its last limit. Resolves to whether it is paused now. Never rejects: without the pause,
+ * the service will ask for it again.
+ */
+export async function pauseLimit(
+  store: Store,
+  world: LoopWorld,
+  { id, limits = [] }: SpecRecord,
+  thrown: unknown,
+): Promise<boolean> {
+  const { pausesLimit, retryAfterMs = 0 } = hintsOf(thrown);
+  const limit = limits.findLast(({ kind }) => kind === "starts") ?? limits.at(-1);
+  if (!pausesLimit || !limit || retryAfterMs < PAUSE_MS_MIN) return false;
+  const { name, key } = limit;
+  const reason = `Requested by the service that task ${id} called`;
+  const options = { for: Math.ceil(retryAfterMs), reason, ...(key !== undefined && { key }) };
+  const paused = new Limits(store, world).pause(name, options);
+  return paused.then(
+    () => true,
+    () => false,
+  );
+}

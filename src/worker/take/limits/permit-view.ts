@@ -1,0 +1,246 @@
+/**
+ * A live view of limits and permits, the keys under `limit/` and `permit/`.
+ *
+ * A take that gets permits is guarded by everything that this view relied on. So an outdated view
+ * costs a refused take, and never runs one task too many. The refusal returns what was found, which
+ * is noted here. All permits of the store are followed: there are no more of them than tasks that
+ * run or have started lately.
+ */
+import type { Clock } from "../../../base/clock.ts";
+import { hash } from "../../../base/hash.ts";
+import {
+  PermitBook,
+  type PermitLack,
+  type Permits,
+  type Supply,
+} from "../../../broker/limits/permit-book.ts";
+import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
+import { follow } from "../../../coordination/follower.ts";
+import { heartbeatOf } from "../../../coordination/live-watch.ts";
+import { getSince } from "../../../store/read-since.ts";
+import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
+import type { LentPermit } from "../../../task/attempt.ts";
+import {
+  LIMITS_RANGE,
+  limitOfKey,
+  PERMITS_RANGE,
+  parsePermitKey,
+  poolOf,
+} from "../../../task/keys/limit-keys.ts";
+import type { LimitNumber, LimitRecord } from "../../../task/limit-record.ts";
+import { LentPermits } from "./lent-permits.ts";
+import { PermitWants } from "./permit-wants.ts";
+
+/** Bounds of the time that a handler usually has to start after its take. */
+const LEAD_MS_MIN = 25;
+const LEAD_MS_MAX = 10_000;
+
+/** Called when a pool may have a permit again; `undefined`: any pool. */
+export type RoomListener = (pool: string | undefined) => void;
+
+/** Knows the free permits, and reserves them for takes. */
+export class PermitView {
+  /** The permits that idle tasks should give back. */
+  readonly wants: PermitWants = new PermitWants();
+  readonly #book: PermitBook;
+  readonly #clock: Clock;
+  readonly #lent: LentPermits;
+  readonly #callsAgent: (name: string) => boolean;
+  readonly #listeners = new Set<RoomListener>();
+  /** The revisions up to which limits and permits are in the view. */
+  #limitsSeen: Revision | undefined;
+  #permitsSeen: Revision | undefined;
+  #leadMs = LEAD_MS_MIN;
+
+  /** `callsAgent` says whether tasks of a name are run by agents. */
+  constructor(worker: string, store: Store, clock: Clock, callsAgent: (name: string) => boolean) {
+    this.#callsAgent = callsAgent;
+    this.#book = new PermitBook(hash(worker));
+    this.#clock = clock;
+    this.#lent = new LentPermits(store, clock, (limit) => this.#book.isCrowded(limit));
+  }
+
+  /** Whether limits and permits were read at least once. */
+  get known(): boolean {
+    return this.#limitsSeen !== undefined && this.#permitsSeen !== undefined;
+  }
+
+  /** Calls `listener` when there may be room. Returns a function that ends this. */
+  listen(listener: RoomListener): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Keeps the settings up to date until `signal` aborts; throws what the store throws. */
+  followLimits(store: Store, signal: AbortSignal): Promise<void> {
+    let removedBy: Revision = 0;
+    const sink = {
+      // A list does not tell when settings were removed, but each removal also wrote this key. The
+      // watch of permits is sure to reach its revision, and may never reach that of the list.
+      prepare: async (revision: Revision) => {
+        const mark = await getSince(store, heartbeatOf(PERMITS_RANGE), revision);
+        removedBy = Math.min(revision, mark?.modRevision ?? 0);
+      },
+      reset: (entries: readonly Entry[], revision: Revision) => {
+        this.#book.resetLimits(entries, removedBy);
+        this.#limitsSeen = revision;
+        this.#tell(undefined);
+      },
+      apply: ({ events, revision }: WatchBatch) => {
+        this.#limitsSeen = revision;
+        for (const event of events) {
+          const name = limitOfKey(event.key);
+          if (event.type === "put") this.#book.set(name, event.entry);
+          else this.#book.set(name, undefined, event.modRevision);
+        }
+        if (events.length > 0) this.#tell(undefined);
+      },
+    };
+    return follow(store, LIMITS_RANGE, sink, signal, this.#clock);
+  }
+
+  /** Keeps the permits up to date until `signal` aborts; throws what the store throws. */
+  followPermits(store: Store, signal: AbortSignal): Promise<void> {
+    const sink = {
+      reset: (entries: readonly Entry[], revision: Revision) => {
+        this.#book.resetPermits(entries);
+        this.wants.reset(entries);
+        this.#permitsSeen = revision;
+        this.#book.seen(revision);
+        this.#tell(undefined);
+      },
+      apply: ({ events, revision }: WatchBatch) => {
+        this.#permitsSeen = revision;
+        for (const event of events) {
+          const wanted = this.wants.note(event);
+          if (wanted !== undefined) this.#tell(wanted);
+          else if (event.type === "put") this.#taken(event.entry);
+          else this.#tellFreed(this.#book.freed(event.key, event.modRevision));
+        }
+        if (this.#book.seen(revision)) this.#tell(undefined);
+      },
+    };
+    return follow(store, PERMITS_RANGE, sink, signal, this.#clock);
+  }
+
+  /** How many tasks with such a limit may run now, start in a period, or start per turn. */
+  numberOf(limit: LimitRecord): LimitNumber {
+    return this.#book.numberOf(limit);
+  }
+
+  /**
+   * The lack of a permit that keeps a task with these limits from starting; `undefined`: none. An
+   * idle task gets no permit of a pool from which other tasks want one.
+   */
+  obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
+    const pool = entry.position.idle && this.wants.among(limits);
+    if (pool) return { pool, until: Number.POSITIVE_INFINITY };
+    return this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
+  }
+
+  /** The pools of which idle tasks have permits that they would give back. */
+  get preemptible(): ReadonlySet<string> {
+    return this.#book.preemptible;
+  }
+
+  /** The permits of a limit that are available to tasks that are not idle. */
+  supply(limit: LimitRecord): Supply {
+    return this.#book.supply(limit, this.#clock.now());
+  }
+
+  /** Whether this worker has a spare permit for a task with these limits. */
+  hasSpare(limits: readonly LimitRecord[]): boolean {
+    return limits.some((limit) => this.#lent.has(poolOf(limit), this.numberOf(limit).count));
+  }
+
+  /** How many more tasks with these limits could start. */
+  room(limits: readonly LimitRecord[]): number {
+    return this.#book.room(limits, this.#clock.now());
+  }
+
+  /** Reserves the permits that a task needs; `undefined` if they are not available. */
+  reserve(limits: readonly LimitRecord[], entry: ReadyEntry): Permits | undefined {
+    return this.#book.reserve(limits, this.#clock.now(), this.#leadMs, this.#lenderTo(entry));
+  }
+
+  /**
+   * An idle task that would give a permit back needs its own, so that all workers see it. So does a
+   * task that may go on at a node after this worker has ended.
+   */
+  #lenderTo(entry: ReadyEntry): LentPermits | undefined {
+    return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
+  }
+
+  /** Releases reserved permits that no task got. */
+  release(permits: Permits | undefined): void {
+    if (!permits) return;
+    this.#book.settle(permits);
+    this.back(permits.lent);
+    this.#tellWanted(permits);
+  }
+
+  /** Notes that a task got its permits at `revision`. */
+  taken(permits: Permits, revision: Revision): void {
+    // The view may already have seen these permits come and go.
+    const isNews = revision > (this.#permitsSeen ?? 0);
+    this.#book.settle(permits, isNews ? revision : undefined);
+    for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
+  }
+
+  /** Takes back lent permits: their task has ended, and so has its handler. */
+  back(lent: readonly LentPermit[]): void {
+    this.#lent.back(lent);
+    for (const { limit } of lent) this.#tell(poolOf(limit));
+  }
+
+  /** See {@link LentPermits.close}. */
+  close(lost: boolean): Promise<boolean> {
+    return this.#lent.close(lost);
+  }
+
+  /** Notes that a take for a limit of starts took `ms`. */
+  took(ms: number): void {
+    this.#leadMs = Math.min(LEAD_MS_MAX, Math.max(LEAD_MS_MIN, 2 * ms, this.#leadMs * 0.9));
+  }
+
+  /** Notes what a refused take found at `revision`. */
+  note(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
+    for (const [key, entry] of found) {
+      if (parsePermitKey(key)) {
+        if (revision <= (this.#permitsSeen ?? revision)) continue;
+        if (entry) this.#book.taken(entry);
+        else this.#tellFreed(this.#book.freed(key, revision));
+      } else if (revision > (this.#limitsSeen ?? revision)) {
+        if (entry) this.#book.set(limitOfKey(key), entry);
+        else this.#book.missing(limitOfKey(key), revision);
+      }
+    }
+  }
+
+  /**
+   * Notes that a handler could only start `ms` after its take, which was too late. The next ones
+   * get more time. Usually all tasks of a batch are late, for the same reason.
+   */
+  late(ms: number): void {
+    this.#leadMs = Math.min(LEAD_MS_MAX, Math.max(this.#leadMs, 2 * ms));
+  }
+
+  #taken(permit: Entry): void {
+    const pool = this.#book.taken(permit) ?? "";
+    this.#lent.fills(pool);
+    // A task that waits for the pool may request this permit.
+    if (this.preemptible.has(pool)) this.#tell(pool);
+  }
+
+  #tellWanted({ wanted }: Permits): void {
+    for (const { pool } of wanted) this.#tell(pool);
+  }
+
+  #tellFreed(pool: string | undefined): void {
+    if (pool !== undefined) this.#tell(pool);
+  }
+
+  #tell(pool: string | undefined): void {
+    for (const listener of this.#listeners) listener(pool);
+  }
+}

@@ -1,0 +1,57 @@
+import { decodeJson } from "../../../base/json.ts";
+import type { Entry, WatchEvent } from "../../../store/store.ts";
+import { parsePermitKey, poolOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
+import type { LimitRecord } from "../../../task/limit-record.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
+
+/** The permits that idle tasks should give back, as requested in the store by `permit-asks.ts`. */
+export class PermitWants {
+  /** By pool: their keys, each with the worker that has requested it. */
+  readonly #wanted = new Map<string, Map<string, unknown>>();
+
+  /** Whether any permit is wanted, of one pool or of all. */
+  any(pool?: string): boolean {
+    return pool === undefined ? this.#wanted.size > 0 : this.#wanted.has(pool);
+  }
+
+  /** Whether this permit is wanted. */
+  has(permit: string): boolean {
+    return this.#wanted.get(poolIn(permit))?.has(permit) === true;
+  }
+
+  /** The permits that one worker has requested. */
+  of(worker: string): string[] {
+    const all = [...this.#wanted.values()].flatMap((wanted) => [...wanted]);
+    return all.filter(([, by]) => by === worker).map(([permit]) => permit);
+  }
+
+  /** The first pool that a task with these limits needs and from which others want a permit. */
+  among(limits: readonly LimitRecord[]): string | undefined {
+    return this.any() ? limits.map(poolOf).find((pool) => this.any(pool)) : undefined;
+  }
+
+  /** Applies a change. Returns the pool of the request; `undefined` if the key is not a request. */
+  note(event: WatchEvent): string | undefined {
+    return this.#note(event.key, event.type === "put" ? event.entry : undefined);
+  }
+
+  #note(key: string, entry: Entry | undefined): string | undefined {
+    const permit = wantedPermit(key);
+    if (permit === undefined) return undefined;
+    const pool = poolIn(permit);
+    const wanted = this.#wanted.get(pool) ?? new Map();
+    if (entry) this.#wanted.set(pool, wanted.set(permit, Object(readOr(entry, decodeJson)).worker));
+    else if (wanted.delete(permit) && wanted.size === 0) this.#wanted.delete(pool);
+    return pool;
+  }
+
+  /** Starts afresh with these entries. */
+  reset(entries: readonly Entry[]): void {
+    this.#wanted.clear();
+    for (const entry of entries) this.#note(entry.key, entry);
+  }
+}
+
+function poolIn(permit: string): string {
+  return parsePermitKey(permit)?.pool ?? "";
+}
