@@ -14,18 +14,13 @@ import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import type { App } from "./app.ts";
-import {
-  DEFAULT_STORE,
-  programStoreWarning,
-  requireStore,
-  storeOfEnvironment,
-} from "./default-store.ts";
+import { programStoreWarning, requireStore, storeOfEnvironment } from "./default-store.ts";
 
 /** Options of {@link createApp}. */
 export interface AppOptions {
   /**
    * A store URL, or an open store, which stays open when the app closes. Default: the environment
-   * variable `ETASK_STORE`, or else {@link DEFAULT_STORE}.
+   * variable `ETASK_STORE`, or else the project's `.etask` folder.
    */
   readonly store?: string | Store;
   /**

@@ -64,8 +64,26 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
   }
   for (const key of Object.keys(given)) {
     if (known.includes(key)) continue;
+    const [own, advice] = FOREIGN.get(key) ?? [];
+    const hint = own !== undefined && known.includes(own) ? ` ${advice}` : "";
     throw new InvalidOptionsError(
-      `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.`,
+      `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
     );
   }
 }
+
+/** Options that other queues have: where one of ours is known, what to write instead. */
+const FOREIGN = new Map<string, readonly [own: string, advice: string]>([
+  ["delay", ["in", 'To start later, write in: "5s".']],
+  ["jobId", ["id", "Use id."]],
+  ["handler", ["run", "Use run."]],
+  ["connection", ["store", "Use store."]],
+  ["attempts", ["retry", "Write retry: { attempts: 5 }."]],
+  ["backoff", ["retry", 'Write retry: { backoff: "exponential", delay: "1s" }.']],
+  ["removeOnComplete", ["retention", "Use retention."]],
+  ["removeOnFail", ["retention", "Use retention."]],
+  ["repeat", ["retry", "For a recurring task, use defineSchedule."]],
+  ["concurrency", ["retry", "Write limit: { running: 5 }."]],
+  ["limiter", ["concurrency", 'Give the task limit: { starts: "100/1m" }.']],
+  ["max", ["starts", 'Write starts: "100/1m".']],
+]);

@@ -17,8 +17,23 @@ export function usageOf(error: Error, command: Command): Usage {
   const [message = "", suggestion] = error.message.replace(/^error: /, "").split("\n");
   return {
     message: explained(error.code, message, command),
-    hint: suggestion?.replace(/^\(|\)$/g, "") ?? hintFor(error.code, message, command),
+    hint:
+      ownFlagFor(message, command) ??
+      suggestion?.replace(/^\(|\)$/g, "") ??
+      hintFor(error.code, message, command),
   };
+}
+
+/** Our flags for the words of other queues. */
+const OWN_FLAGS = new Map([
+  ["--data", "--input"],
+  ["--delay", "--in"],
+  ["--job-id", "--id"],
+]);
+
+function ownFlagFor(message: string, command: Command): string | undefined {
+  const own = OWN_FLAGS.get(/^unknown option '(--[a-z-]+)/.exec(message)?.[1] ?? "");
+  return command.options.some(({ long }) => own && long === own) ? `Use ${own}.` : undefined;
 }
 
 /** The full name of a command, such as `etask tasks list`. */

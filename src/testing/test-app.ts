@@ -2,7 +2,15 @@ import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
-import type { BaseTask, DelayOptions, StepView, TaskView, WorkerOptions } from "../index.ts";
+import type {
+  AnyTask,
+  BaseTask,
+  DelayOptions,
+  InputOf,
+  StepView,
+  TaskView,
+  WorkerOptions,
+} from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
@@ -129,6 +137,10 @@ export class TestApp implements AsyncDisposable {
    * All tasks that were enqueued, whoever did it, in order; or those of one kind. Ended ones stay
    * until the app closes, unless their retention is 0.
    */
+  enqueued<Task extends AnyTask>(
+    task: Task,
+  ): Promise<readonly (TaskView & { readonly input: InputOf<Task> })[]>;
+  enqueued(task?: Pick<BaseTask, "name">): Promise<readonly TaskView[]>;
   async enqueued(task?: Pick<BaseTask, "name">): Promise<readonly TaskView[]> {
     const tasks: TaskView[] = [];
     const kind = task === undefined ? {} : { name: task.name };

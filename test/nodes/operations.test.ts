@@ -47,7 +47,9 @@ test("nodes: those that are off are listed by their labels until they are forgot
     ["b", "open"],
   ]);
   await expect(agents.forget("b")).rejects.toThrow("Node b has a live agent");
-  await expect(agents.drain("d")).rejects.toThrow("No agent named d has registered; a, b, c have");
+  await expect(agents.drain("d")).rejects.toThrow(
+    "No agent named d has registered; known agents: a, b, c",
+  );
   await expect(agents.nodes({ label: {} } as never)).rejects.toThrow("label");
   await agents.forget("a");
   expect(await listed()).toEqual([["b", "open"]]);

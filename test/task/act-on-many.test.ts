@@ -114,7 +114,7 @@ test("many: a forgotten filter does not mean all tasks", async () => {
   const app = await world.app();
   await app.enqueue("t", 1);
   for (const filter of [{}, { queue: undefined }] as object[]) {
-    await expect(app.tasks.cancelMany(filter)).rejects.toThrow('prefix: "" means all');
+    await expect(app.tasks.cancelMany(filter)).rejects.toThrow('prefix: "" to select all');
     await expect(app.tasks.removeMany(filter)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   }
   await expect(app.tasks.removeMany({ limit: 1 } as never)).rejects.toThrow("no option");

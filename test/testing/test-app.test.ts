@@ -134,7 +134,7 @@ describe("a test app says what to do", () => {
     const t = await open({ tasks: [order, shop] });
     const failure = await t.run(shop, 1).catch((error: Error) => error);
     expect(failure).toMatchObject({ code: "WAIT_TIMEOUT" });
-    expect(String(failure)).toMatch(/Task order .*the signal approved\. Send it with task\.signal/);
+    expect(String(failure)).toMatch(/Task order .*on signal approved\. Send it with task\.signal/);
     const [, waiting] = await t.enqueued();
     await t.app.handle(waiting?.id ?? "").signal(approved);
     await t.skip();
@@ -191,8 +191,8 @@ describe("a test app says what to do", () => {
     await t.app.schedules.create("often", { task: often, every: "1m" });
     const running = t.run(order, 1);
     await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
-    expect(told.mock.calls.join()).toMatch(/Task order .* the signal approved/);
-    const ended = expect(running).rejects.toThrow("the signal approved");
+    expect(told.mock.calls.join()).toMatch(/Task order .* on signal approved/);
+    const ended = expect(running).rejects.toThrow("on signal approved");
     await t.close();
     await ended;
     told.mockRestore();

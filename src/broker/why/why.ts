@@ -81,7 +81,7 @@ async function whyOver(store: Store, { spec }: StoredTask): Promise<WhyReason[]>
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];
-  const text = `Its ancestor task ${ended} has ended, so it will not start: the Beat will cancel it`;
+  const text = `Task ${ended}, of which it is a step, has ended, so the Beat will cancel it`;
   return [because("parent-ended", text, `etask tasks why ${ended}`)];
 }
 

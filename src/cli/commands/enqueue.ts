@@ -41,7 +41,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .description("Enqueues a task and prints its id once it is stored on disk.")
     .argument("<name>", "task name")
     .option("--input <json>", "task input: JSON, @FILE, or - for stdin (default: none)")
-    .option("--app <file>", "app module, to validate the task name and input")
+    .option("--app <file>", "app module; without it, no schema or limit of the task applies")
     .option("--id <id>", "task id; if it already exists, no task is created (default: generated)")
     .addOption(new Option("--id-prefix <prefix>", "prefix of the generated id").conflicts("id"))
     .option("--in <duration>", "run after this delay")

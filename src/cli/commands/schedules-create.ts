@@ -56,7 +56,7 @@ export function addSchedulesCreate(schedules: Command, cli: Cli): void {
     .argument("<name>", "schedule name, also the prefix of its tasks' ids")
     .requiredOption("--task <name>", "the task to run")
     .option("--input <json>", "task input: JSON, @FILE, or - for stdin (default: none)")
-    .option("--app <file>", "app module, to validate the task name and input");
+    .option("--app <file>", "app module; without it, no schema or limit of the task applies");
   addWhen(create)
     .option("--jitter <duration>", "delay each run by a random time up to this (default: 0)")
     .addOption(

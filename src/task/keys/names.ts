@@ -30,9 +30,10 @@ export function isId(id: unknown): id is string {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `id` may be a task's id. */
 export function requireId(id: unknown): string {
   if (isId(id)) return id;
+  const advice = typeof id === "number" ? " Convert the number to a string." : only("id", id);
   throw new InvalidOptionsError(
     `id must be 1 to ${ID_LENGTH_MAX} characters (letters, digits and . _ : @ / -), start with a ` +
-      `letter or digit and not end with "/"; got ${shown(id)}.${only("id", id)}`,
+      `letter or digit and not end with "/"; got ${shown(id)}.${advice}`,
   );
 }
 
