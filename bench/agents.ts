@@ -138,6 +138,8 @@ async function callsWaiting(store: Store): Promise<number> {
 }
 
 function say(what: string, figures: Readonly<Record<string, number | undefined>>): void {
-  const texts = Object.entries(figures).map(([title, value]) => `${title} ${value?.toFixed(0)}`);
+  const texts = Object.entries(figures).map(
+    ([title, value]) => `${title} ${value?.toFixed(value < 100 ? 1 : 0)}`,
+  );
   console.log(`${what}: ${texts.join(", ")}`);
 }

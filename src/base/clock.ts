@@ -1,5 +1,5 @@
 import { uptime } from "node:os";
-import { setTimeout as wait } from "node:timers/promises";
+import { clearTimeout as clearTimer, setTimeout as setTimer } from "node:timers";
 import { openBunClock } from "./bun-clock.ts";
 
 /** Cancels a timer; safe to call after it fired and more than once. */
@@ -44,13 +44,21 @@ export function isFromAhead(at: number, now: number): boolean {
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: openBunClock() ?? (() => Number(process.hrtime.bigint()) / 1e6),
-  sleep: async (ms, signal) => {
-    try {
-      await wait(Math.max(0, ms), undefined, signal ? { signal } : undefined);
-    } catch (error) {
-      throw signal?.aborted ? signal.reason : error;
-    }
-  },
+  // Not that of timers/promises, which creates an error with a stack for each abort.
+  sleep: (ms, signal) =>
+    new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const abort = () => {
+        clearTimer(timer);
+        reject(signal?.reason);
+      };
+      const end = () => {
+        signal?.removeEventListener("abort", abort);
+        resolve();
+      };
+      const timer = setTimer(end, Math.max(0, ms));
+      signal?.addEventListener("abort", abort, { once: true });
+    }),
   after: (ms, action) => {
     // Newer versions of Node warn of a negative time.
     const timer = setTimeout(action, Math.max(0, ms));
