@@ -63,7 +63,7 @@ export async function build() {
     const args = ["-p", "tsconfig.build.json", "--noCheck", "--outDir", modules];
     const code = await runModule("typescript/bin/tsc", args);
     if (code !== 0) throw new Refusal("The build failed; the compiler's errors are above.");
-    await copyFiles("src", modules, (name) => !/(?<!\.d)\.ts$|\.js$|\.proto$/.test(name));
+    await copyFiles("src", modules, (name) => !/(?<!\.d)\.ts$|\.js$|\.proto$|\.md$/.test(name));
     await copyFiles(modules, work, (name) => !/\.js(\.map)?$/.test(name));
     await joinModules(modules, work);
     await buildPage(join(work, PAGE));

@@ -1,5 +1,6 @@
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_AUDIT } from "./no-audit.ts";
 
 /** Bugs in taking tasks, running them and giving them to somebody else. */
 export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
@@ -227,6 +228,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     bug: "A take that was refused during a pause is applied after it by a late duplicate, and nobody runs the task.",
     source: "found by this simulation",
     edits: [
+      NO_AUDIT,
       {
         file: "src/broker/queues/queue-settings.ts",
         find: "    writes: [put(key, encodeRecord(next))],\n    witness: key,",

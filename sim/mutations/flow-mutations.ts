@@ -1,6 +1,7 @@
 import { all, beat, definePlan, first, flow, together, worker } from "../world/define-plan.ts";
 import type { Part } from "../world/flows.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_AUDIT } from "./no-audit.ts";
 
 const DAWDLES: Part = { kind: "task", moves: ["dawdle"] };
 
@@ -276,6 +277,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     bug: "A step is taken with the end of another one, the answer is lost, and nobody runs it.",
     source: "considered during development",
     edits: [
+      NO_AUDIT,
       {
         file: "src/worker/take/next-taker.ts",
         find: "    if (result.resent) this.#track",

@@ -1,6 +1,7 @@
 import type { FixedLimit } from "../../src/task/define/enqueue-options.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_AUDIT } from "./no-audit.ts";
 
 const ONE: FixedLimit = { across: "one", running: 1 };
 const OPEN: FixedLimit = { across: "open", unfinished: 1 };
@@ -208,6 +209,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     bug: "A take was refused because there was no permit; a late duplicate succeeds, and nobody runs the task.",
     source: "considered when limits were designed",
     edits: [
+      NO_AUDIT,
       {
         file: "src/broker/moves/take.ts",
         find: "  if (record.parent || entry.permits) guards.push(...refused);",

@@ -1,6 +1,7 @@
 import { all, beat, definePlan, first, flow, worker } from "../world/define-plan.ts";
 import type { Part } from "../world/flows.ts";
 import type { Mutation } from "./mutations.ts";
+import { NO_AUDIT } from "./no-audit.ts";
 
 /** More steps than a worker runs at once. */
 const FIVE: readonly Part[] = Array.from({ length: 5 }, () => ({
@@ -86,6 +87,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     bug: "A take was refused because its workflow had ended; after a retry a late duplicate succeeds, and nobody runs the step.",
     source: "considered during development",
     edits: [
+      NO_AUDIT,
       {
         file: "src/broker/moves/take.ts",
         find: "  if (record.parent || entry.permits) guards.push(...refused);",

@@ -71,7 +71,7 @@ test("selftest: interrupted half-way it removes what it wrote, and does not say 
   expect(code).toBe(1);
   expect(jsonLines(stdout).at(-1)).toMatchObject({
     ...{ level: "warning", check: "selftest" },
-    message: expect.stringMatching(/^ended after \d+ of \d+ cases/),
+    message: expect.stringMatching(/^stopped after \d+ of \d+ cases/),
   });
   await using store = await openStore(place.store);
   expect(await keysIn(store)).toEqual([]);

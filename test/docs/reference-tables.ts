@@ -19,15 +19,21 @@ export function commandsText(words: string, app: App): string {
   const program = createProgram({ output: {}, env: {} } as never);
   const tops = program.commands.filter((each) => words.split(" ").includes(each.name()));
   const explained = new Set<string>();
-  const flagText = ({ flags, long, description }: Option) => {
+  const flagText = ({ flags, long, description, argChoices, defaultValue }: Option) => {
     const isKnown = explained.has(`${flags} ${description}`);
     explained.add(`${flags} ${description}`);
-    return isKnown ? { known: `\`${long}\`` } : { line: `  - \`${flags}\`: ${description}` };
+    // `--at` has two meanings, which its value tells apart.
+    if (isKnown) return { known: `\`${long === "--at" ? flags : long}\`` };
+    const shown = argChoices ? `${long} <${argChoices.join("|")}>` : flags;
+    const usual = typeof defaultValue === "string" ? ` (default: ${defaultValue})` : "";
+    return { line: `  - \`${shown}\`: ${description}${usual}` };
   };
   const entryOf = (command: Command, name: string) => {
     const flags = command.options.filter(({ hidden }) => !hidden).map(flagText);
     const known = flags.flatMap((flag) => flag.known ?? []);
-    const args = command.registeredArguments.map((each) => ` ${each.name().toUpperCase()}`);
+    // The completion's further words are those of its own script.
+    const given = command.registeredArguments.filter((each) => each.name() !== "words");
+    const args = given.map((each) => ` ${each.argChoices?.[0] ?? each.name().toUpperCase()}`);
     return [
       `- **\`etask ${name}${args.join("")}\`** ${sentencesOf(command.description())[0]}`,
       ...flags.flatMap((flag) => flag.line ?? []),

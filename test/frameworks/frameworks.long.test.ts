@@ -32,13 +32,13 @@ async function fillIn(file: string, placeholder: string, text: string): Promise<
   await writeFile(file, generated.replace(placeholder, text));
 }
 
-/** A new project as the guide on TypeScript sets it up, with a section and the shared tasks. */
+/** A new project as the guide on tasks sets it up, with a section and the shared tasks. */
 async function project(name: string, files: Section["files"]): Promise<string> {
   const folder = join(frameworks.folder, name.toLowerCase().replaceAll(" ", "-"));
   const shared = { "package.json": '{ "type": "module" }', ...sectionOf().files };
   await writeFiles(folder, { ...shared, ...files });
   await new Terminals(folder).run(["tsc", "--init"]);
-  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("typescript", '"types"'));
+  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("tasks", '"types"'));
   return folder;
 }
 

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { NO_AUDIT } from "../../sim/mutations/no-audit.ts";
 import { simulationWith } from "../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../sim/oracle/finding.ts";
 import { planOf } from "../../sim/world/plan.ts";
@@ -33,10 +34,11 @@ test.each(TWICE)("simulation: seed %d does the same twice, event by event", asyn
   expect(second.digest).toBe(first.digest);
 });
 
-test("simulation: no workflow needs the look after those that were forgotten", async () => {
+test("simulation: no task needs the search for forgotten workflows or unknown tasks", async () => {
   const run = await simulationWith({
-    name: "nobody looks after sleepers",
+    name: "no safety nets",
     edits: [
+      NO_AUDIT,
       {
         file: "src/broker/moves/forgotten.ts",
         find: "  const newsAt = await newsOf(store, id, state.asleep);",

@@ -19,11 +19,6 @@ export function stepsBelowRange(id: string): KeyRange {
   return { start: `step/${id}#`, end: prefixRange(`step/${id}/`).end };
 }
 
-/** The name in a step's key. */
-export function stepOfKey(key: string): string {
-  return key.slice(key.indexOf("#") + 1);
-}
-
 /** `mail/{id}#{signal}/{sequence}`: a signal that its task has not received yet. */
 export function mailKey(id: string, signal: string, sequence: string): string {
   return `mail/${id}#${signal}/${sequence}`;

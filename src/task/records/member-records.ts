@@ -25,12 +25,12 @@ export const OBSTACLE_CODES = [
   "spare-place",
 ] as const;
 
-/** One of the {@link OBSTACLE_CODES}. */
+/** One of the `OBSTACLE_CODES`. */
 export type ObstacleCode = (typeof OBSTACLE_CODES)[number];
 
 /** The members of {@link ObstacleRecord}. */
 export const OBSTACLE = {
-  /** One of {@link OBSTACLE_CODES}, or a code of a newer version. */
+  /** One of `OBSTACLE_CODES`, or a code of a newer version. */
   code: "text",
   /** What the worker does because of it, as the end of a sentence: "worker X …". */
   text: "text",

@@ -1,0 +1,9 @@
+/**
+ * A worker finds tasks that the store says it runs and that it does not know. That is meant for a
+ * restored store, but also repairs bugs of this kind, so they only show without it.
+ */
+export const NO_AUDIT = {
+  file: "src/worker/peers/unattended.ts",
+  find: "if (hands.hasTaken) await this.#audit();",
+  replace: "if (hands.hasTaken && signal.aborted) await this.#audit();",
+};
