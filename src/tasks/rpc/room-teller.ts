@@ -87,6 +87,8 @@ export class RoomTeller {
   async #check({ places, say, waits }: TellingAgent): Promise<void> {
     const mustSay = this.#mustSay;
     this.#mustSay = false;
+    // A call that ends during this check needs another one.
+    this.#isAwaited = true;
     const waiting = await waits();
     const { free, room } = places;
     const full = free === 0 ? "all" : !room.idle ? "idle" : "";
