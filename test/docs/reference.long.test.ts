@@ -47,9 +47,10 @@ test(
         (name) => !name.includes("mentioned"),
       );
       expect(modules).toHaveLength(Object.keys(exports).length - 1);
-      const classes = await readdir(join(site, "classes"));
-      expect(classes.filter((name) => /\.(Broker|Tasks)\.html/.test(name))).toEqual([
-        "etask.Tasks.html",
+      const pages = (await readdir(site, { recursive: true })).join(" ");
+      expect([pages.includes(".Tasks.html"), pages.includes(".Broker.html")]).toEqual([
+        true,
+        false,
       ]);
       expect(await deadLinks(site)).toEqual([]);
       expect(await readFile(join(site, "llms-full.txt"), "utf8")).toContain("# Workflows");
