@@ -142,7 +142,7 @@ class Run {
       [...agentFaults(agents, this.#place), ...processFaults(agents)],
       ...this.#place.hands,
     ].map((faults) => faults.filter(allowed));
-    await this.#runTimedIndex(storm.rage(hands, stormMs));
+    await this.#maintain(storm.rage(hands, stormMs));
     this.#calmAt = systemClock.monotonic();
     const drainMs = await this.#drain();
     this.#tell(drainMs === undefined ? "not everything has ended" : "everything has ended");
@@ -184,7 +184,7 @@ class Run {
    * Waits for the end of the faults while an operator works: a restarted process becomes ready only
    * when the store has room again.
    */
-  async #runTimedIndex(raging: Promise<void>): Promise<void> {
+  async #maintain(raging: Promise<void>): Promise<void> {
     let over = false;
     const end = () => {
       over = true;
@@ -193,11 +193,11 @@ class Run {
     await systemClock.sleep(this.#options.stormMs);
     while (!over) {
       // Members may be away until their faults are repaired.
-      await this.#place.runTimedIndex(this.#recorder.position).catch(() => {});
+      await this.#place.maintain(this.#recorder.position).catch(() => {});
       await systemClock.sleep(LOOK_MS);
     }
     await raging;
-    await this.#place.runTimedIndex(this.#recorder.position);
+    await this.#place.maintain(this.#recorder.position);
   }
 
   #tell(what: string): void {

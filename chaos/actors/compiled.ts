@@ -46,6 +46,8 @@ async function sourceOf(commit: string, folder: string): Promise<string> {
     );
   }
   await run("tar", ["-xf", archive, "-C", source]);
+  // Its program loads the threads of the current package, and refuses those of another version.
+  await copyFile(join(ROOT, "src/base/version.ts"), join(source, "src/base/version.ts"));
   await installFor(source, folder);
   return source;
 }

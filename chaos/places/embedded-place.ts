@@ -28,7 +28,7 @@ export async function embeddedPlace(directory: string): Promise<Place> {
       ...(meddling ? [] : ["slow and failing disks (no strace, or no permission to trace)"]),
       ...(limiting ? [] : ["a full disk (no prlimit)"]),
     ],
-    runTimedIndex: async () => {},
+    maintain: async () => {},
     leases: async () => [],
     [Symbol.asyncDispose]: async () => {},
   };

@@ -117,7 +117,7 @@ export async function etcdPlace({ size, lines, users, stormMs, logs }: EtcdPlan)
     leftOut: meddling
       ? []
       : ["slow, failing and full disks (no strace, or no permission to trace)"],
-    runTimedIndex: (recorded) => endAlarms(members, recorded),
+    maintain: (recorded) => endAlarms(members, recorded),
     leases: async () => leasesOf(members),
     [Symbol.asyncDispose]: async () => {
       await bare.close();

@@ -41,7 +41,7 @@ export interface Place extends AsyncDisposable {
    * The work of an operator after all faults were repaired. History up to `recorded` may be
    * compacted.
    */
-  runTimedIndex(recorded: Revision): Promise<void>;
+  maintain(recorded: Revision): Promise<void>;
   /** Faults that are impossible on this machine, with the reasons. */
   readonly leftOut: readonly string[];
   /** The remaining leases, to be checked when everything has stopped. */
