@@ -6,7 +6,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { follow } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
-import type { Entry, Store, WatchBatch } from "../store/store.ts";
+import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { acceptanceKey, expectedKey } from "./keys/call-keys.ts";
 import { taskKey, workerKey } from "./keys/keyspace.ts";
 import { drainKey, nodeKey, unreachableKey } from "./keys/node-keys.ts";
@@ -18,9 +18,13 @@ const NOBODY = "~";
 
 /**
  * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
- * it returns false if the agent's role does not allow it to record calls.
+ * it returns its revision only if the agent's role allows it to record calls.
  */
-export async function enrolNode(store: Store, name: string, record: NodeRecord): Promise<boolean> {
+export async function enrolNode(
+  store: Store,
+  name: string,
+  record: NodeRecord,
+): Promise<Revision | undefined> {
   const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
   const writes = [
     put(nodeKey(name), encodeRecord(record)),
@@ -28,10 +32,10 @@ export async function enrolNode(store: Store, name: string, record: NodeRecord):
     del(expectedKey({ callee: name, order: "", id: NOBODY })),
   ];
   try {
-    await store.commit([{ guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] }]);
-    return true;
+    const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
+    return (await store.commit([part]))[0]?.revision;
   } catch (error) {
-    if (isEtaskError(error) && error.code === "STORE_DENIED") return false;
+    if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
     throw error;
   }
 }

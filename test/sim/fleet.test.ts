@@ -14,6 +14,13 @@ test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
   }
 });
 
+test.each([
+  [488_000_017, "an agent does not miss its earlier life's reboot in a stale read"],
+  [488_000_191, "a call that was taken over while it was being recorded still expires"],
+])("fleet: seed %d: %s", async (seed) => {
+  expect((await runFleet(seed)).findings).toEqual([]);
+});
+
 test("fleet: a seed does the same twice, event by event", async () => {
   expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
 });

@@ -6,7 +6,8 @@
 import type { Clock } from "../../base/clock.ts";
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   callRange,
   expectedKey,
@@ -118,8 +119,10 @@ export async function beatKnowsCalls(store: Store): Promise<boolean> {
 export async function listRestarts(
   store: Store,
   agent: string,
+  since: Revision,
 ): Promise<ReadonlyMap<string, RestartRecord | undefined>> {
-  const { entries } = await listAll(store, restartsRange(agent));
+  const { entries, revision } = await listAll(store, restartsRange(agent));
+  requireSince(since, revision);
   return new Map(
     entries.map((entry) => [taskOfRestart(entry.key), readOr(entry, decodeRestart)] as const),
   );

@@ -211,11 +211,12 @@ export class Agent implements AsyncDisposable {
       this.#dispatcher,
       this.#options,
     ];
-    this.#records = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
+    const enrolledAt = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
+    this.#records = enrolledAt !== undefined;
     this.#line.expects = this.#records;
     if (dispatcher.open) return;
     dispatcher.isDrained = this.#records && (await isDrained(store, name));
-    this.#restarts = await Restarts.read(store, name);
+    this.#restarts = await Restarts.read(store, name, enrolledAt ?? 0);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
     await this.#line.read();
     dispatcher.incarnation = incarnation;

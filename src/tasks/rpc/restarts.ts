@@ -12,7 +12,7 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { untilOver } from "../../base/within.ts";
-import type { Store } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import {
   listRestarts,
   type RestartRecord,
@@ -40,11 +40,12 @@ export class Restarts {
   }
 
   /**
-   * Reads the promises of an agent's earlier lives, and removes those that nobody needs any more.
+   * Reads the promises of an agent's earlier lives as of `since` or later, and removes those that
+   * nobody needs any more.
    */
-  static async read(store: Store, agent: string): Promise<Restarts> {
+  static async read(store: Store, agent: string, since: Revision): Promise<Restarts> {
     const left = new Map<string, RestartRecord>();
-    for (const [task, record] of await listRestarts(store, agent)) {
+    for (const [task, record] of await listRestarts(store, agent, since)) {
       if (record && (await isTaskWanted(store, task))) left.set(task, record);
       else await write(store, agent, task, undefined);
     }

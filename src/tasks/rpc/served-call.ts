@@ -127,7 +127,9 @@ export class ServedCall {
 
   /** Gives the call to another attempt, or to the same one on another connection. */
   takeOver(stream: CallStream): void {
-    this.#request = { ...stream.request, input: this.#request.input };
+    // A caller that has seen the record sends no expiry, but the method may not have begun yet.
+    const { input, expiresAt = 0 } = this.#request;
+    this.#request = { ...stream.request, input, expiresAt };
     this.#caller?.abort();
     this.#outbox.dismiss(STALE);
     this.#listen(stream);
