@@ -4,7 +4,7 @@ import type { Command, Option } from "commander";
 import type { App } from "../../src/app/app.ts";
 import { createProgram } from "../../src/cli/program.ts";
 import { OPTION_TABLE, type OptionRow } from "../../src/task/define/enqueue-options.ts";
-import { readSources } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/sources.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
 const DEPRECATED = ["queues.configure", "schedules.upsert"];
@@ -60,8 +60,9 @@ function methodsText(noun: string, app: App): string[] {
 /** A list of the fields of these interfaces, each with the beginning of its comment. */
 export function optionsText(interfaces: string): string {
   const wanted = interfaces.split(" ");
-  const found = readSources("src")
-    .flatMap(({ tree }) => tree.statements.filter(ts.isInterfaceDeclaration))
+  const found = filesIn("src", /(-options|\/claim)\.ts$/)
+    .map((path) => ts.createSourceFile(path, textOf(path), ts.ScriptTarget.Latest, true))
+    .flatMap(({ statements }) => statements.filter(ts.isInterfaceDeclaration))
     .filter(({ name }) => wanted.includes(name.text))
     .sort((a, b) => wanted.indexOf(a.name.text) - wanted.indexOf(b.name.text));
   const seen = new Set<string>();
