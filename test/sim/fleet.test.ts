@@ -17,6 +17,7 @@ test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
 test.each([
   [488_000_017, "an agent does not miss its earlier life's reboot in a stale read"],
   [488_000_191, "a call that was taken over while it was being recorded still expires"],
+  [489_000_626, "a task does not wait for an agent that has just been found"],
 ])("fleet: seed %d: %s", async (seed) => {
   expect((await runFleet(seed)).findings).toEqual([]);
 });

@@ -38,7 +38,9 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   if (await hasEnded(call)) return untilBack(call);
   const text = `no live agent ${choiceText(choice)}`;
   if (ifAbsent === "fail") throw new AgentAbsentError(`There is ${text}.`);
-  const seen = typeof choice === "string" ? (directory.get(choice)?.revision ?? 0) : 0;
+  const known = typeof choice === "string" ? directory.get(choice) : undefined;
+  // An agent that has come meanwhile must refuse the wait, so it does not count as seen.
+  const seen = known && !known.open ? known.revision : 0;
   return { ...(await inLine(call, text, { seen })), unbegun: true };
 }
 
