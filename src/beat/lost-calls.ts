@@ -18,7 +18,7 @@ import {
   listAcceptances,
 } from "../task/acceptances.ts";
 import { taskAsRead } from "../task/change.ts";
-import { acceptanceKey } from "../task/keys/call-keys.ts";
+import { acceptanceKey, restartKey } from "../task/keys/call-keys.ts";
 import { taskKey, workerKey } from "../task/keys/keyspace.ts";
 import { progressWrite } from "../task/progress.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
@@ -80,7 +80,9 @@ async function tidy(store: Store, call: Acceptance, now: number): Promise<void> 
   if (isIts && !isFinal(state.state)) return;
   const late = isIts ? lateResult(task, call, now) : undefined;
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
-  const writes = [del(acceptanceKey(call.agent, call.id)), ...(late?.writes ?? [])];
+  const keys = [acceptanceKey(call.agent, call.id), restartKey(call.agent, call.id)];
+  // The restart entry of another edition may be that of a call which an agent does not record.
+  const writes = [...keys.slice(0, isIts ? 2 : 1).map((key) => del(key)), ...(late?.writes ?? [])];
   await store.commit([{ guards, writes }]);
 }
 

@@ -36,6 +36,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/task-kind",
     "define/task-module",
     "failure",
+    "keys/call-keys",
     "keys/diagnosis-keys",
     "keys/keyspace",
     "keys/names",

@@ -63,15 +63,17 @@ export class AgentEnd {
   /**
    * The method has returned: waits until the agent stops.
    *
-   * @throws AgentNotBackError when that takes too long; the reason of `signal` when the call must
-   *   stop first.
+   * @throws AgentNotBackError when that takes too long; the reason of `signal` if the call was
+   *   told to stop.
    */
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
     const { clock, stopping } = this.#world;
     // Without the result, the next life still knows that the method was called.
     const keep = async () => this.#world.restarts()?.promise(this.#request, this.#by, result);
     if (result !== undefined) await untilAnswered(keep, this.#world, stopping).catch(() => {});
-    await untilOver({ ms: this.#withinMs, clock, signals: [stopping, signal] });
+    // A cancel does not undo a reboot, so a recorded call keeps its permits.
+    const signals = this.#request.worker ? [stopping] : [stopping, signal];
+    await untilOver({ ms: this.#withinMs, clock, signals });
     if (stopping.aborted) return;
     signal.throwIfAborted();
     throw new AgentNotBackError(

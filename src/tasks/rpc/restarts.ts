@@ -12,7 +12,9 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { untilOver } from "../../base/within.ts";
+import { keyPresent } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { acceptanceKey } from "../../task/keys/call-keys.ts";
 import {
   listRestarts,
   type RestartRecord,
@@ -68,7 +70,9 @@ export class Restarts {
       by,
       ...(result !== undefined && { result }),
     };
-    await write(this.#store, this.#agent, task, record);
+    // A late duplicate must not bring the entry back after its call is over.
+    const guards = request.worker ? [keyPresent(acceptanceKey(this.#agent, task))] : [];
+    await this.#store.commit([{ guards, writes: [restartWrite(this.#agent, task, record)] }]);
   }
 
   /** Withdraws the promise. */
