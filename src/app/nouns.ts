@@ -1,6 +1,6 @@
 /**
  * The parts of an app that match the command line: `app.tasks.cancel(id)` is
- * `etask tasks cancel ID`. `docs/nouns.md` shows both side by side. `Broker` and `Backend` do the
+ * `etask tasks cancel ID`. `docs/cli.md` lists the commands. `Broker` and `Backend` do the
  * work.
  */
 

@@ -80,9 +80,12 @@ async function tidy(store: Store, call: Acceptance, now: number): Promise<void> 
   if (isIts && !isFinal(state.state)) return;
   const late = isIts ? lateResult(task, call, now) : undefined;
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
-  const keys = [acceptanceKey(call.agent, call.id), restartKey(call.agent, call.id)];
-  // The restart entry of another edition may be that of a call which an agent does not record.
-  const writes = [...keys.slice(0, isIts ? 2 : 1).map((key) => del(key)), ...(late?.writes ?? [])];
+  const writes = [
+    del(acceptanceKey(call.agent, call.id)),
+    // The restart entry of another edition may be that of a call which an agent does not record.
+    ...(isIts ? [del(restartKey(call.agent, call.id))] : []),
+    ...(late?.writes ?? []),
+  ];
   await store.commit([{ guards, writes }]);
 }
 
