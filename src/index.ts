@@ -3,15 +3,13 @@
 export type { Agents } from "./app/agents.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
 export type { TaskItems, Tasks, Workers } from "./app/nouns.ts";
-export type { RetryEndedOptions } from "./app/retry-ended.ts";
+export type { TaskPage } from "./backend/backend.ts";
 export {
   Backend,
   type BackendWatchOptions,
   type FollowLogOptions,
   type ProgressUpdate,
 } from "./backend/backend.ts";
-export type { ListOptions, TaskFilter } from "./backend/list-options.ts";
-export type { TaskPage } from "./backend/list-tasks.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
 export type { ChangeKind, TaskChange } from "./backend/watch-tasks.ts";
 export type { ByteSize } from "./base/byte-size.ts";
@@ -79,7 +77,7 @@ export type {
 } from "./broker/queues/worker-view.ts";
 export type { DrainOptions, PauseOptions, PurgeOptions, QueueChange } from "./broker/queues.ts";
 export { Queues } from "./broker/queues.ts";
-export type { RetryManyOptions, RetryManyReport } from "./broker/retry-many.ts";
+export type { RetryEndedOptions, RetryManyOptions, RetryManyReport } from "./broker/retry-many.ts";
 export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
 export {
@@ -113,7 +111,6 @@ export {
 } from "./store/store-errors.ts";
 export { StoreUrlError } from "./store/store-url.ts";
 export type { StoreUpkeep, StoreUsage } from "./store/upkeep.ts";
-export type { ManyOptions, ManyProgress, ManyReport } from "./task/act-on-many.ts";
 export type {
   ClaimOptions,
   DebounceOptions,
@@ -233,6 +230,8 @@ export {
 export { ChangedSinceError, type IfRevision } from "./task/if-revision.ts";
 export type { LimitKind, LimitNumber } from "./task/limit-record.ts";
 export type { LogLine, LogOptions, LogPage } from "./task/log.ts";
+export type { ManyOptions, ManyProgress, ManyReport } from "./task/query/act-on-many.ts";
+export type { ListOptions, TaskFilter } from "./task/query/filter.ts";
 export type { AtOption, PastMoment } from "./task/read/as-of.ts";
 export type { Page } from "./task/read/page.ts";
 export type { AttemptView, CancelView, ProgressView, TaskView } from "./task/read/view.ts";

@@ -5,8 +5,6 @@
  */
 
 import type { Backend, BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
-import { fittingTasks } from "../backend/fitting-tasks.ts";
-import type { ListOptions, TaskFilter } from "../backend/list-options.ts";
 import type { WholeTree } from "../backend/task-tree.ts";
 import type { TaskChange } from "../backend/watch-tasks.ts";
 import type { Clock } from "../base/clock.ts";
@@ -23,16 +21,9 @@ import {
   listWorkers,
   type WorkerView,
 } from "../broker/queues/worker-view.ts";
-import type { RetryManyReport } from "../broker/retry-many.ts";
+import type { RetryEndedOptions, RetryManyReport } from "../broker/retry-many.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
 import type { Revision, Store } from "../store/store.ts";
-import {
-  actOnMany,
-  type ManyOptions,
-  type ManyReport,
-  type ManyWork,
-  splitManyOptions,
-} from "../task/act-on-many.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -46,12 +37,23 @@ import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import type { IfRevision } from "../task/if-revision.ts";
 import type { LogLine, LogOptions, LogPage } from "../task/log.ts";
+import {
+  actOnMany,
+  type ManyOptions,
+  type ManyReport,
+  splitManyOptions,
+} from "../task/query/act-on-many.ts";
+import {
+  type ListOptions,
+  requireFilter,
+  selectionOf,
+  type TaskFilter,
+} from "../task/query/filter.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import type { Page } from "../task/read/page.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
-import { type RetryEndedOptions, retryEnded } from "./retry-ended.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
 export interface TaskItems extends Page<TaskView> {
@@ -225,7 +227,7 @@ export class Tasks {
 
   /** Retries tasks that match a filter: failed ones, unless `state` selects others. */
   retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
-    return retryEnded(this.#app, options);
+    return this.#app.broker.retryMany(options);
   }
 
   /** Cancels all matching tasks that have not ended. */
@@ -278,12 +280,8 @@ export class Tasks {
     act: (id: string, seen: IfRevision) => Promise<boolean>,
   ): Promise<ManyReport> {
     const { store, clock } = this.#app;
-    const work: ManyWork = {
-      ...fittingTasks(store, filter, { state }, clock.now()),
-      can,
-      act: ({ id, revision }) => act(id, { ifRevision: revision }),
-    };
-    return actOnMany(work, options);
+    const selection = selectionOf({ state, ...requireFilter(filter) }, clock.now());
+    return actOnMany({ store, clock, order: "id", ...selection, can, act }, options);
   }
 
   /** Removes a task that waits or has ended. Returns whether it existed. */

@@ -1,6 +1,6 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { LoopWorld } from "../base/loop.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../base/options.ts";
 import { awaited } from "../base/wait-limit.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { keyUnchanged } from "../store/part.ts";
@@ -14,6 +14,8 @@ import { taskKey } from "../task/keys/keyspace.ts";
 import { requireId } from "../task/keys/names.ts";
 import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import { clampPercent, detailOf, progressPart, requirePercent } from "../task/progress.ts";
+import { FILTERS, type ListOptions, prefixOf, selectionOf } from "../task/query/filter.ts";
+import { pagingOf, queryTasks } from "../task/query/query.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readTask } from "../task/read/task-reader.ts";
@@ -22,12 +24,25 @@ import type { ProgressRecord } from "../task/records/records.ts";
 import { Attendance, type OwnWorker } from "./attendance.ts";
 import { BackendHandle, type HandleFacts } from "./backend-handle.ts";
 import { followLog } from "./follow-log.ts";
-import { listLatest } from "./latest-tasks.ts";
-import { type ListOptions, prefixOf, resolveListOptions } from "./list-options.ts";
-import { listTasks, type TaskPage } from "./list-tasks.ts";
 import { readTree, type WholeTree } from "./task-tree.ts";
 import { Waiters } from "./waiters.ts";
 import { type TaskChange, watchTasks } from "./watch-tasks.ts";
+
+/** One page of tasks. */
+export interface TaskPage {
+  readonly tasks: readonly TaskView[];
+  /**
+   * Pass it to get the next page; absent on the last one. Earlier pages may be short or even empty.
+   */
+  readonly cursor: string | undefined;
+  /** The revision at which the listing began. */
+  readonly revision: Revision;
+  /**
+   * Only on the last page with `latest`: older tasks may be missing, because too many ids do not
+   * contain a time.
+   */
+  readonly partial?: true;
+}
 
 /** Which changes to follow. */
 export interface BackendWatchOptions {
@@ -103,9 +118,12 @@ export class Backend {
   /** See `app.tasks.list`. */
   list(options: ListOptions = {}): Promise<TaskPage> {
     const { clock } = this.#world;
-    const request = resolveListOptions(options, clock.now());
+    requireKnownKeys("list", options, [...FILTERS, "latest", "limit", "cursor", "at"]);
+    const order = requireBoolean("latest", options.latest ?? false) ? "latest" : "id";
     const store = storeAsOf(this.#store, clock, options.at);
-    return options.latest ? listLatest(store, clock, request) : listTasks(store, request);
+    const selection = selectionOf(options, clock.now());
+    const found = queryTasks({ store, clock, order, ...selection, ...pagingOf(options) });
+    return found.then(({ items, ...page }) => ({ tasks: items, ...page }));
   }
 
   /** See `app.tasks.watch`. */

@@ -63,12 +63,7 @@ import {
 import { listQueues, type QueueView } from "./queues/queue-view.ts";
 import { listWaitingTasks, type WaitingPage } from "./queues/waiting-tasks.ts";
 import { listWorkers, type WorkerView } from "./queues/worker-view.ts";
-import {
-  checkRetryMany,
-  type RetryManyOptions,
-  type RetryManyReport,
-  retryMany,
-} from "./retry-many.ts";
+import { type RetryEndedOptions, type RetryManyReport, retryMany } from "./retry-many.ts";
 import type { TaskWhy } from "./why/reason.ts";
 import { whyOf } from "./why/why.ts";
 
@@ -271,31 +266,17 @@ export class Broker implements TaskControl {
     return { id, revision, generation: answer };
   }
 
-  /**
-   * Retries the failed tasks that match a filter; see `broker/retry-many.ts`.
-   *
-   * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError. A new
-   *   input is validated once for each task name, at the first task with that name.
-   */
-  async retryMany(options: RetryManyOptions = {}): Promise<RetryManyReport> {
+  /** See `app.tasks.retryMany`. */
+  async retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
     const { clock } = this.#world;
-    checkRetryMany(options, clock.now());
-    const { change = {} } = options;
-    const edit = this.#taken(resolveEdit("retryMany change", change, clock.now()));
-    const checked = new Map<string, Promise<void>>();
-    const editFor = async (name: string) => {
-      if (!checked.has(name)) checked.set(name, this.#parseInput(name, edit));
-      await checked.get(name);
-      return edit;
-    };
-    const nextSequence = this.#nextSequence;
-    return retryMany({ store: this.#store, clock, nextSequence, editFor }, options);
+    this.#taken(resolveEdit("retryMany change", options?.change ?? {}, clock.now()));
+    return retryMany({ store: this.#store, clock }, (...given) => this.retry(...given), options);
   }
 
   /** @deprecated Use `app.tasks.failed`. */
   deadLetters(options: DeadLetterListOptions = {}): Promise<DeadLetterPage> {
     const { clock } = this.#world;
-    return listDeadLetters(storeAsOf(this.#store, clock, options?.at), options, clock.now());
+    return listDeadLetters(storeAsOf(this.#store, clock, options?.at), clock, options);
   }
 
   /** Explains why a task is in its present state; see `broker/why/why.ts`. */
@@ -310,7 +291,7 @@ export class Broker implements TaskControl {
 
   /** Lists waiting tasks of one queue or all in key order: by shard, then as they are taken. */
   list(options: { queue?: string; limit?: number; cursor?: string } = {}): Promise<WaitingPage> {
-    return listWaitingTasks(this.#store, options);
+    return listWaitingTasks(this.#store, this.#world.clock, options);
   }
 
   /** @deprecated Use `app.queues.list`. */

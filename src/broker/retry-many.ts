@@ -1,35 +1,23 @@
 /**
- * Retries failed tasks that match a filter over the index of dead letters.
+ * Retries the ended tasks that match a filter; see `task/query/act-on-many.ts`.
  *
- * Each task is retried by a commit of its own, guarded by the task as it was read, and some commits
- * run in parallel. So calls may overlap, and each task is retried once. A task that fails again
- * meanwhile is a new dead letter, which is left alone: only failures up to the revision at which
- * the first call began are retried, whatever the clocks say. The cursor passes that revision to the
- * next call. If the process dies, tasks retried by then stay retried, and another call with the
- * same filter does the rest.
+ * Calls may overlap, and each task is retried once. A task that ends again meanwhile is left alone:
+ * only ends up to the revision at which the first call began are retried, whatever the clocks say.
+ * For failed tasks, which are found by their index, the cursor passes that revision to the next
+ * call. Other tasks are listed by id, so none comes twice.
  */
 
+import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import type { IdSource } from "../base/ids.ts";
-import { inLanes } from "../base/lanes.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
-import { PageReader } from "../store/page-reader.ts";
-import { afterKey, inRange, type KeyRange } from "../store/range.ts";
-import type { Revision, Store } from "../store/store.ts";
-import { changeTask } from "../task/change.ts";
+import { requireBoolean, requireInteger, requireKnownKeys, requireOneOf } from "../base/options.ts";
+import type { Store } from "../store/store.ts";
 import type { ManualRetryOptions } from "../task/define/control.ts";
-import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
+import { actOnMany, type ManyProgress } from "../task/query/act-on-many.ts";
+import { type Selection, selectionOf } from "../task/query/filter.ts";
+import { placeIn } from "../task/query/listing.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import type { Edit } from "./moves/edit.ts";
-import { redrivePart } from "./moves/redrive.ts";
-import {
-  type DeadLetter,
-  type DeadLetterFilter,
-  FILTER_OPTIONS,
-  readLetter,
-  resolveFilter,
-} from "./queues/dead-letters.ts";
+import { FINAL_STATES, type FinalState } from "../task/records/state.ts";
+import { type DeadLetterFilter, FILTER_OPTIONS } from "./queues/dead-letters.ts";
 
 /** Which failed tasks to retry, and how. */
 export interface RetryManyOptions extends DeadLetterFilter {
@@ -63,115 +51,66 @@ export interface RetryManyReport {
   readonly cursor: string | undefined;
 }
 
-/** Most tasks that one call of {@link retryMany} retries. */
-export const RETRY_MANY_MAX = 10_000;
-
-const PAGE = 500;
-/** Most index entries that one call reads. */
-const KEYS_READ_MAX = 200_000;
-
-/** The environment of {@link retryMany}. */
-interface RetryManyWorld {
-  readonly store: Store;
-  readonly clock: LoopWorld["clock"];
-  readonly nextSequence: IdSource;
-  /** Validates the changes for tasks of this name, and returns them. */
-  readonly editFor: (name: string) => Promise<Edit>;
+/** Which tasks to retry; `since` and `until` refer to the time when they ended. */
+export interface RetryEndedOptions extends RetryManyOptions {
+  /** The end states, such as `["failed", "expired"]`. Default `"failed"`. */
+  readonly state?: FinalState | readonly FinalState[];
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
-export function checkRetryMany(options: RetryManyOptions, now: number): void {
-  requireKnownKeys("retryMany", options, [
-    ...FILTER_OPTIONS,
-    "limit",
-    "cursor",
-    "dryRun",
-    "change",
-  ]);
-  requireInteger("limit", options.limit ?? 1_000, 1, RETRY_MANY_MAX);
-  resolveFilter(options, now);
-  if (options.change?.ifRevision === undefined) return;
-  throw new InvalidOptionsError(
-    "ifRevision applies to a single task only. Omit it: tasks that are no longer failed " +
-      "are skipped.",
-  );
-}
+const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "change"];
 
-/** Retries the tasks that match `options`, which {@link checkRetryMany} has checked. */
+/**
+ * Retries with `retry` the tasks that match.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
 export async function retryMany(
-  world: RetryManyWorld,
-  options: RetryManyOptions,
+  { store, clock }: { readonly store: Store; readonly clock: Clock },
+  retry: (id: string, change: ManualRetryOptions) => Promise<unknown>,
+  options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
-  const { limit = 1_000, dryRun = false } = options;
-  const filter = resolveFilter(options, world.clock.now());
-  const reader = new PageReader(world.store);
+  requireKnownKeys("retryMany", options, OPTIONS);
+  const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...filter } = options;
+  requireInteger("limit", limit, 1, 10_000);
+  requireBoolean("dryRun", dryRun);
+  if (change.ifRevision !== undefined) {
+    throw new InvalidOptionsError(
+      "ifRevision applies to a single task only. Omit it: tasks that are no longer failed " +
+        "are skipped.",
+    );
+  }
+  const state = statesOf(filter);
+  const isFailed = state.every((each) => each === "failed");
+  const place = isFailed ? placeIn(from) : undefined;
+  const begin = place?.ms ?? (await currentRevision(store));
+  // Steps are retried with the task that they belong to.
+  const hadEnded: Selection["fits"] = (task, { parent }) =>
+    task.stateRevision <= begin && !parent && (task.state?.at ?? 0) <= selection.untilMs;
+  const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
   const ids: string[] = [];
-  let skipped = 0;
-  const { begin, ...from } = await beginningOf(world.store, filter.range, options.cursor);
-  let { key } = from;
-  for (let keys = 0; keys < KEYS_READ_MAX && ids.length < limit; ) {
-    const start = key === "" ? filter.range.start : afterKey(key);
-    const page = await reader.range({ start, end: filter.range.end }, { limit: PAGE });
-    const letters = page.entries.flatMap((entry) => {
-      const letter = entry.modRevision <= begin ? readLetter(entry) : undefined;
-      return letter && filter.fits(letter) ? [{ key: entry.key, letter }] : [];
-    });
-    const chosen = letters.slice(0, limit - ids.length);
-    const done = dryRun
-      ? chosen.map(() => true)
-      : await inLanes(chosen, ({ letter }) => retryLetter(world, letter));
-    ids.push(...chosen.filter((_, index) => done[index]).map(({ letter }) => letter.id));
-    skipped += done.filter((each) => !each).length;
-    const cut = chosen.length < letters.length;
-    const last = cut ? chosen.at(-1) : page.entries.at(-1);
-    if (!last || (!cut && !page.more)) {
-      return { retried: ids.length, skipped, ids, more: false, cursor: undefined };
-    }
-    keys += page.entries.length;
-    key = last.key;
-  }
-  return { retried: ids.length, skipped, ids, more: true, cursor: `${begin}/${key}` };
-}
-
-/**
- * Parses a cursor: the revision at which the first call began, and the key after which to go on.
- */
-async function beginningOf(
-  store: Store,
-  range: KeyRange,
-  cursor: string | undefined,
-): Promise<{ readonly begin: Revision; readonly key: string }> {
-  if (cursor === undefined) return { begin: await currentRevision(store), key: "" };
-  const [, begin, key = ""] = /^(\d{1,15})\/(.*)$/s.exec(cursor) ?? [];
-  const isOurs = key === "" || inRange(range, key);
-  if (begin !== undefined && isOurs) return { begin: Number(begin), key };
-  throw new InvalidOptionsError(
-    `cursor must come from a previous call with the same filter; got ${shown(cursor)}.`,
+  const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
+  const start = place ? place.id : from;
+  const { skipped, ...report } = await actOnMany(
+    {
+      ...{ store, clock, order: isFailed ? "letters" : "id", ...selection },
+      can: () => true,
+      act: (id, seen) => retry(id, { ...change, ...seen }).then(() => true),
+    },
+    { limit, dryRun, onProgress, ...(start && { cursor: start }) },
   );
+  const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;
+  return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor };
 }
 
-/**
- * Errors that concern one task only: it is gone, its key is taken, or it or its steps still run.
- */
-const SKIPPED = [TaskNotFoundError, TaskNotUniqueError, TaskNotEndedError];
-
-/**
- * Retries one task. Returns false if another call was faster, or the task cannot be retried now.
- */
-async function retryLetter(
-  { store, clock, nextSequence, editFor }: RetryManyWorld,
-  { id, name, failedAt }: DeadLetter,
-): Promise<boolean> {
-  const facts = { clock, sequence: nextSequence() };
-  try {
-    const { answer } = await changeTask(store, id, async (task) => {
-      const same = task.state?.state === "failed" && task.state.at === failedAt.getTime();
-      if (!same) return { answer: false };
-      return { part: await redrivePart(store, task, await editFor(name), facts), answer: true };
-    });
-    return answer;
-  } catch (error) {
-    if (SKIPPED.some((known) => error instanceof known)) return false;
-    throw error;
+function statesOf({ state = "failed", reason }: RetryEndedOptions): readonly FinalState[] {
+  const states = [state].flat().map((each) => requireOneOf("state", each, FINAL_STATES));
+  if (states.length === 0) {
+    throw new InvalidOptionsError(
+      "state must list at least one state. Omit it to retry failed tasks.",
+    );
   }
+  if (reason === undefined || states.every((each) => each === "failed")) return states;
+  throw new InvalidOptionsError(
+    `reason only applies to failed tasks; got state ${states.join(", ")}. Remove reason or state.`,
+  );
 }

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import type { ListOptions } from "../../src/backend/list-options.ts";
-import type { TaskPage } from "../../src/backend/list-tasks.ts";
+import type { TaskPage } from "../../src/backend/backend.ts";
 import type { App } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import type { ListOptions } from "../../src/task/query/filter.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { holdStore } from "../support/held-store.ts";
 import { defineHeldTask } from "../support/tasks.ts";
@@ -181,10 +181,10 @@ test("list: options that cannot be meant are named", async () => {
     [{ since: Date.UTC(2030, 0, 1) }, /^since must be a duration before now/],
     [{ since: "1m", until: "1h" }, /^since must not be later than until/],
     [{ latest: "yes" as unknown as boolean }, /^latest must be true or false/],
-    [{ latest: true, cursor: "order-7" }, /^cursor must come from a previous listing with latest/],
+    [{ latest: true, cursor: "order-7" }, /^cursor must come from a previous page/],
     [{ cursor: "1893456000000/" }, /^id must/],
   ] as const;
   for (const [options, message] of refused) {
-    expect(() => app.backend.list(options)).toThrow(message);
+    await expect(app.tasks.list(options)).rejects.toThrow(message);
   }
 });

@@ -234,7 +234,7 @@ test("dashboard: a kind of which there are few is found among many", async () =>
   await using served = await serveDashboard();
   const { app } = served;
   const client = createClient({ url: served.url });
-  for (let n = 0; n < 700; n += 1) await app.enqueue("mail", n);
+  for (let n = 0; n < 1_200; n += 1) await app.enqueue("mail", n);
   await app.enqueue("report", undefined, { id: "rare" });
   const query = { tab: "waiting", queue: "default", name: "report" } as const;
   const first = await client.get("tasks", query);

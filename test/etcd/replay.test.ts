@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { replayCreated } from "../../src/backend/replay-created.ts";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import { tasksRange } from "../../src/task/keys/keyspace.ts";
+import { replayCreated } from "../../src/task/query/replay-created.ts";
 import { openStoreOn } from "../support/etcd-harness.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 

@@ -42,6 +42,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "keys/names",
     "log",
     "nodes",
+    "query/query",
     "read/as-of",
     "read/current-revision",
     "read/live-agents",
@@ -64,7 +65,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-limit",
     "why/why-queue",
   ],
-  backend: ["task-history", "task-pages"],
+  backend: ["task-history"],
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-errors"],
   worker: [

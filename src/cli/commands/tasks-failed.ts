@@ -2,7 +2,6 @@ import { type Command, Option } from "commander";
 import { ageText } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { momentMs } from "../../base/moment.ts";
-import { FAIL_REASONS } from "../../broker/queues/dead-letters.ts";
 import type {
   DeadLetter,
   DeadLetterFilter,
@@ -12,6 +11,7 @@ import type {
   RetryManyReport,
 } from "../../index.ts";
 import { requireId, requireQueue } from "../../task/keys/names.ts";
+import { FAIL_REASONS } from "../../task/query/query.ts";
 import { FINAL_STATES } from "../../task/records/state.ts";
 import {
   atOption,

@@ -3,13 +3,6 @@
  * are.
  */
 
-import {
-  cursorFrom,
-  LISTS_BY_STATE,
-  type StateList,
-  type StatePage,
-  type StateRequest,
-} from "../../backend/task-pages.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { requireInteger, requireOneOf } from "../../base/options.ts";
@@ -18,11 +11,18 @@ import { viewWork } from "../../broker/queues/work-view.ts";
 import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskView } from "../../index.ts";
-import { requireId, requireQueue, requireTaskName } from "../../task/keys/names.ts";
+import { requireId } from "../../task/keys/names.ts";
+import {
+  cursorFrom,
+  type QueryPage,
+  queryTasks,
+  selectionOf,
+  type TaskOrder,
+} from "../../task/query/query.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
-import { type Found, hasText, searchTasks } from "./search.ts";
+import { type Found, searchTasks } from "./search.ts";
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
 
@@ -47,24 +47,14 @@ async function stepsAwaited(
   return new Map(found.flatMap(([id, all]) => (all.length > 0 ? [[id, all.join(": ")]] : [])));
 }
 
-const TABS: readonly TaskTab[] = [
-  "recent",
-  "waiting",
-  "scheduled",
-  "running",
-  "workflows",
-  "failed",
-  "all",
-];
 const LIMIT_DEFAULT = 50;
 const LIMIT_MAX = 200;
 
-type List = (world: ViewWorld, asked: Asked) => Promise<StatePage>;
+type TabPage = Omit<QueryPage, "revision">;
 
-interface Asked extends Omit<StateRequest, "queue"> {
-  /** Any of these; empty: all. */
-  readonly queues: readonly string[];
-  readonly names: readonly string[];
+interface Asked {
+  readonly limit: number;
+  readonly cursor: string | undefined;
   readonly text: string | undefined;
 }
 
@@ -78,14 +68,6 @@ export const TASKS: View = {
     const asked: Asked = {
       limit: requireInteger("limit", Number(text("limit") ?? LIMIT_DEFAULT), 1, LIMIT_MAX),
       cursor: text("cursor"),
-      queues: query
-        .getAll("queue")
-        .filter(Boolean)
-        .map((queue) => requireQueue(queue)),
-      names: query
-        .getAll("name")
-        .filter(Boolean)
-        .map((name) => requireTaskName(name)),
       text: text("text"),
     };
     const ids = requireIds(query.getAll("ids"));
@@ -93,13 +75,13 @@ export const TASKS: View = {
     const isTop = tab === "recent" && !isSearch && !asked.cursor && ids.length === 0;
     const top = isTop ? text("top") : undefined;
     // Nobody looks through thousands of tasks again for rows that are there already.
-    const found: StatePage & Partial<Found> =
+    const found: TabPage & Partial<Found> =
       isSearch && ids.length > 0
-        ? { tasks: [], cursor: undefined }
-        : await LISTS[tab](world, top ? { ...asked, cursor: top } : asked);
-    const { tasks, cursor, partial = false, looked } = found;
+        ? { items: [], cursor: undefined }
+        : await listTab(world, tab, top ? { ...asked, cursor: top } : asked);
+    const { items: tasks, cursor, partial = false, looked } = found;
     const [first] = tasks;
-    const latest = top && first ? (await LISTS.recent(world, asked)).tasks : [];
+    const latest = top && first ? (await listTab(world, tab, asked)).items : [];
     const known = latest.findIndex(({ id }) => id === first?.id);
     const shown = ids.length === 0 ? tasks : await sameTasks(world, ids, tasks);
     const awaited = tab === "workflows" ? await stepsAwaited(world, shown) : undefined;
@@ -149,19 +131,33 @@ function othersIn(
   return among.filter(({ id }) => !ids.includes(id)).length;
 }
 
-const LISTS: Readonly<Record<TaskTab, List>> = {
-  recent: (world, asked) => byFilter(world, asked, true),
-  all: (world, asked) => byFilter(world, asked, false),
-  waiting: picked(LISTS_BY_STATE.waiting),
-  scheduled: picked(LISTS_BY_STATE.scheduled),
-  running: picked(LISTS_BY_STATE.running),
-  workflows: picked(LISTS_BY_STATE.workflows),
-  failed: (world, asked) =>
-    world.query.has("group") ? inGroup(world, asked) : picked(LISTS_BY_STATE.failed)(world, asked),
+/** The order of each tab. */
+const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
+  ...({
+    recent: "latest",
+    waiting: "waiting",
+    scheduled: "scheduled",
+    running: "running",
+  } as const),
+  ...({ workflows: "workflows", failed: "failed", all: "id" } as const),
 };
+const TABS = Object.keys(ORDERS) as readonly TaskTab[];
+
+function listTab(world: ViewWorld, tab: TaskTab, asked: Asked): Promise<TabPage> {
+  const { store, clock, query } = world;
+  if (tab === "failed" && query.has("group")) return inGroup(world, asked);
+  const filter = ["prefix", "queue", "name", "state", "error", "since", "until"].flatMap((name) => {
+    const values = query.getAll(name).filter(Boolean);
+    return values.length === 0 ? [] : [[name, values.length === 1 ? values[0] : values]];
+  });
+  const selection = selectionOf(Object.fromEntries(filter), clock.now());
+  const { text, limit, cursor } = asked;
+  const wanted = { store, clock, order: ORDERS[tab], ...selection, limit, cursor };
+  return text === undefined ? queryTasks(wanted) : searchTasks(world, text, wanted);
+}
 
 /** The tasks in a group of errors, newest failure first. */
-async function inGroup(world: ViewWorld, { cursor, limit }: Asked): Promise<StatePage> {
+async function inGroup(world: ViewWorld, { cursor, limit }: Asked): Promise<TabPage> {
   const { letters, complete } = await readFailures(world.store);
   const groups = await groupFailures(world.store, letters, world);
   const placeOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
@@ -176,55 +172,5 @@ async function inGroup(world: ViewWorld, { cursor, limit }: Asked): Promise<Stat
     [],
   );
   const next = places.length > limit ? page.at(-1)?.place : undefined;
-  return { tasks, cursor: next, partial: !complete };
-}
-
-/** Most tasks that are read for one page. */
-const SCANNED_MAX = 500;
-
-/**
- * These indexes do not contain the names of tasks, and some not even their queues. So matching
- * tasks are picked from the listed ones until the page is half full.
- */
-function picked(list: StateList): List {
-  return async (world, asked) => {
-    const { store, now } = world;
-    const { queues, names, text, limit } = asked;
-    const has = text === undefined ? () => true : hasText(world, text);
-    const fits = (task: TaskView) =>
-      (names.length === 0 || names.includes(task.name)) &&
-      (queues.length === 0 || queues.includes(task.queue)) &&
-      has(task);
-    const queue = queues.length === 1 ? queues[0] : undefined;
-    const tasks: TaskView[] = [];
-    let { cursor } = asked;
-    for (let looked = 0; ; ) {
-      const room = limit - tasks.length;
-      const page = await list(store, { queue, cursor, limit: room }, now);
-      tasks.push(...page.tasks.filter(fits));
-      cursor = page.cursor;
-      looked += room;
-      const isEnough = tasks.length >= limit / 2 || looked >= SCANNED_MAX;
-      if (cursor === undefined || isEnough) return { ...page, tasks };
-    }
-  };
-}
-
-async function byFilter(world: ViewWorld, asked: Asked, latest: boolean): Promise<StatePage> {
-  const { app, query, past } = world;
-  const given = ["prefix", "state", "error", "since", "until"].flatMap((name) => {
-    const value = query.get(name);
-    return value ? [[name, value]] : [];
-  });
-  const { queues, names, text, cursor, limit } = asked;
-  const options = {
-    ...Object.fromEntries(given),
-    ...(queues.length > 0 && { queue: queues }),
-    ...(names.length > 0 && { name: names }),
-    ...(cursor !== undefined && { cursor }),
-    ...{ ...past, latest, limit },
-  };
-  if (text !== undefined) return searchTasks(world, text, options);
-  const page = await app.tasks.list(options);
-  return { tasks: page.items, cursor: page.cursor, partial: page.partial ?? false };
+  return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
 }

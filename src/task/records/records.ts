@@ -253,8 +253,17 @@ export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
 }
 
 /** Why a task failed. */
-export type FailReason =
-  "error" | "no-retry" | "invalid" | "timeout" | "total-timeout" | "worker-lost";
+export type FailReason = (typeof FAIL_REASONS)[number];
+
+/** Every {@link FailReason}. */
+export const FAIL_REASONS = [
+  "error",
+  "no-retry",
+  "invalid",
+  "timeout",
+  "total-timeout",
+  "worker-lost",
+] as const;
 
 /** The checked members of {@link StateRecord}, besides {@link COUNTED}. */
 export const STATE = {

@@ -1,10 +1,10 @@
-import type { Clock } from "../base/clock.ts";
-import { inRange, type KeyRange, prefixRange } from "../store/range.ts";
-import { type Replayed, replay } from "../store/replay.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
-import { parseTaskKey } from "../task/keys/keyspace.ts";
-import { currentRevision } from "../task/read/current-revision.ts";
-import { groupsOf, KEYS_READ_MAX, type TaskEntries } from "../task/read/read-tasks.ts";
+import type { Clock } from "../../base/clock.ts";
+import { inRange, type KeyRange, prefixRange } from "../../store/range.ts";
+import { type Replayed, replay } from "../../store/replay.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { parseTaskKey } from "../keys/keyspace.ts";
+import { currentRevision } from "../read/current-revision.ts";
+import { groupsOf, KEYS_READ_MAX, type TaskEntries } from "../read/read-tasks.ts";
 
 /** Revisions to replay first, and the factor by which more are replayed if these were too few. */
 const REVISIONS_FIRST = 100;

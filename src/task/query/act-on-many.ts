@@ -7,11 +7,14 @@
  * state: if the process dies, the same call does the rest, because tasks already done no longer
  * match or get the same change again.
  */
-import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
-import { inLanes } from "../base/lanes.ts";
-import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../base/options.ts";
-import { requireId } from "./keys/names.ts";
-import type { TaskView } from "./read/view.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
+import { inLanes } from "../../base/lanes.ts";
+import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
+import type { IfRevision } from "../if-revision.ts";
+import { requireId } from "../keys/names.ts";
+import { currentRevision } from "../read/current-revision.ts";
+import type { TaskView } from "../read/view.ts";
+import { matchOf, type Query, queryTasks } from "./query.ts";
 
 const PAGE = 500;
 /** Tries before a task that keeps changing is skipped. */
@@ -60,20 +63,11 @@ export interface ManyReport {
 }
 
 /** Which tasks to change, and how. */
-export interface ManyWork {
-  /** Matching tasks, in the order of their ids. */
-  list(page: { readonly cursor: string | undefined; readonly limit: number }): Promise<{
-    readonly tasks: readonly TaskView[];
-    readonly cursor: string | undefined;
-  }>;
-  /** The task as it is now, if it still matches. */
-  again(id: string): Promise<TaskView | undefined>;
+export interface ManyWork extends Omit<Query, "limit" | "cursor"> {
   /** Whether the task can be changed in its present state; dry runs use it, too. */
   can(task: TaskView): boolean;
-  /**
-   * Changes the task if it is still at `task.revision`; returns whether there was anything to do.
-   */
-  act(task: TaskView): Promise<boolean>;
+  /** Changes the task if it is as it was seen; returns whether there was anything to do. */
+  act(id: string, seen: IfRevision): Promise<boolean>;
 }
 
 const OPTIONS = ["dryRun", "limit", "cursor", "onProgress", "signal"];
@@ -96,8 +90,8 @@ export function splitManyOptions<T extends ManyOptions>(
   return { many: Object.fromEntries(known), own };
 }
 
-/** Changes the tasks that `work` lists; a dry run only counts them. */
-export async function actOnMany(work: ManyWork, options: ManyOptions): Promise<ManyReport> {
+/** Changes the tasks that match; a dry run only counts them. */
+export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<ManyReport> {
   const { dryRun = false, onProgress, signal } = options;
   const limit = requireInteger(
     "limit",
@@ -105,6 +99,12 @@ export async function actOnMany(work: ManyWork, options: ManyOptions): Promise<M
     1,
     Number.MAX_SAFE_INTEGER,
   );
+  // By the store's revisions, not by the clocks of producers.
+  const begin = await currentRevision(given.store);
+  const work: ManyWork = {
+    ...given,
+    fits: (task, view) => task.createRevision <= begin && given.fits(task, view),
+  };
   const ids: string[] = [];
   let done = 0;
   let skipped = 0;
@@ -112,12 +112,12 @@ export async function actOnMany(work: ManyWork, options: ManyOptions): Promise<M
   do {
     signal?.throwIfAborted();
     const most = Math.min(PAGE, limit - done);
-    const page = await work.list({ cursor, limit: most });
+    const page = await queryTasks({ ...work, cursor, limit: most });
     const act = async (task: TaskView) => (dryRun ? work.can(task) : actOn(work, task));
-    const acted = await inLanes(page.tasks, act, ACTS_AT_ONCE);
-    const finished = page.tasks.flatMap(({ id }, index) => (acted[index] ? [id] : []));
+    const acted = await inLanes(page.items, act, ACTS_AT_ONCE);
+    const finished = page.items.flatMap(({ id }, index) => (acted[index] ? [id] : []));
     done += finished.length;
-    skipped += page.tasks.length - finished.length;
+    skipped += page.items.length - finished.length;
     ids.push(...finished.slice(0, IDS_KEPT - ids.length));
     cursor = page.cursor;
     onProgress?.({ ids: finished, done, skipped, cursor });
@@ -130,11 +130,11 @@ async function actOn(work: ManyWork, listed: TaskView): Promise<boolean> {
   let task: TaskView | undefined = listed;
   for (let tries = 0; task && tries < TRIES_MAX; tries += 1) {
     try {
-      return work.can(task) && (await work.act(task));
+      return work.can(task) && (await work.act(task.id, { ifRevision: task.revision }));
     } catch (error) {
       if (!isEtaskError(error) || !LEFT_ALONE.includes(error.code)) throw error;
       if (error.code !== "CHANGED_SINCE") return false;
-      task = await work.again(task.id);
+      task = await matchOf(work, { id: listed.id });
     }
   }
   return false;

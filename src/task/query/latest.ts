@@ -20,22 +20,25 @@
  * Tasks are sorted by the time in their id, or else their creation time, and then by id. Both times
  * are from the clock of the producer.
  */
-import type { Clock } from "../base/clock.ts";
-import { InvalidOptionsError } from "../base/errors.ts";
-import { inLanes } from "../base/lanes.ts";
-import { shown } from "../base/options.ts";
-import { RANGE_LIMIT_MAX } from "../store/limits.ts";
-import { PageReader } from "../store/page-reader.ts";
-import { inRange, type KeyRange, overlap } from "../store/range.ts";
-import type { Revision, Store } from "../store/store.ts";
-import { taskKey, tasksRange } from "../task/keys/keyspace.ts";
-import { sequenceFloor, sequenceTime } from "../task/keys/ready-keys.ts";
-import { KEYS_READ_MAX, readTasks, type TasksRead } from "../task/read/read-tasks.ts";
-import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
-import { type TaskView, viewOf } from "../task/read/view.ts";
-import type { ListRequest } from "./list-options.ts";
-import type { TaskPage } from "./list-tasks.ts";
-import { type RareTasks, rareTasks } from "./rare-states.ts";
+import { inLanes } from "../../base/lanes.ts";
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { type KeyRange, overlap } from "../../store/range.ts";
+import type { Revision } from "../../store/store.ts";
+import { tasksRange } from "../keys/keyspace.ts";
+import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
+import { KEYS_READ_MAX, readTasks, type TasksRead } from "../read/read-tasks.ts";
+import { joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
+import { type TaskView, viewOf } from "../read/view.ts";
+import { rareTasks } from "./by-id.ts";
+import {
+  byTime,
+  type IndexPart,
+  inTimeOrder,
+  type Listing,
+  placeIn,
+  type TimePlace,
+} from "./listing.ts";
 import { replayCreated } from "./replay-created.ts";
 
 const SPAN_MS_FIRST = 1_000;
@@ -52,15 +55,9 @@ const AHEAD_MS_MAX = 60_000;
 /** Most tasks from an index that are read for one page. */
 const RARE_MAX = 2_000;
 
-/** The position of a task in the list. */
-interface Place {
-  readonly ms: number;
-  readonly id: string;
-}
-
 /** A task with its position. */
-interface Placed extends Place {
-  readonly view: TaskView;
+interface Placed extends TimePlace {
+  readonly task: StoredTask;
 }
 
 /** A run of ids with a time, which was skipped. */
@@ -74,29 +71,30 @@ interface Survey {
   readonly seen: readonly Placed[];
   readonly runs: readonly Run[];
   readonly revision: Revision;
-  readonly partial?: true;
+  readonly partial?: boolean;
 }
 
 /** The state of one call. */
-interface Listing {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly request: ListRequest;
+interface Search extends Listing {
   readonly range: KeyRange;
   readonly now: number;
   /** Only tasks behind this position are listed. */
-  readonly after: Place;
+  readonly after: TimePlace;
 }
 
-/**
- * Lists tasks newest first.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the cursor is not one of such a listing.
- */
-export function listLatest(store: Store, clock: Clock, request: ListRequest): Promise<TaskPage> {
-  const range = tasksRange(request.prefix);
-  const after = placeAfter(request);
-  return readPage({ store, clock, request, range, now: clock.now(), after });
+/** Lists the tasks that match, newest first. */
+export async function* latestFirst(given: Listing): AsyncGenerator<IndexPart, void> {
+  const { store, clock, prefix, cursor, untilMs } = given;
+  const after = placeIn(cursor) ?? { ms: untilMs + AHEAD_MS_MAX, id: "" };
+  const listing = { ...given, range: tasksRange(prefix), now: clock.now(), after };
+  const rare = await rareTasks(listing, listing.range);
+  if (!rare || rare.ids.length > RARE_MAX) {
+    return yield* backThroughTime(listing, await survey(listing));
+  }
+  const tasks = await inLanes(rare.ids, (id) => readTask(store, id));
+  const placed = tasks.flatMap((task) => (task && placeOf(listing, task)) ?? []);
+  const listed = inTimeOrder(placed, undefined, -1);
+  yield { listed, cursor: undefined, revision: rare.revision, keys: 0 };
 }
 
 /**
@@ -109,41 +107,8 @@ export function cursorFrom({ id, createdAt }: Pick<TaskView, "id" | "createdAt">
   return `${ms}/${id}!`;
 }
 
-async function readPage(listing: Listing): Promise<TaskPage> {
-  const rare = await rareTasks(listing.store, listing.request.states);
-  if (rare && rare.ids.length <= RARE_MAX) return readThese(listing, rare);
-  const surveyed = await survey(listing);
-  const { revision, partial } = surveyed;
-  const tasks: TaskView[] = [];
-  for await (const { found, sinceMs, keys } of backThroughTime(listing, surveyed)) {
-    const room = listing.request.limit - tasks.length;
-    tasks.push(...found.slice(0, room).map(({ view }) => view));
-    const last = found[room - 1];
-    if (last && (sinceMs > 0 || found.length > room)) {
-      return { tasks, cursor: `${last.ms}/${last.id}`, revision };
-    }
-    if (sinceMs > 0 && keys >= KEYS_READ_MAX) return { tasks, cursor: `${sinceMs}/`, revision };
-  }
-  return { tasks, cursor: undefined, revision, ...(partial && { partial }) };
-}
-
-/** Reads all of these tasks and sorts them. */
-async function readThese(listing: Listing, { ids, revision }: RareTasks): Promise<TaskPage> {
-  const { store, request, range } = listing;
-  const own = ids.filter((id) => inRange(range, taskKey(id, "spec")));
-  const tasks = await inLanes(own, (id) => readTask(store, id));
-  const placed = tasks.flatMap((task) => (task && placeOf(listing, task)) ?? []).sort(byPlace);
-  const shown = placed.slice(0, request.limit);
-  const last = placed.length > shown.length ? shown.at(-1) : undefined;
-  return {
-    tasks: shown.map(({ view }) => view),
-    cursor: last && `${last.ms}/${last.id}`,
-    revision,
-  };
-}
-
-async function survey(listing: Listing): Promise<Survey> {
-  const { now, request } = listing;
+async function survey(listing: Search): Promise<Survey> {
+  const { now } = listing;
   const reader = new PageReader(listing.store);
   const runs: Run[] = [];
   let seen: Placed[] = [];
@@ -154,7 +119,7 @@ async function survey(listing: Listing): Promise<Survey> {
     const read = await readTasks(reader, range, limit);
     revision ??= read.revision;
     keys += read.keys;
-    seen = [...seen, ...placedIn(listing, read)].sort(byPlace).slice(0, request.limit + 1);
+    seen = [...seen, ...placedIn(listing, read)].sort(newestFirst).slice(0, listing.limit + 1);
     if (!read.rest) return { seen, runs, revision };
     range = read.rest;
     limit = undefined;
@@ -169,36 +134,26 @@ async function survey(listing: Listing): Promise<Survey> {
 }
 
 /** Finds recently created tasks, whatever their ids, as far back as the store's history goes. */
-async function surveyHistory(listing: Listing): Promise<Survey> {
-  const { store, clock, range, request } = listing;
+async function surveyHistory(listing: Search): Promise<Survey> {
+  const { store, clock, range } = listing;
   let seen: Placed[] = [];
   let revision = 0;
   for await (const created of replayCreated(store, clock, range)) {
     revision = created.revision;
-    seen = placedIn(listing, created).sort(byPlace);
-    if (seen.length > request.limit) break;
+    seen = placedIn(listing, created).sort(newestFirst);
+    if (seen.length > listing.limit) break;
   }
   return { seen, runs: [], revision, partial: true };
 }
 
-/** The tasks found in one span of time. */
-interface Span {
-  /** Newest first. */
-  readonly found: readonly Placed[];
-  /** Start of the span; 0 for the last one. */
-  readonly sinceMs: number;
-  /** Number of keys read so far. */
-  readonly keys: number;
-}
-
 async function* backThroughTime(
-  listing: Listing,
-  { seen, runs }: Survey,
-): AsyncGenerator<Span, void> {
+  listing: Search,
+  { seen, runs, revision, partial = false }: Survey,
+): AsyncGenerator<IndexPart, void> {
   const oldestMs = Math.min(...runs.map(({ time }) => time.ms));
   let keys = 0;
   let spanMs = SPAN_MS_FIRST;
-  let keysMax = Math.max(SPAN_KEYS_FEW, KEYS_OF_A_TASK * listing.request.limit);
+  let keysMax = Math.max(SPAN_KEYS_FEW, KEYS_OF_A_TASK * listing.limit);
   for (let untilMs = listing.after.ms + 1; untilMs > 0; ) {
     const beginMs = Math.min(untilMs, listing.now) - spanMs;
     const sinceMs = beginMs > oldestMs ? beginMs : 0;
@@ -210,7 +165,9 @@ async function* backThroughTime(
       continue;
     }
     const before = seen.filter(({ ms }) => ms >= sinceMs && ms < untilMs);
-    yield { found: [...before, ...read.placed].sort(byPlace), sinceMs, keys };
+    const listed = inTimeOrder([...before, ...read.placed], undefined, -1);
+    yield { listed, cursor: sinceMs > 0 ? `${sinceMs}/` : undefined, revision, keys, partial };
+    keys = 0;
     untilMs = sinceMs;
     keysMax = SPAN_KEYS_MAX;
     if (read.keys < SPAN_KEYS_FEW) spanMs *= 4;
@@ -219,7 +176,7 @@ async function* backThroughTime(
 
 /** Reads the tasks whose ids have a time in the span; stops early (`cut`) if these are many. */
 async function readSpan(
-  listing: Listing,
+  listing: Search,
   runs: readonly Run[],
   span: {
     readonly sinceMs: number;
@@ -255,7 +212,7 @@ async function readSpan(
  * The matches among the tasks that were read, with their positions, none of them before `sinceMs`.
  */
 function placedIn(
-  listing: Listing,
+  listing: Search,
   { groups, revision }: Pick<TasksRead, "groups" | "revision">,
   sinceMs = 0,
 ): Placed[] {
@@ -266,12 +223,11 @@ function placedIn(
 }
 
 /** `undefined` if the task does not match or was listed before. */
-function placeOf({ request, after }: Listing, task: StoredTask, sinceMs = 0): Placed | undefined {
-  const view = viewOf(task);
-  if (!request.fits(task, view)) return undefined;
+function placeOf({ fits, after }: Search, task: StoredTask, sinceMs = 0): Placed | undefined {
+  if (!fits(task, viewOf(task))) return undefined;
   const { id, createdAt } = task.spec;
   const ms = Math.max(sinceMs, timeInId(id, createdAt)?.ms ?? createdAt);
-  return ms < after.ms || (ms === after.ms && id < after.id) ? { ms, id, view } : undefined;
+  return byTime({ ms, id }, after) < 0 ? { ms, id, task } : undefined;
 }
 
 /** The time in the last id that was read. */
@@ -281,18 +237,8 @@ function lastTime({ groups, revision }: TasksRead): IdTime | undefined {
   return task && timeInId(last.id, task.spec.createdAt);
 }
 
-/** Newest first; tasks of the same time in reverse order of their ids. */
-function byPlace(a: Place, b: Place): number {
-  return b.ms - a.ms || (a.id < b.id ? 1 : -1);
-}
-
-function placeAfter({ cursor, untilMs }: ListRequest): Place {
-  if (cursor === undefined) return { ms: untilMs + AHEAD_MS_MAX, id: "" };
-  const [, ms, id = ""] = /^(\d{1,15})\/(.*)$/.exec(cursor) ?? [];
-  if (ms !== undefined) return { ms: Number(ms), id };
-  throw new InvalidOptionsError(
-    `cursor must come from a previous listing with latest; got ${shown(cursor)}.`,
-  );
+function newestFirst(a: TimePlace, b: TimePlace): number {
+  return byTime(b, a);
 }
 
 /** An id that contains its time of creation. */

@@ -1,0 +1,151 @@
+import type { Instant } from "../../base/date.ts";
+import type { Duration } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { momentMs } from "../../base/moment.ts";
+import { requireKnownKeys, requireOneOf, requireText } from "../../base/options.ts";
+import type { TaskFailure } from "../failure.ts";
+import { requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
+import type { AtOption } from "../read/as-of.ts";
+import type { StoredTask } from "../read/task-reader.ts";
+import type { TaskView } from "../read/view.ts";
+import { FAIL_REASONS, type FailReason } from "../records/records.ts";
+import { TASK_STATES, type TaskState } from "../records/state.ts";
+
+/** Selects the tasks that meet all given conditions. */
+export interface TaskFilter {
+  /** Only tasks whose id starts with this. */
+  readonly prefix?: string;
+  /** Only tasks of this queue, or one of these: where they wait, or waited last. */
+  readonly queue?: string | readonly string[];
+  /** Only tasks with this name, or one of these. */
+  readonly name?: string | readonly string[];
+  /** Only tasks in this state, or in one of these. */
+  readonly state?: TaskState | readonly TaskState[];
+  /** Only tasks whose last attempt ended with an error of this name or code. */
+  readonly error?: string;
+  /** Only tasks that failed for this reason. */
+  readonly reason?: FailReason;
+  /**
+   * Only tasks that were created or changed since then: an instant, or how long ago, as in `"10m"`.
+   * With `until`, whatever was active in between.
+   */
+  readonly since?: Instant | Duration;
+  /** Only tasks that were created until then, in the same format as `since`. */
+  readonly until?: Instant | Duration;
+}
+
+/** Which tasks to list, and how. */
+export interface ListOptions extends TaskFilter, AtOption {
+  /** Newest first instead of by id; see `app.tasks.list`. Default false. */
+  readonly latest?: boolean;
+  /** At most this many, 1 to 1,000. Default 100. */
+  readonly limit?: number;
+  /** The cursor of the previous page. */
+  readonly cursor?: string;
+}
+
+/** What a filter judges of a task. */
+export interface FilteredFacts
+  extends Pick<TaskView, "id" | "name" | "queue" | "state" | "reason"> {
+  readonly error: TaskFailure | undefined;
+  readonly createdMs: number;
+  readonly changedMs: number;
+}
+
+/** A validated filter. */
+export interface Selection {
+  readonly prefix: string;
+  /** The queue, if the filter names exactly one. */
+  readonly queue: string | undefined;
+  readonly states: readonly TaskState[] | undefined;
+  readonly untilMs: number;
+  matches(facts: FilteredFacts): boolean;
+  /** The same for a whole task, with the conditions that only it can answer. */
+  fits(task: StoredTask, view: TaskView): boolean;
+}
+
+/** The fields of {@link TaskFilter}. */
+export const FILTERS: readonly string[] = [
+  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until"],
+];
+
+/**
+ * Validates a filter. Relative times count from `now`, however long the selection is used.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
+ */
+export function selectionOf(
+  filter: TaskFilter,
+  now: number,
+  also: Selection["fits"] = () => true,
+): Selection {
+  const { since, until } = filter;
+  const prefix = prefixOf(filter.prefix);
+  const queues = listOf("queue", filter.queue, requireQueue);
+  const names = listOf("name", filter.name, (name) => requireTaskName(name, "name"));
+  const states = listOf("state", filter.state, (each) => requireOneOf("state", each, TASK_STATES));
+  const reasons = listOf("reason", filter.reason, (each) =>
+    requireOneOf("reason", each, FAIL_REASONS),
+  );
+  const error = filter.error === undefined ? undefined : requireText("error", filter.error, 200);
+  const sinceMs = since === undefined ? 0 : momentMs("since", since, now);
+  const untilMs = until === undefined ? Number.POSITIVE_INFINITY : momentMs("until", until, now);
+  if (sinceMs > untilMs) throw new InvalidOptionsError("since must not be later than until.");
+  const matches = (facts: FilteredFacts) =>
+    facts.id.startsWith(prefix) &&
+    (states?.includes(facts.state) ?? true) &&
+    (queues?.includes(facts.queue) ?? true) &&
+    (names?.includes(facts.name) ?? true) &&
+    (reasons?.some((reason) => reason === facts.reason) ?? true) &&
+    (error === undefined || facts.error?.name === error || facts.error?.code === error) &&
+    facts.createdMs <= untilMs &&
+    facts.changedMs >= sinceMs;
+  const queue = queues?.length === 1 ? queues[0] : undefined;
+  const fits = (task: StoredTask, view: TaskView) =>
+    matches(factsOf(task, view)) && also(task, view);
+  return { prefix, queue, states, untilMs, matches, fits };
+}
+
+/**
+ * Validates a filter for changes to many tasks.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it is empty: a forgotten filter must not
+ *   select all tasks. `prefix: ""` selects all explicitly.
+ */
+export function requireFilter(filter: TaskFilter): TaskFilter {
+  requireKnownKeys("filter", filter, FILTERS);
+  const given = Object.entries(filter).filter(([, value]) => value !== undefined);
+  if (given.length > 0) return Object.fromEntries(given);
+  throw new InvalidOptionsError(
+    `filter needs at least one of ${FILTERS.join(", ")}. Use prefix: "" to select all tasks.`,
+  );
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `prefix` is absent or can start an id. */
+export function prefixOf(prefix: unknown): string {
+  return prefix === undefined || prefix === "" ? "" : requireIdPrefix(prefix, "prefix");
+}
+
+function listOf<T>(
+  option: string,
+  given: unknown,
+  requireOne: (each: unknown) => T,
+): readonly T[] | undefined {
+  if (given === undefined) return undefined;
+  if (!Array.isArray(given)) return [requireOne(given)];
+  if (given.length > 0) return given.map((each) => requireOne(each));
+  throw new InvalidOptionsError(`${option} must not be empty; omit it to select all.`);
+}
+
+/** The time of a change is that of the last write about the task, by the writer's clock. */
+function factsOf(task: StoredTask, { id, name, queue, state, reason }: TaskView): FilteredFacts {
+  const { spec, progress, cancel } = task;
+  const changedMs = Math.max(
+    spec.createdAt,
+    task.state?.at ?? 0,
+    progress?.at ?? 0,
+    cancel?.at ?? 0,
+  );
+  const error = task.state?.error;
+  return { id, name, queue, state, reason, error, createdMs: spec.createdAt, changedMs };
+}

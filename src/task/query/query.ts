@@ -1,0 +1,102 @@
+/**
+ * The one query of tasks. An index names tasks in some order, a filter picks from them, and a page
+ * ends when it is full or has cost enough. So a page with few matches may be short or even empty,
+ * although its cursor says that there is more.
+ */
+import { inLanes } from "../../base/lanes.ts";
+import { requireInteger } from "../../base/options.ts";
+import type { Revision } from "../../store/store.ts";
+import type { Page } from "../read/page.ts";
+import { KEYS_READ_MAX } from "../read/read-tasks.ts";
+import { readTask } from "../read/task-reader.ts";
+import { type TaskView, viewOf } from "../read/view.ts";
+import { byId } from "./by-id.ts";
+import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
+import { latestFirst } from "./latest.ts";
+import type { Listed, Listing, TaskIndex } from "./listing.ts";
+
+export { FAIL_REASONS } from "../records/records.ts";
+export { selectionOf } from "./filter.ts";
+export { cursorFrom } from "./latest.ts";
+export type { Listed };
+
+const INDEXES: Readonly<Record<TaskOrder, TaskIndex>> = {
+  id: byId,
+  latest: latestFirst,
+  ...STATE_INDEXES,
+};
+
+/** Reading one task by itself costs about as much as this many keys in a range. */
+const KEYS_PER_READ = 20;
+/** Tasks that are checked together, unless the page has room for more. */
+const CHECKED_MIN = 16;
+
+/** The orders in which tasks can be listed. */
+export type TaskOrder = "id" | "latest" | StateOrder;
+
+/** A request for one page of tasks. */
+export interface Query extends Listing {
+  readonly order: TaskOrder;
+}
+
+/** One page. With `partial`, tasks may be missing that the index cannot reach. */
+export interface QueryPage<Item = TaskView> extends Page<Item> {
+  readonly partial?: true;
+}
+
+/** The size and start of a page. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function pagingOf(options: {
+  readonly limit?: number;
+  readonly cursor?: string;
+}): Pick<Listing, "limit" | "cursor"> {
+  return { limit: requireInteger("limit", options.limit ?? 100, 1, 1_000), cursor: options.cursor };
+}
+
+/** A page of the tasks that match. A task that moves meanwhile is judged in its new state. */
+export function queryTasks(query: Query): Promise<QueryPage> {
+  return queryIndex(query, (listed) => matchOf(query, listed));
+}
+
+/** The task as it is now, if it matches. */
+export async function matchOf(
+  { store, fits }: Pick<Query, "store" | "fits">,
+  listed: Pick<Listed, "id" | "task">,
+): Promise<TaskView | undefined> {
+  const task = listed.task ?? (await readTask(store, listed.id));
+  const view = task && viewOf(task);
+  return view && fits(task, view) ? view : undefined;
+}
+
+/** A page of what `pick` returns; it spends `cost` on a task that the index has not read. */
+export async function queryIndex<Item>(
+  query: Query,
+  pick: (listed: Listed) => Promise<Item | undefined> | Item | undefined,
+  cost: number = KEYS_PER_READ,
+): Promise<QueryPage<Item>> {
+  const items: Item[] = [];
+  let revision: Revision | undefined;
+  let spent = 0;
+  for await (const { listed, ...part } of INDEXES[query.order](query)) {
+    revision ??= part.revision;
+    spent += part.keys;
+    let next = 0;
+    const hasRoom = () => items.length < query.limit;
+    const isAffordable = () => next === 0 || spent < KEYS_READ_MAX || listed[next]?.task;
+    while (next < listed.length && hasRoom() && isAffordable()) {
+      const some = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
+      for (const [index, item] of (await inLanes(some, async (each) => pick(each))).entries()) {
+        if (!hasRoom()) break;
+        if (item !== undefined) items.push(item);
+        if (!some[index]?.task) spent += cost;
+        next += 1;
+      }
+    }
+    if (next === listed.length && part.cursor === undefined) {
+      return { items, cursor: undefined, revision, ...(part.partial && { partial: true }) };
+    }
+    if (next < listed.length || !hasRoom())
+      return { items, cursor: listed[next - 1]?.cursor, revision };
+    if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
+  }
+  throw new Error(`The index ${query.order} ended before its last part.`);
+}
