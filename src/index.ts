@@ -3,6 +3,7 @@
 export type { Agents } from "./app/agents.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
 export type { TaskItems, Tasks, Workers } from "./app/nouns.ts";
+export type { PollOptions, TaskOperations } from "./app/operations/table.ts";
 export type { TaskPage } from "./backend/backend.ts";
 export {
   Backend,
@@ -11,7 +12,7 @@ export {
   type ProgressUpdate,
 } from "./backend/backend.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
-export type { ChangeKind, TaskChange } from "./backend/watch-tasks.ts";
+export type { ChangeKind, ChangePage, TaskChange } from "./backend/watch-tasks.ts";
 export type { ByteSize } from "./base/byte-size.ts";
 export type { Clock } from "./base/clock.ts";
 export type { Instant } from "./base/date.ts";

@@ -35,6 +35,8 @@ import { DEFAULT_STORE } from "./default-store.ts";
 import { enqueuerOn, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { Tasks, Workers } from "./nouns.ts";
 import { openForSchedules } from "./opening.ts";
+import { addMethods } from "./operations/operation.ts";
+import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
 import { Workforce } from "./workforce.ts";
 
 export { type AppOptions, DEFAULT_STORE, type Telemetry };
@@ -48,7 +50,7 @@ type Release = (inUse?: Promise<unknown>) => Promise<void>;
 export class App implements AsyncDisposable {
   readonly store: Store;
   /** Show, cancel, edit and retry tasks. */
-  readonly tasks: Tasks;
+  readonly tasks: Tasks & TaskOperations;
   /**
    * @deprecated Use `app.tasks`, `app.queues` and `app.workers`. `broker.update` is `tasks.edit`
    *   there, while `broker.edit(id, value)` replaces the task's input with `value`.
@@ -109,9 +111,11 @@ export class App implements AsyncDisposable {
       clock,
       broker: this.broker,
       backend: this.backend,
+      registry,
+      enqueuer: () => this.#enqueuer,
       enqueue: (...given) => this.enqueue(...given),
       handle: (id) => this.handle(id),
-    });
+    }) as App["tasks"];
     this.workers = new Workers(store, clock);
     this.agents = new Agents(store, clock);
     this.#beatOptions = options.beat;
@@ -120,6 +124,7 @@ export class App implements AsyncDisposable {
       handle: (receipt) => this.backend.handle(receipt),
       middleware,
     });
+    addMethods(this, OPERATIONS, clock);
     this.#enqueuer = enqueuerOn(this, payloadBytesMax);
     const bind = (task: RegisteredTask) => task.bind(this.#enqueuer);
     this.#unbinds = registry.tasks.map(bind);

@@ -1,7 +1,6 @@
 /**
- * The parts of an app that match the command line: `app.tasks.cancel(id)` is
- * `etask tasks cancel ID`. `docs/cli.md` lists the commands. `Broker` and `Backend` do the
- * work.
+ * The typed methods of `app.tasks` and `app.workers`, which `operations/table.ts` offers as
+ * commands and over HTTP. `Broker` and `Backend` do the work.
  */
 
 import type { Backend, BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
@@ -9,7 +8,7 @@ import type { WholeTree } from "../backend/task-tree.ts";
 import type { TaskChange } from "../backend/watch-tasks.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys } from "../base/options.ts";
+import { requireKnownKeys, shown } from "../base/options.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { TakenTask } from "../broker/consumer.ts";
 import { resolveCancel } from "../broker/moves/cancel.ts";
@@ -32,10 +31,14 @@ import type {
   ManualRetryReceipt,
 } from "../task/define/control.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
+import { requestOf } from "../task/define/enqueue-request.ts";
+import type { Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { Registry } from "../task/define/registry.ts";
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import type { IfRevision } from "../task/if-revision.ts";
+import { requireTaskName } from "../task/keys/names.ts";
 import type { LogLine, LogOptions, LogPage } from "../task/log.ts";
 import {
   actOnMany,
@@ -66,6 +69,8 @@ export interface TasksParts {
   readonly backend: Backend;
   readonly store: Store;
   readonly clock: Clock;
+  readonly registry: Registry;
+  enqueuer(): Enqueuer;
   enqueue(
     name: string,
     input?: unknown,
@@ -118,6 +123,31 @@ export class Tasks {
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
     return this.#app.enqueue(name, input, options, wait);
+  }
+
+  /**
+   * Enqueues tasks by name, in order. Each has its `input` and its own options, which take
+   * precedence over `options`. If one is invalid, none is enqueued.
+   *
+   * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) when the store did not confirm all of them.
+   */
+  async enqueueMany(
+    name: string,
+    items: readonly (DelayOptions & { readonly input?: unknown })[],
+    options: DelayOptions = {},
+  ): Promise<TaskHandle[]> {
+    if (!Array.isArray(items) || !items.every((item) => Object(item) === item)) {
+      throw new InvalidOptionsError(`items must be a list of { input }; got ${shown(items)}.`);
+    }
+    const { registry, enqueuer } = this.#app;
+    const task = registry.find(requireTaskName(name)) ?? { name };
+    const { payloadBytesMax } = enqueuer();
+    function* requests() {
+      for (const [index, { input, ...own }] of items.entries()) {
+        yield requestOf(task, input, payloadBytesMax, { ...options, ...own }, `[${index}]`);
+      }
+    }
+    return enqueuer().enqueueMany(requests());
   }
 
   /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */

@@ -17,7 +17,6 @@ import { clampPercent, detailOf, progressPart, requirePercent } from "../task/pr
 import { FILTERS, type ListOptions, prefixOf, selectionOf } from "../task/query/filter.ts";
 import { pagingOf, queryTasks } from "../task/query/query.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
-import { currentRevision } from "../task/read/current-revision.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { type ProgressView, type TaskView, viewOf } from "../task/read/view.ts";
 import type { ProgressRecord } from "../task/records/records.ts";
@@ -26,7 +25,7 @@ import { BackendHandle, type HandleFacts } from "./backend-handle.ts";
 import { followLog } from "./follow-log.ts";
 import { readTree, type WholeTree } from "./task-tree.ts";
 import { Waiters } from "./waiters.ts";
-import { type TaskChange, watchTasks } from "./watch-tasks.ts";
+import { type TaskChange, watchStart, watchTasks } from "./watch-tasks.ts";
 
 /** One page of tasks. */
 export interface TaskPage {
@@ -130,10 +129,7 @@ export class Backend {
   async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
     requireKnownKeys("watch", options, ["prefix", "after", "signal"]);
     const prefix = prefixOf(options.prefix);
-    const after =
-      options.after === undefined
-        ? await currentRevision(this.#store)
-        : requireInteger("after", options.after, 0, Number.MAX_SAFE_INTEGER);
+    const after = await watchStart(this.#store, options.after);
     yield* awaited(watchTasks(this.#store, prefix, after, options.signal), options.signal);
   }
 

@@ -62,6 +62,8 @@ export interface WholeTree extends TaskTree {
 export interface StepView {
   readonly name: string;
   readonly kind: StepKind;
+  /** The name of the signal that it waits for. */
+  readonly signal?: string;
   /** `open`: not finished. If the step is a task, the task's state says more. */
   readonly state: "open" | "done" | "failed";
   /** Time at which the step started. */
@@ -227,6 +229,7 @@ function stepOf(
   return {
     name: record.name ?? name,
     kind,
+    ...(kind === "signal" && { signal: record.of ?? record.name ?? name }),
     state: over ? (succeeded && !error ? "done" : "failed") : "open",
     at: new Date(first?.stored.spec.createdAt ?? since ?? 0),
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),

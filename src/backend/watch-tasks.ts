@@ -11,7 +11,11 @@
  * later data. Only if that revision has already been compacted is the current state read.
  */
 
+import type { Clock } from "../base/clock.ts";
+import { requireInteger } from "../base/options.ts";
 import { remember } from "../base/remember.ts";
+import { limitWait } from "../base/wait-limit.ts";
+import { inRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import {
@@ -21,11 +25,15 @@ import {
   taskRange,
   tasksRange,
 } from "../task/keys/keyspace.ts";
+import { prefixOf } from "../task/query/filter.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import { joinTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 4_096;
+/** A page of changes ends with the revision that reaches this many. */
+const POLLED_MAX = 200;
 
 /** What happened to a task; of several changes at one revision, the first in this list. */
 export type ChangeKind = "removed" | "enqueued" | "state" | "edited" | "progress";
@@ -65,14 +73,64 @@ export async function* watchTasks(
   const known = new Map<string, Records>();
   const options = signal ? { after, signal } : { after };
   for await (const { events } of store.watch(tasksRange(prefix), options)) {
-    const changes = changesIn(events);
-    for (const [index, change] of changes.entries()) {
-      const { id, kind, revision } = change;
-      const last = changes[index + 1]?.revision !== revision;
-      if (kind === "removed") known.delete(id);
-      const task = kind === "removed" ? undefined : await taskAfter(store, known, change);
-      yield { revision, resumeAfter: last ? revision : revision - 1, id, kind, task };
+    yield* taskChanges(store, known, events);
+  }
+}
+
+/** Whole revisions of changes. */
+export interface ChangePage {
+  readonly changes: readonly TaskChange[];
+  /** Every change up to this revision has been returned. */
+  readonly after: Revision;
+}
+
+/**
+ * The next changes, or none if `ms` passes first. This watches all tasks, not only the prefix:
+ * their changes and the Beat's heartbeat move `after` on, which would otherwise fall behind the
+ * history while the prefix is quiet.
+ *
+ * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
+ */
+export async function pollChanges(
+  store: Store,
+  options: { readonly prefix?: string; readonly after?: Revision },
+  ms: number,
+  { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
+): Promise<ChangePage> {
+  const range = tasksRange(prefixOf(options.prefix));
+  let after = await watchStart(store, options.after);
+  using limit = limitWait({ clock, ms, signal, late: () => "" });
+  const changes: TaskChange[] = [];
+  for await (const batch of store.watch(tasksRange(""), { after, signal: limit.signal })) {
+    const events = batch.events.filter(({ key }) => inRange(range, key));
+    for await (const change of taskChanges(store, new Map(), events)) {
+      const isFull = changes.push(change) >= POLLED_MAX && change.resumeAfter === change.revision;
+      if (isFull) return { changes, after: change.revision };
     }
+    after = Math.max(after, batch.revision);
+    if (changes.length > 0) break;
+  }
+  return { changes, after };
+}
+
+/** The revision after which a watch begins: the given one, or else the current one. */
+export async function watchStart(store: Store, after: unknown): Promise<Revision> {
+  if (after === undefined) return currentRevision(store);
+  return requireInteger("after", after, 0, Number.MAX_SAFE_INTEGER);
+}
+
+async function* taskChanges(
+  store: Store,
+  known: Map<string, Records>,
+  events: readonly WatchEvent[],
+): AsyncGenerator<TaskChange, void> {
+  const changes = changesIn(events);
+  for (const [index, change] of changes.entries()) {
+    const { id, kind, revision } = change;
+    const last = changes[index + 1]?.revision !== revision;
+    if (kind === "removed") known.delete(id);
+    const task = kind === "removed" ? undefined : await taskAfter(store, known, change);
+    yield { revision, resumeAfter: last ? revision : revision - 1, id, kind, task };
   }
 }
 

@@ -1,67 +1,18 @@
 import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
-import { Option } from "commander";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { expandHome } from "../base/home-path.ts";
 import { shown } from "../base/options.ts";
 import { wholeNumber } from "../base/whole-number.ts";
-import type { AtOption, IfRevision } from "../index.ts";
 import { decodeText, parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
 const INPUT_BYTES_MAX = 4 * 1_048_576;
+const LINES_BYTES_MAX = 256 * 1_048_576;
 const HEADER = /^([^=]+)=(.*)$/s;
 
 export { typedDuration as durationArgument } from "../base/duration.ts";
 export { wholeNumber };
-
-/** `--at` of commands that set when a task becomes ready; excludes `--in`. */
-export function atOption(): Option {
-  const text = "run at this time, such as 2030-01-31T09:00:00Z";
-  return new Option("--at <time>", text).conflicts("in");
-}
-
-/** `--at` of commands that read; see {@link atOf}. */
-export function pastOption(): Option {
-  return new Option("--at <moment>", "show a past state: an age such as 5m, a date, or a revision");
-}
-
-/** Converts `--at` to the option of the API. */
-export function atOf({ at }: { readonly at?: string }): AtOption {
-  if (at === undefined) return {};
-  return { at: /^\d+$/.test(at) ? Number(at) : at };
-}
-
-/** Converts `--limit`, `--cursor` and `--at` to the options of the API. */
-export function pageOf({ limit, cursor, at }: PageArguments): PageOptions {
-  return {
-    ...(limit !== undefined && { limit: wholeNumber("--limit", limit) }),
-    ...(cursor !== undefined && { cursor }),
-    ...(at !== undefined && atOf({ at })),
-  };
-}
-
-interface PageArguments {
-  readonly limit?: string | undefined;
-  readonly cursor?: string | undefined;
-  readonly at?: string;
-}
-
-interface PageOptions extends AtOption {
-  readonly limit?: number;
-  readonly cursor?: string;
-}
-
-/** `--if-revision` of commands that change something; see {@link ifRevisionOf}. */
-export function ifRevisionOption(): Option {
-  return new Option("--if-revision <n>", "only if unchanged since this revision");
-}
-
-/** Converts `--if-revision` to the option of the API. */
-export function ifRevisionOf({ ifRevision }: { readonly ifRevision?: string }): IfRevision {
-  if (ifRevision === undefined) return {};
-  return { ifRevision: wholeNumber("--if-revision", ifRevision) };
-}
 
 /** Collects the values of an option that may be repeated. */
 export function collectOption(text: string, before: readonly string[] = []): readonly string[] {
@@ -102,6 +53,32 @@ export async function readInput(
   }
 }
 
+/**
+ * Reads JSON Lines from a file, or from `stdin` for `-`. Empty lines are skipped.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the line that is not JSON.
+ */
+export async function readLines(
+  file: string,
+  stdin: AsyncIterable<Uint8Array | string>,
+): Promise<{ readonly line: number; readonly value: unknown }[]> {
+  const from = file === "-" ? "stdin" : file;
+  const bytes = await (file === "-"
+    ? readAll(from, stdin, LINES_BYTES_MAX)
+    : readFile(file, "--each", LINES_BYTES_MAX));
+  return decodeText(`The input from ${from}`, bytes)
+    .split(/\r\n?|\n/)
+    .flatMap((text, index) => {
+      if (text.trim() === "") return [];
+      try {
+        return [{ line: index + 1, value: parseJson(from, text) }];
+      } catch {
+        // Throws again, now with the number of the line in the file.
+        return parseJson(`Each line of ${from}`, "\n".repeat(index) + text) as never;
+      }
+    });
+}
+
 function parseBytes(from: string, bytes: Uint8Array): unknown {
   const what = `The input from ${from}`;
   return parseJson(what, decodeText(what, bytes));
@@ -115,14 +92,18 @@ async function adviceFor(given: string): Promise<string | undefined> {
   return "The input has no double quotes: the shell may have removed them. Use --input @FILE to avoid quoting.";
 }
 
-async function readFile(path: string): Promise<Uint8Array> {
+async function readFile(
+  path: string,
+  flag = "--input",
+  bytesMax = INPUT_BYTES_MAX,
+): Promise<Uint8Array> {
   try {
     await using file = await open(resolve(expandHome(path)));
-    return await readAll(path, file.createReadStream({ autoClose: false }));
+    return await readAll(path, file.createReadStream({ autoClose: false }), bytesMax);
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;
     const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidOptionsError(`Cannot read the --input file ${path} (${why}).`, {
+    throw new InvalidOptionsError(`Cannot read the ${flag} file ${path} (${why}).`, {
       cause: error,
     });
   }
@@ -131,15 +112,14 @@ async function readFile(path: string): Promise<Uint8Array> {
 async function readAll(
   what: string,
   stream: AsyncIterable<Uint8Array | string>,
+  bytesMax = INPUT_BYTES_MAX,
 ): Promise<Uint8Array> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of stream) {
     bytes += chunk.length;
-    if (bytes > INPUT_BYTES_MAX) {
-      throw new InvalidOptionsError(
-        `The input from ${what} is larger than ${INPUT_BYTES_MAX} bytes.`,
-      );
+    if (bytes > bytesMax) {
+      throw new InvalidOptionsError(`The input from ${what} is larger than ${bytesMax} bytes.`);
     }
     chunks.push(Buffer.from(chunk));
   }

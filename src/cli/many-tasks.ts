@@ -1,82 +1,109 @@
-/** Shared by the commands that change tasks by ids or by a filter. */
-import { type Command, Option } from "commander";
+/**
+ * Builds the commands that change tasks by ids or by a filter, from an operation and its `…Many`.
+ */
+import type { Command } from "commander";
+import { BULK, eachWith, type InputFields, SEEN } from "../app/operations/fields.ts";
+import { fieldsOf, type OperationInput } from "../app/operations/operation.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import type { ManyOptions, ManyReport, TaskFilter, TaskState } from "../index.ts";
+import { momentMs } from "../base/moment.ts";
+import type { ManyProgress, RetryManyReport } from "../index.ts";
 import { requireId } from "../task/keys/names.ts";
-import { TASK_STATES } from "../task/records/state.ts";
-import { durationArgument, pageOf } from "./arguments.ts";
-import type { Cli } from "./cli.ts";
-import { EXIT } from "./failure.ts";
+import { type Cli, storeUrlOf } from "./cli.ts";
+import { actOnEach, EXIT } from "./failure.ts";
+import { addFlags, type FlagNames } from "./flags.ts";
+import {
+  type CommandRun,
+  commandFor,
+  operationOf,
+  type Presentation,
+  perform,
+  print,
+  runWithApp,
+} from "./operation-commands.ts";
 import { catchStopSignals } from "./stop-signal.ts";
+import { noneText } from "./task-text.ts";
 
-/** Options that select the tasks to change, and limit or preview the change. */
-export interface ManyArguments {
-  readonly queue?: string;
-  readonly fromQueue?: string;
-  readonly name?: string;
-  readonly state?: readonly TaskState[];
-  readonly error?: string;
-  readonly prefix?: string;
-  readonly since?: string;
-  readonly until?: string;
-  readonly all?: boolean;
-  readonly limit?: string;
-  readonly dryRun?: boolean;
-  readonly cursor?: string;
-  readonly ifRevision?: string;
+/** Most tasks retried before their ids are printed. */
+const PAGE = 1_000;
+
+/** What such a command adds to its operations. */
+export interface ChangePresentation extends Presentation {
+  /** What has happened to the tasks, such as "cancelled". */
+  readonly done: string;
+  readonly filterFlags?: FlagNames;
+  /** Checks the options before the store is opened. */
+  readonly check?: (options: OperationInput) => void;
+  /** Changes the matching tasks and prints, in place of the usual. */
+  readonly many?: (run: CommandRun) => Promise<void>;
 }
 
-/** Adds the options of {@link ManyArguments}; `queueFlag` if `--queue` has another meaning. */
-export function addManyOptions(command: Command, queueFlag = "--queue"): Command {
-  return command
-    .option(`${queueFlag} <name>`, "only tasks in this queue")
-    .option("--name <task>", "only tasks with this name")
-    .addOption(new Option("--state <state...>", "only tasks in these states").choices(TASK_STATES))
-    .option("--error <name>", "only tasks whose last error has this name or code")
-    .option("--prefix <prefix>", "only ids with this prefix")
-    .option("--since <time>", "only tasks created or changed since this time, such as 10m")
-    .option("--until <time>", "only tasks created up to this time, such as 7d")
-    .option("--all", "select all tasks")
-    .option("--dry-run", "list the matching tasks without changing them")
-    .option("--limit <n>", "maximum number of tasks (default: all)")
-    .option("--cursor <cursor>", "continue from the cursor that an earlier run printed");
+/** Returns the function that adds the command. */
+export function changeCommand(
+  name: string,
+  shown: ChangePresentation,
+): (group: Command, cli: Cli) => void {
+  return (group, cli) => {
+    const { ifRevision: _seen, ...own } = operationOf(name).options ?? {};
+    const ofMany = fieldsOf(operationOf(`${name}Many`));
+    const command = commandFor(group, name, shown);
+    command.argument("[ids...]", "task ids; omit to select by filters");
+    const readFilter = addFlags(
+      command,
+      singleValued(ofMany.filter?.fields ?? {}),
+      shown.filterFlags,
+    );
+    command.option("--all", "select all tasks that the command applies to");
+    const readBulk = addFlags(command, BULK);
+    const readOwn = addFlags(command, own, shown.flags);
+    const readSeen = addFlags(command, SEEN);
+    if (own.input) command.option("--app <file>", "app module, to validate the new input");
+    command.action(async (ids: readonly string[]) => {
+      const given = command.optsWithGlobals();
+      const [options, seen] = [await readOwn(given, cli), await readSeen(given, cli)];
+      const bulk = await readBulk(given, cli);
+      const filter = filterUnlessIds(ids, await readFilter(given, cli), { ...given, ...bulk });
+      shown.check?.(options);
+      const input = { filter, ...bulk, ...(ofMany.change ? { change: options } : options) };
+      await runWithApp({ cli, given, input }, name, (run) => {
+        if (filter) return shown.many?.(run) ?? changeMatching(run, `${name}Many`, shown.done);
+        return actOnEach(cli, ids, async (id) => {
+          print(run, await perform(run, name, { id, ...options, ...seen }), shown.say);
+        });
+      });
+    });
+  };
+}
+
+/** A flag with several values would take the ids after it for more of them. */
+function singleValued({ state, ...others }: InputFields): InputFields {
+  return { ...eachWith(others, { list: false }), ...(state && { state }) };
 }
 
 /**
- * The given filter, or `undefined` if ids are given.
+ * The filter, or `undefined` if ids are given.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when there is neither, or both: a forgotten
  *   argument must not change everything.
  */
-export function filterUnlessIds(
+function filterUnlessIds(
   ids: readonly string[],
-  given: ManyArguments,
-  queue: string | undefined,
-): TaskFilter | undefined {
-  const { name, state, error, prefix, since, until, all } = given;
-  const filter: TaskFilter = {
-    ...(queue !== undefined && { queue }),
-    ...(name !== undefined && { name }),
-    ...(state !== undefined && { state }),
-    ...(error !== undefined && { error }),
-    ...(prefix !== undefined && { prefix }),
-    ...(since !== undefined && { since: durationArgument(since) }),
-    ...(until !== undefined && { until: durationArgument(until) }),
-  };
-  if (prefix === "") {
+  filter: OperationInput,
+  { all, dryRun, limit, cursor, ifRevision }: OperationInput,
+): OperationInput | undefined {
+  if (filter.prefix === "") {
     throw new InvalidOptionsError("--prefix is empty; for all tasks, use --all.");
   }
   const filtered = Object.keys(filter).length > 0;
-  const many = filtered || all || given.dryRun || given.limit !== undefined || given.cursor;
   if (ids.length > 0) {
-    if (many)
+    if (filtered || all || dryRun || limit !== undefined || cursor) {
       throw new InvalidOptionsError(
         "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
       );
+    }
     for (const id of ids) requireId(id);
     return undefined;
   }
-  if (given.ifRevision !== undefined) {
+  if (ifRevision !== undefined) {
     throw new InvalidOptionsError(
       "--if-revision requires task ids. With filters, each task is rechecked before it is changed.",
     );
@@ -88,36 +115,60 @@ export function filterUnlessIds(
   );
 }
 
-/**
- * Changes the tasks and prints their ids, then a summary with the word `done`, such as "cancelled".
- */
-export async function sayMany(
-  cli: Cli,
-  { limit, dryRun = false, cursor }: ManyArguments,
-  done: string,
-  act: (options: ManyOptions) => Promise<ManyReport>,
-): Promise<void> {
-  const { output } = cli;
+/** Changes the tasks and prints their ids, then a summary. */
+async function changeMatching(run: CommandRun, name: string, done: string): Promise<void> {
+  const { cli } = run;
+  const { dryRun = false, cursor } = run.input;
   using stop = catchStopSignals(cli.clock);
   let reached = { done: 0, skipped: 0, cursor };
-  const options: ManyOptions = {
-    dryRun,
-    signal: stop.signal,
-    ...pageOf({ limit, cursor }),
-    onProgress: ({ ids, ...progress }) => {
-      reached = progress;
-      for (const id of ids) {
-        if (output.json) output.record({ id, dryRun });
-        else output.line(id);
-      }
-    },
+  const onProgress = ({ ids = [], ...progress }: Partial<ManyProgress>) => {
+    reached = { ...reached, ...progress };
+    for (const id of ids) print(run, { id, dryRun }, ({ output }) => output.line(id));
   };
-  await act(options).catch((error: unknown) => {
+  await perform(run, name, run.input, { signal: stop.signal, onProgress }).catch((error) => {
     if (!stop.signal.aborted) throw error;
     // A script must not take an interrupted run for a complete one.
     cli.exitCode = EXIT.failed;
   });
   const rest = reached.skipped > 0 ? `; ${reached.skipped} could not be ${done}` : "";
   const more = reached.cursor === undefined ? "" : `; continue with --cursor ${reached.cursor}`;
-  output.note(`${reached.done} ${dryRun ? "would be " : ""}${done}${rest}${more}.`, reached);
+  cli.output.note(`${reached.done} ${dryRun ? "would be " : ""}${done}${rest}${more}.`, reached);
+}
+
+/** Retries the matching tasks page by page, and prints their ids, or one report as JSON. */
+export async function retryMatching(run: CommandRun): Promise<void> {
+  const { cli, input } = run;
+  const { output, clock } = cli;
+  using stop = catchStopSignals(clock);
+  const { limit = Number.POSITIVE_INFINITY, dryRun = false } = input as {
+    limit?: number;
+    dryRun?: true;
+  };
+  const { state = ["failed"], ...given } = Object(input.filter);
+  // Relative times must not shift while the command runs.
+  const times = ["since", "until"].filter((name) => name in given);
+  const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
+  const filter = { ...given, state, ...Object.fromEntries(fixed) };
+  const ids: string[] = [];
+  let [skipped, cursor] = [0, input.cursor];
+  do {
+    const page = { ...input, filter, cursor, limit: Math.min(PAGE, limit - ids.length) };
+    const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
+    ids.push(...report.ids);
+    [skipped, cursor] = [skipped + report.skipped, report.cursor];
+    if (!output.json) for (const id of report.ids) output.line(id);
+    await output.flushed();
+  } while (cursor !== undefined && ids.length < limit && !stop.signal.aborted);
+  const more = cursor !== undefined;
+  if (more && stop.signal.aborted) cli.exitCode = EXIT.failed;
+  if (output.json)
+    return output.record({ retried: ids.length, skipped, ids, more, cursor, dryRun });
+  if (ids.length + skipped === 0 && !more) {
+    const what = `${state.join(" or ")} tasks`;
+    return output.note(noneText(what, storeUrlOf(cli, run.given), run.given.all ? {} : given));
+  }
+  const why = "already retried or removed, unique key in use, or steps still running";
+  const rest = skipped > 0 ? `; ${skipped} skipped (${why})` : "";
+  const others = more ? `; more may match: continue with --cursor ${cursor}` : "";
+  output.note(`${ids.length} ${dryRun ? "would be " : ""}retried${rest}${others}.`);
 }

@@ -7,6 +7,7 @@
  */
 
 import type { Arrived } from "../base/arrived.ts";
+import type { Right } from "../base/rights.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
 import type { NodeView } from "../broker/nodes.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
@@ -17,25 +18,7 @@ import type { TaskState } from "../task/records/state.ts";
 import type { AgentFacts } from "../tasks/rpc/list-agents.ts";
 import type { LostWorkerRow, WorkerRow } from "./worker-answer.ts";
 
-/** A permission. `payloads`: see inputs, results, errors and logs. */
-export type Right =
-  | "read"
-  | "payloads"
-  | "enqueue"
-  | "cancel"
-  | "retry"
-  | "edit"
-  | "remove"
-  | "pause"
-  | "configure"
-  | "purge"
-  | "schedules";
-
-/** All permissions. */
-export const RIGHTS: readonly Right[] = [
-  ...(["read", "payloads", "enqueue", "cancel", "retry", "edit", "remove"] as const),
-  ...(["pause", "configure", "purge", "schedules"] as const),
-];
+export { RIGHTS, type Right } from "../base/rights.ts";
 
 /** The moment that an answer shows. */
 export interface ShownMoment {
@@ -332,11 +315,15 @@ export type Act =
       readonly cursor?: string | undefined;
     }
   | {
+      /** With any other option of `delay`, too. */
       readonly action: "enqueue";
       readonly name: string;
       readonly input?: unknown;
       readonly queue?: string | undefined;
       readonly in?: string | undefined;
+      readonly id?: string | undefined;
+      readonly at?: string | undefined;
+      readonly priority?: number | undefined;
     }
   | {
       readonly action: "pause" | "resume" | "purge" | "configure";
@@ -397,4 +384,6 @@ export interface Acted {
 export interface Refused {
   readonly code: string;
   readonly message: string;
+  /** For `ENQUEUE_PARTIAL`: the tasks that the store did not confirm. */
+  readonly missing?: readonly { readonly index: number; readonly id: string }[];
 }

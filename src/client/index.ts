@@ -192,13 +192,18 @@ export class DashboardClient {
   }
 
   /** Performs an action. @throws DashboardError */
-  async act(act: Act): Promise<Acted> {
-    const response = await this.#send("act", undefined, {
+  act(act: Act): Promise<Acted> {
+    return this.call("act", act);
+  }
+
+  /** Performs an operation of `api/openapi.json`, such as `tasks.signal`. @throws DashboardError */
+  async call<Result = unknown>(operation: string, input: object = {}): Promise<Result> {
+    const response = await this.#send(operation, undefined, {
       method: "POST",
       headers: { "content-type": "application/json", "x-etask": "1" },
-      body: JSON.stringify(act),
+      body: JSON.stringify(input),
     });
-    return (await response.json()) as Acted;
+    return (await response.json()) as Result;
   }
 
   async #send(name: string, query: object = {}, init: RequestInit): Promise<Response> {

@@ -20,6 +20,7 @@ const STATUSES: Readonly<Record<string, number>> = {
   HISTORY_LOST: 410,
   STORE_UNAVAILABLE: 503,
   STORE_BUSY: 503,
+  ENQUEUE_PARTIAL: 503,
   STORE_CLOSED: 503,
   STORE_NEARLY_FULL: 507,
   STORE_FULL: 507,
@@ -34,7 +35,8 @@ export function refusedWith(error: unknown): { readonly status: number; readonly
   if (error instanceof Forbidden) return refused(403, "FORBIDDEN", error.message);
   if (error instanceof NotFound) return refused(404, "NOT_FOUND", error.message);
   if (isEtaskError(error)) {
-    return refused(STATUSES[error.code] ?? 409, error.code, error.message);
+    const { code, message, missing } = error as typeof error & Pick<Refused, "missing">;
+    return { status: STATUSES[code] ?? 409, body: { code, message, ...(missing && { missing }) } };
   }
   return refused(500, "INTERNAL", "Internal server error. See the server's log for details.");
 }

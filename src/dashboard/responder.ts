@@ -1,36 +1,36 @@
 /**
  * Routes requests to answers. Any prefix of the path depends on where the dashboard is mounted:
- * `…/api/NAME` are answers, `…/assets/FILE` are the page's files, everything else is the page.
+ * `…/api/NOUN.VERB` are operations,
+ * `…/api/NAME` the page's views, `…/assets/FILE` are the page's files, everything else is the page.
  *
  * Every request is first authorized, and each route needs a permission. Changes are accepted only
  * from the page itself or from programs. Other sites cannot send such requests, so neither a
  * session nor a CSRF token is needed.
  */
 import type { App } from "../app/app.ts";
+import { fieldsOf, onlyReads } from "../app/operations/operation.ts";
 import { systemClock as clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events.ts";
 import { VERSION } from "../base/version.ts";
-import { type Act, type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
+import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
-import type { ActionHandler } from "./acts/act.ts";
-import { OTHER_ACTION_HANDLERS } from "./acts/others.ts";
-import { readAct } from "./acts/request.ts";
-import { TASK_ACTION_HANDLERS } from "./acts/tasks.ts";
+import { actIn, performAct } from "./acts/act.ts";
 import { readAsset, readPage } from "./assets.ts";
 import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
+import { openApiDocument } from "./openapi.ts";
+import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
+import { readBody } from "./request-body.ts";
 import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
 const STREAMS_MAX = 200;
 const READS_MAX = 10;
-
-const ACTION_HANDLERS: Readonly<Record<Act["action"], ActionHandler<never>>> = {
-  ...TASK_ACTION_HANDLERS,
-  ...OTHER_ACTION_HANDLERS,
-};
+/** Most of them wait for a task. */
+const OPERATIONS_MAX = 10_000;
+const IDS_PUBLISHED = 20;
 
 /** Answers all requests to a dashboard. */
 export class Responder {
@@ -39,6 +39,7 @@ export class Responder {
   readonly #authorize: Authorize<unknown>;
   readonly #label: string | undefined;
   #streams = 0;
+  #operations = 0;
 
   constructor(app: App, viewer: Viewer, authorize: Authorize<unknown>, label: string | undefined) {
     this.#app = app;
@@ -54,6 +55,8 @@ export class Responder {
       if (granted instanceof Response) return granted;
       return await this.#route(request, visitorOf(granted), isWatched);
     } catch (error) {
+      // The client has gone, which is no fault of the server.
+      if (request.signal.aborted && error === request.signal.reason) return json("{}", 499);
       return failedAnswer(error);
     }
   }
@@ -64,6 +67,8 @@ export class Responder {
     if (folder === "assets") return asset(name);
     if (folder !== "api") return page();
     if (name === "act") return json(JSON.stringify(await this.#act(request, visitor)));
+    if (name === "openapi.json") return json(JSON.stringify(openApiDocument()));
+    if (name.includes(".")) return this.#operate(name, request, visitor);
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
     if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor, isWatched);
     return json(
@@ -80,7 +85,9 @@ export class Responder {
         `look must be given 1 to ${READS_MAX} times, such as look=overview; got ${asked.length}.`,
       );
     }
-    if (this.#streams >= STREAMS_MAX) return json(TOO_MANY, 429);
+    if (this.#streams >= STREAMS_MAX) {
+      return tooMany("live connections. Close some of its tabs, or reload later.");
+    }
     const looks = asked.map((text) => {
       const [name = "", query] = text.split(/\?(.*)/s, 2);
       const given = new URLSearchParams(query);
@@ -120,25 +127,43 @@ export class Responder {
   }
 
   async #act(request: Request, visitor: Visitor): Promise<Acted> {
-    requireOwnPage(request);
+    requireOwnPage(request, true);
     if (visitor.rights.size === 0) throw new Forbidden("You have read-only access.");
-    const given = await readAct(request);
-    const handler = ACTION_HANDLERS[given.action];
-    requireRight(visitor, handler.right);
-    // This permission is also needed if the change is part of another action, such as a new run.
-    if ("change" in given && given.change) requireRight(visitor, "edit");
-    const { user } = visitor;
-    const redaction = this.#viewer.redactionFor(visitor);
-    const acted = await handler.act(
-      { app: this.#app, clock, by: user, ...redaction },
-      given as never,
-    );
-    const isDry = "dryRun" in given && given.dryRun === true;
-    const { done: count, ids } = acted;
-    if (isDry) return acted;
+    const act = actIn(await readBody(request, ["dryRun", "revision"]));
+    const acted = await performAct(this.#requester(visitor), act);
+    if ("dryRun" in act && act.dryRun === true) return acted;
     this.#viewer.forget();
-    publish("etask:dashboard:acted", { user, action: given.action, count, ids });
+    const { done: count, ids } = acted;
+    publish("etask:dashboard:acted", { user: visitor.user, action: act.action, count, ids });
     return acted;
+  }
+
+  async #operate(name: string, request: Request, visitor: Visitor): Promise<Response> {
+    const operation = operationNamed(name);
+    requireOwnPage(request);
+    requireRight(visitor, operation.right);
+    if (this.#operations >= OPERATIONS_MAX) return tooMany("requests under way. Try again later.");
+    this.#operations += 1;
+    try {
+      const input = await readBody(request, Object.keys(fieldsOf(operation)));
+      const given = Object(input);
+      if (operation.right === "enqueue") requireQueueKnown(this.#app, given);
+      const requester = { ...this.#requester(visitor), signal: request.signal };
+      const result = Object(await operate(requester, name, input));
+      if (!onlyReads(operation) && !given.dryRun) {
+        const items = result.items?.map(({ id }: { id: string }) => id);
+        const ids = result.ids ?? items ?? [result.id ?? given.name ?? given.queue];
+        const done = { count: ids.length, ids: ids.slice(0, IDS_PUBLISHED) };
+        publish("etask:dashboard:acted", { user: visitor.user, action: name, ...done });
+      }
+      return json(JSON.stringify(result));
+    } finally {
+      this.#operations -= 1;
+    }
+  }
+
+  #requester(visitor: Visitor): Requester {
+    return { app: this.#app, visitor, ...this.#viewer.redactionFor(visitor) };
   }
 }
 
@@ -157,21 +182,23 @@ function queryOf(name: string, query: URLSearchParams, visitor: Visitor): ViewRe
   return { name, view, query, visitor };
 }
 
-const TOO_MANY = JSON.stringify({
-  code: "TOO_MANY",
-  message: "This dashboard has too many live connections. Close some of its tabs, or reload later.",
-});
+function tooMany(what: string): Response {
+  const message = `This dashboard has too many ${what}`;
+  return json(JSON.stringify({ code: "TOO_MANY", message }), 429);
+}
 
 /** Other sites cannot set these headers, and browsers report the origin of a request. */
-function requireOwnPage({ method, headers, url }: Request): void {
+function requireOwnPage({ method, headers, url }: Request, isAct = false): void {
   const site = headers.get("sec-fetch-site");
   const origin = headers.get("origin");
   const isOwn = site
     ? site === "same-origin" || site === "none"
     : sameHost(origin, url, headers) || hasOwnCookie(headers);
-  if (method !== "POST") throw new Forbidden("Use POST to make changes.");
-  if (!headers.get("content-type")?.startsWith("application/json") || !headers.has("x-etask")) {
-    throw new Forbidden("Send the headers Content-Type: application/json and X-Etask: 1.");
+  if (method !== "POST") throw new Forbidden("Use POST for this route.");
+  const isJson = headers.get("content-type")?.startsWith("application/json");
+  if (!isJson || (isAct && !headers.has("x-etask"))) {
+    const json = "Content-Type: application/json";
+    throw new Forbidden(`Send the ${isAct ? `headers ${json} and X-Etask: 1` : `header ${json}`}.`);
   }
   if (isOwn) return;
   throw new Forbidden(

@@ -1,7 +1,7 @@
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
 import { keyText } from "../task/keys/key-text.ts";
-import { type SettingsView, settingsView } from "../task/read/view.ts";
+import { type SettingsView, settingsView, type TaskView, viewOf } from "../task/read/view.ts";
 import type { RetentionRecord, RetryRecord, TimeoutRecord } from "../task/records/records.ts";
 import type { TaskState } from "../task/records/state.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
@@ -137,4 +137,20 @@ function dateOf(ms: number | undefined): Date | undefined {
 /** A claim with its key as the user gave it. */
 function withText<Claim extends { readonly key: string }>(claim: Claim): Claim {
   return { ...claim, key: keyText(claim.key) };
+}
+
+/** The input of a schedule is redacted like that of its tasks. */
+export function redactedSchedule(
+  schedule: ScheduleView,
+  redact: (task: TaskView) => TaskView,
+): ScheduleView {
+  const { name, task, queue, priority, createdAt, nextRun = createdAt, revision } = schedule;
+  const spec = {
+    ...{ id: name, name: task, queue, priority, headers: schedule.headers },
+    ...(schedule.input !== undefined && { input: schedule.input }),
+    schedule: { name, tick: nextRun.getTime() },
+    createdAt: createdAt.getTime(),
+  };
+  const { input, headers } = redact(viewOf({ spec, revision }));
+  return { ...schedule, input, headers };
 }

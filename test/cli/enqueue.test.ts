@@ -144,3 +144,31 @@ test("enqueue: with --unique, the id of the task that has the key is printed, an
   expect(bad.code).toBe(2);
   expect(bad.stderr).toContain("unique must be a string of 1 to 2000 characters");
 });
+
+test("enqueue: --each takes one input per line, and all of them or none", async () => {
+  await using place = await makePlace();
+  const file = join(place.directory, "inputs.jsonl");
+  const each = async (text: string, ...more: string[]) => {
+    await writeFile(file, text);
+    return place.etask("enqueue", "x", "--each", file, ...more);
+  };
+  const refused = [
+    ['{"n":1}\n\n{"n":2,}\n', "line 3, column 7: trailing comma"],
+    ['1\n{"id":12345678901234567891}', "lose precision at line 2"],
+    [`1\n\n"${"a".repeat(300_000)}"`, "input (line 3)"],
+    ['{\n  "n": 1\n}', "Each line of"],
+  ];
+  for (const [text = "", message] of refused) {
+    expect(await each(text)).toMatchObject({
+      code: 2,
+      stdout: "",
+      stderr: expect.stringContaining(message as string),
+    });
+  }
+  expect((await each("1", "--id", "a")).stderr).toContain("cannot be used with option '--id");
+  const { stdout } = await each('\ufeff{"n":1}\r\n\r\n[2]\r\nnull', "--queue", "mail");
+  const { items } = await place.within((app) => app.tasks.list({ queue: "mail" }));
+  expect(items.map(({ id }) => id)).toEqual(stdout.split("\n"));
+  expect(items.map(({ input }) => input)).toEqual([{ n: 1 }, [2], null]);
+  expect((await place.within((app) => app.tasks.list())).items).toHaveLength(3);
+});

@@ -55,7 +55,7 @@ const REFUSED: readonly (readonly [request: object, message: string])[] = [
   [{ action: "remove", filter: { tab: "waiting", queue: [] } }, "queue"],
   [{ action: "remove", filter: { tab: "waiting", name: [] } }, "name"],
   [{ action: "remove", filter: null }, "filter must be an object"],
-  [{ action: "enqueue", name: "charge", priority: 9 }, 'not support "priority"'],
+  [{ action: "enqueue", name: "charge", jobId: "a" }, 'not support "jobId"'],
   [{ action: "purge", queue: "default", revision: 1 }, 'not support "revision"'],
   [{ action: "pause", queue: "default", for: "5m" }, 'not support "for"'],
   [{ action: "configure", queue: "default" }, "settings must be an object"],

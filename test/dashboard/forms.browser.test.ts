@@ -1,6 +1,7 @@
 /** Forms save what they showed, and nothing else, in a real browser. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 import { openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -106,6 +107,25 @@ const stories = {
     await expect
       .poll(async () => (await served.app.tasks.list()).items)
       .toMatchObject([{ queue: "payments" }]);
+  },
+  "a workflow gets the signal that it waits for": async (browser: Browser) => {
+    const approved = defineSignal<{ by: string }>("approved");
+    const order = defineTask({
+      name: "order",
+      run: (_: undefined, ctx) => ctx.waitFor(approved, { as: "first approval" }),
+    });
+    await using served = await serveDashboard([order]);
+    await served.app.createWorker({ awake: 0 }).start();
+    const task = await order.delay(undefined, { id: "order-7" });
+    await using watched = await openPage(browser, `${served.url}#/task/order-7`);
+    const { page } = watched;
+    await page.getByText("Send a signal").click();
+    await expect
+      .poll(() => page.getByLabel("Signal", { exact: true }).inputValue())
+      .toBe("approved");
+    await page.getByLabel("Value (JSON)").fill('{ "by": "on-call" }');
+    await press(page, "Send");
+    expect(await task.result()).toEqual({ by: "on-call" });
   },
 };
 

@@ -51,7 +51,8 @@ export function commandsText(words: string, app: App): string {
 function methodsText(noun: string, app: App): string[] {
   const group = app[noun as keyof App];
   if (typeof group !== "object") return [];
-  const names = Object.getOwnPropertyNames(Object.getPrototypeOf(group)).filter(
+  const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
+  const names = own.filter(
     (name) => name !== "constructor" && !DEPRECATED.includes(`${noun}.${name}`),
   );
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];

@@ -30,6 +30,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   task: [
     "acceptances",
     "define/enqueue-options",
+    "define/enqueuer",
     "define/input",
     "define/run-task",
     "define/steps",
@@ -67,7 +68,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   backend: ["task-history"],
   host: ["room/idle-room"],
-  schedule: ["resolve-schedule", "schedule-errors"],
+  schedule: ["resolve-schedule", "schedule-view"],
   worker: [
     "run/standalone",
     "steps/engine/methods",

@@ -3,10 +3,11 @@ import { ageText } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { shown } from "../../base/options.ts";
-import type { NodeView } from "../../index.ts";
+import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../tasks/rpc/list-agents.ts";
-import { collectOption, durationArgument } from "../arguments.ts";
+import { collectOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
 const AWAY_SHOWN_MAX = 20;
@@ -24,12 +25,6 @@ interface ListArguments extends GlobalOptions {
   readonly tlsCa?: string;
   readonly tlsCert?: string;
   readonly tlsKey?: string;
-}
-
-interface DrainArguments extends GlobalOptions {
-  readonly reason?: string;
-  readonly by?: string;
-  readonly wait?: string;
 }
 
 /** Adds `etask agents` with its subcommands. */
@@ -53,59 +48,27 @@ export function addAgents(program: Command, cli: Cli): void {
     .option("--tls-key <file>", "private key of the client certificate")
     .addHelpText("after", EXAMPLES)
     .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
-  const onNode = (name: string, description: string, example: string) =>
-    agents
-      .command(name)
-      .description(description)
-      .argument("<name>", "agent name")
-      .addHelpText("after", `\nExample:\n  $ etask agents ${name} ${example}\n`);
-  onNode(
-    "drain",
-    "Stops new calls to a node, even across reboots. Running calls finish.",
-    "node-7 --wait 1h",
-  )
-    .option("--reason <text>", "the reason to record")
-    .option("--by <text>", "the name to record as the author")
-    .option("--wait <duration>", "wait up to this long for running calls to finish")
-    .action((name: string, _options, command: Command) =>
-      drain(cli, name, command.optsWithGlobals()),
-    );
-  onNode("resume", "Resumes calls to a drained node.", "node-7").action(
-    async (name: string, _options, command: Command) => {
-      const changed = await withApp(cli, command.optsWithGlobals(), (app) =>
-        app.agents.resume(name),
-      );
-      say(cli, name, changed, changed ? "accepts calls again" : "was not drained");
+  addOperations(agents, cli, {
+    // `list` shows them.
+    nodes: false,
+    drain: {
+      examples: ["node-7 --wait 1h"],
+      say: ({ output }, { name }: NodeView, { wait }: DrainNodeOptions) => {
+        const calls = `${wait === undefined ? "is draining" : "is drained"} and accepts no new calls`;
+        output.line(`Node ${name} ${calls}. To resume: etask agents resume ${name}`);
+      },
     },
-  );
-  onNode("forget", "Removes a permanently offline node from the list.", "node-7").action(
-    async (name: string, _options, command: Command) => {
-      await withApp(cli, command.optsWithGlobals(), (app) => app.agents.forget(name));
-      say(cli, name, true, "was removed from the list");
+    resume: {
+      examples: ["node-7"],
+      say: ({ output }, { name, changed }: { name: string; changed: boolean }) =>
+        output.line(`Node ${name} ${changed ? "accepts calls again" : "was not drained"}`),
     },
-  );
-}
-
-async function drain(cli: Cli, name: string, options: DrainArguments): Promise<void> {
-  const { reason, by, wait } = options;
-  const given = {
-    ...(reason !== undefined && { reason }),
-    ...(by !== undefined && { by }),
-    ...(wait !== undefined && { wait: durationArgument(wait) }),
-  };
-  const changed = await withApp(cli, options, (app) => app.agents.drain(name, given));
-  const calls = wait === undefined ? "is draining" : "is drained";
-  say(
-    cli,
-    name,
-    changed,
-    `${calls} and accepts no new calls. To resume: etask agents resume ${name}`,
-  );
-}
-
-function say({ output }: Cli, name: string, changed: boolean, text: string): void {
-  if (output.json) output.record({ name, changed });
-  else output.line(`Node ${name} ${text}`);
+    forget: {
+      examples: ["node-7"],
+      say: ({ output }, { name }: NodeView) =>
+        output.line(`Node ${name} was removed from the list`),
+    },
+  });
 }
 
 async function list(cli: Cli, options: ListArguments): Promise<void> {

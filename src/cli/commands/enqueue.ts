@@ -1,31 +1,29 @@
 import { type Command, Option } from "commander";
+import type { InputFields } from "../../app/operations/fields.ts";
 import { durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/first-few.ts";
 import { WAIT_MS_MAX } from "../../base/wait-limit.ts";
-import type { DelayOptions, TaskHandle, WaitOptions } from "../../index.ts";
-import { loadTasks } from "../app-module.ts";
-import { atOption, durationArgument, readInput } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import type { TaskHandle, WaitOptions } from "../../index.ts";
+import { EnqueuePartialError } from "../../task/define/enqueuer.ts";
+import { durationArgument, readLines } from "../arguments.ts";
+import type { Cli } from "../cli.ts";
+import { actOnEach } from "../failure.ts";
+import { addFlags } from "../flags.ts";
+import { type CommandRun, operationOf, print, runWithApp } from "../operation-commands.ts";
 import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
-
-interface Options extends GlobalOptions {
-  readonly input?: string;
-  readonly app?: string;
-  readonly id?: string;
-  readonly idPrefix?: string;
-  readonly wait?: boolean;
-  readonly waitTimeout?: string;
-  readonly in?: string;
-  readonly at?: string;
-}
 
 const EXAMPLES = `
 Prints the task's id, and with --wait also its result as JSON. The exit code is 1 if the task
 fails or --wait-timeout expires. With --app, the task's definition overrides the defaults above.
 
+--each reads JSON Lines: one input per line, up to 256 MiB. If a line is invalid, nothing is
+enqueued. The ids are printed in the order of the lines.
+
 Examples:
   $ etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/
   $ etask enqueue report.build --input @report.json --app tasks.ts --wait --wait-timeout 5m
+  $ etask enqueue mail.send --each mails.jsonl --queue mail
   $ etask enqueue disk.scan --unique sdb
   $ etask enqueue mail.send --in 2h --expires-in 1d --timeout 30s --total-timeout 1h
   $ etask enqueue disk.scrub --when idle --preempt --queue slow --id scrub/sdb
@@ -40,61 +38,89 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .summary("enqueue a task")
     .description("Enqueues a task and prints its id once it is stored on disk.")
     .argument("<name>", "task name")
-    .option("--input <json>", "task input: JSON, @FILE, or - for stdin (default: none)")
-    .option("--app <file>", "app module; without it, no schema or limit of the task applies")
-    .option("--id <id>", "task id; if it already exists, no task is created (default: generated)")
-    .addOption(new Option("--id-prefix <prefix>", "prefix of the generated id").conflicts("id"))
-    .option("--in <duration>", "run after this delay")
-    .addOption(atOption());
+    .option("--app <file>", "app module, to apply the task's definition");
+  const {
+    input,
+    id,
+    idPrefix,
+    in: delay,
+    at,
+    expiresAt,
+  } = operationOf("tasks.enqueue").options ?? {};
+  const readFields = addFlags(command, {
+    input,
+    id,
+    idPrefix,
+    in: delay,
+    at,
+    expiresAt,
+  } as InputFields);
+  const each = new Option("--each <file>", "enqueue one task per line of JSON; - for stdin");
   addTaskOptions(command)
+    .addOption(each.conflicts(["input", "id", "unique"]))
     .option("--wait", "wait for the task to finish and print its result")
     .option("--wait-timeout <duration>", "with --wait: maximum time to wait (default: no limit)")
     .addHelpText("after", EXAMPLES)
-    .action((name: string, _options, command: Command) =>
-      enqueue(cli, name, command.optsWithGlobals<Options>()),
-    );
+    .action(async (name: string) => {
+      const given = command.optsWithGlobals();
+      const wait = waitOptionsOf(given);
+      const input = { ...taskOptionsOf(given), ...(await readFields(given, cli)) };
+      const lines = given.each === undefined ? undefined : await readLines(given.each, cli.stdin);
+      await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
+        if (given.app !== undefined) run.app.registry.get(name);
+        const { input: one, ...options } = run.input;
+        const tasks = lines
+          ? await enqueueLines(run, name, lines)
+          : [await run.app.tasks.enqueue(name, one, options)];
+        for (const task of tasks) sayEnqueued(run, task);
+        if (given.wait) await waitFor(run, tasks, wait);
+      });
+    });
 }
 
-async function enqueue(cli: Cli, name: string, options: Options): Promise<void> {
-  const wait = waitOptionsOf(options);
-  const delayOptions = delayOptionsOf(options);
-  const input = await readInput(options.input, cli.stdin);
-  const tasks = options.app === undefined ? [] : await loadTasks(options.app);
-  await withApp(cli, { ...options, tasks }, async (app) => {
-    if (options.app !== undefined) app.registry.get(name);
-    const task = await app.enqueue(name, input, delayOptions);
-    sayEnqueued(cli, task);
-    if (options.wait === true) await waitFor(cli, task, wait);
+/** Errors name a task by its index in the list; the user needs its line. */
+async function enqueueLines(
+  run: CommandRun,
+  name: string,
+  lines: readonly { readonly line: number; readonly value: unknown }[],
+): Promise<TaskHandle[]> {
+  const { cli, app, input } = run;
+  if (lines.length === 0) cli.output.note("The file has no lines; no task was enqueued.");
+  const items = lines.map(({ value }) => ({ input: value }));
+  return app.tasks.enqueueMany(name, items, input).catch((error: Error) => {
+    if (error instanceof EnqueuePartialError) {
+      const missing = error.missing.map(({ index }) => String(lines[index]?.line));
+      for (const task of error.landed) sayEnqueued(run, task);
+      error.message = `The store did not confirm the tasks of lines ${firstFew(missing)}.`;
+    }
+    error.message = error.message.replace(
+      /input\[(\d+)\]/,
+      (_, index) => `input (line ${lines[index]?.line})`,
+    );
+    throw error;
   });
 }
 
-function sayEnqueued({ output }: Cli, { id, created, revision }: TaskHandle): void {
-  if (output.json) output.record({ id, created, revision });
-  else output.line(id);
+function sayEnqueued(run: CommandRun, { id, created, revision }: TaskHandle): void {
+  const { output } = run.cli;
+  print(run, { id, created, revision }, () => output.line(id));
   if (!created) output.note(`task ${id} already exists; no new task was created`, { id });
 }
 
 /** Checked before the task is enqueued. */
-function waitOptionsOf({ wait, waitTimeout }: Options): WaitOptions {
+function waitOptionsOf({ wait, waitTimeout }: { wait?: true; waitTimeout?: string }): WaitOptions {
   if (waitTimeout === undefined) return {};
   if (wait !== true) throw new InvalidOptionsError("--wait-timeout requires --wait.");
   const given = durationArgument(waitTimeout);
   return { timeout: durationMs("--wait-timeout", given, 1, WAIT_MS_MAX) };
 }
 
-async function waitFor(cli: Cli, task: TaskHandle, options: WaitOptions): Promise<void> {
-  const result = (await task.result(options)) ?? null;
-  if (cli.output.json) cli.output.record({ id: task.id, state: "succeeded", result });
-  else cli.output.record(result);
-}
-
-function delayOptionsOf(options: Options): DelayOptions {
-  const { id, idPrefix, in: delay, at } = options;
-  return {
-    ...taskOptionsOf(options),
-    ...(id !== undefined && { id }),
-    ...(idPrefix !== undefined && { idPrefix }),
-    ...(delay !== undefined && { in: durationArgument(delay) }),
-    ...(at !== undefined && { at }),
-  };
+/** Prints the results in order. All waits begin at once, so that they share the timeout. */
+async function waitFor(run: CommandRun, tasks: readonly TaskHandle[], wait: WaitOptions) {
+  const results = new Map(tasks.map((task) => [task.id, task.result(wait)]));
+  for (const result of results.values()) result.catch(() => {});
+  await actOnEach(run.cli, [...results.keys()], async (id) => {
+    const result = (await results.get(id)) ?? null;
+    print(run, { id, state: "succeeded", result }, ({ output }) => output.record(result));
+  });
 }

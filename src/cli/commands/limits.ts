@@ -1,21 +1,18 @@
 import type { Command } from "commander";
 import { byWhom } from "../../base/by-whom.ts";
 import { ageText } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { numberText } from "../../broker/limits/limit-view.ts";
-import type { LimitDetail, LimitKind, LimitPauseView, LimitView } from "../../index.ts";
-import { atOf, pageOf, pastOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-import { addLimitsControl } from "./limits-control.ts";
+import type { LimitDetail, LimitKind, LimitPauseView, LimitView, Page } from "../../index.ts";
+import type { Cli } from "../cli.ts";
+import type { GivenFlags } from "../flags.ts";
+import { addOperations, sayChanged } from "../operation-commands.ts";
 
-interface GetArguments extends GlobalOptions {
-  readonly at?: string;
-}
-
-interface ListArguments extends GetArguments {
-  readonly limit?: string;
-  readonly cursor?: string;
-}
+const SET_NOTES = `
+A limit's type is defined in code. Use the option for that type, which etask limits list shows.
+Running tasks continue.
+`;
 
 const EXAMPLES = `
 Tasks declare their limits in code, and an app stores them when it starts. A value set here
@@ -33,58 +30,59 @@ export function addLimits(program: Command, cli: Cli): void {
     .summary("list, set and pause concurrency and rate limits")
     .description("Manages concurrency limits and rate limits.")
     .addHelpText("after", EXAMPLES);
-  limits
-    .command("list")
-    .description("Lists limits, sorted by name.")
-    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
-    .option("--cursor <name>", "continue after this name")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask limits list\n")
-    .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
-  limits
-    .command("get")
-    .description("Shows a limit and, per key, the tasks that hold it and the number waiting.")
-    .argument("<name>", "limit name")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask limits get stripe\n")
-    .action((name: string, _options, command: Command) =>
-      get(cli, name, command.optsWithGlobals<GetArguments>()),
-    );
-  addLimitsControl(limits, cli);
+  addOperations(limits, cli, {
+    list: { examples: [""], say: sayLimits },
+    get: { examples: ["stripe"], say: sayLimit },
+    set: {
+      notes: SET_NOTES,
+      examples: [
+        "stripe --starts 50/1m",
+        "report --key acme --running 5",
+        "report --key acme --reset",
+      ],
+      moreFlags: (command) => {
+        command.option("--reset", "with --key: remove the override for that key");
+        return async (given) => resetIn(given);
+      },
+      say: sayChanged("is configured"),
+    },
+    pause: {
+      notes: "Running tasks continue. An existing pause that ends later is not shortened.",
+      examples: ["stripe --for 30s --reason 'too many requests'"],
+      say: sayChanged("is paused"),
+    },
+    resume: { examples: ["stripe"], say: sayChanged("is active") },
+    remove: { examples: ["stripe"], say: sayChanged("is removed") },
+  });
 }
 
-async function list(cli: Cli, given: ListArguments): Promise<void> {
-  const { output } = cli;
-  const page = await withApp(cli, { ...given, reads: true }, (app) =>
-    app.limits.list(pageOf(given)),
-  );
-  const now = cli.clock.now();
-  if (output.json) for (const view of page.items) output.record(view);
-  else if (page.items.length > 0) {
-    const rows = page.items.map((view) => [
-      view.limit,
-      allAllowText(view),
-      usedText(view),
-      String(view.waiting),
-      pausesText(view.paused, now),
-    ]);
-    output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows);
-  } else output.note("No limits: no app using this store has declared one.");
-  if (page.cursor !== undefined) {
-    output.note(`More results: add --cursor ${page.cursor}`, { cursor: page.cursor });
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless there is one number, or `--reset`. */
+function resetIn({ running, unfinished, ready, starts, reset, key }: GivenFlags) {
+  const { length } = [running, unfinished, ready, starts].filter((each) => each !== undefined);
+  const flags = "--running, --unfinished, --starts or --ready";
+  if (!reset) {
+    if (length === 1) return {};
+    throw new InvalidOptionsError(`Pass exactly one of ${flags}, matching the limit's type.`);
   }
+  if (length > 0) throw new InvalidOptionsError(`--reset cannot be combined with ${flags}.`);
+  if (key === undefined) throw new InvalidOptionsError("--reset requires --key.");
+  return { running: null };
 }
 
-async function get(cli: Cli, name: string, given: GetArguments): Promise<void> {
-  const { output } = cli;
-  const view = await withApp(cli, { ...given, reads: true }, (app) =>
-    app.limits.get(name, atOf(given)),
-  );
-  if (output.json) {
-    output.record(view);
-    return;
-  }
-  const now = cli.clock.now();
+function sayLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
+  const rows = items.map((view) => [
+    view.limit,
+    allAllowText(view),
+    usedText(view),
+    String(view.waiting),
+    pausesText(view.paused, clock.now()),
+  ]);
+  if (rows.length > 0) output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows);
+  else output.note("No limits: no app using this store has declared one.");
+}
+
+function sayLimit({ output, clock }: Cli, view: LimitDetail): void {
+  const now = clock.now();
   const { perKey } = view;
   const paused = view.paused.find(({ key }) => key === undefined);
   const [whole] = perKey.filter(({ key }) => key === undefined);

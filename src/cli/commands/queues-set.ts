@@ -3,10 +3,9 @@ import { typedSize } from "../../base/byte-size.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { QueueOptions, StoredRetryOptions } from "../../index.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-import { sayChange } from "./queues-control.ts";
+import { type Presentation, sayChanged } from "../operation-commands.ts";
 
-interface SetArguments extends GlobalOptions {
+interface SetArguments {
   readonly retryAttempts?: string;
   readonly retryBackoff?: NonNullable<StoredRetryOptions["backoff"]>;
   readonly retryDelay?: string;
@@ -23,20 +22,35 @@ interface SetArguments extends GlobalOptions {
 
 const NONE = "none";
 
-const EXAMPLES = `
-The value none removes a setting: --timeout none, --retry-attempts none (the whole policy).
+/** `etask queues set`, whose flags are the parts of the settings. */
+export const SET_QUEUE: Presentation = {
+  notes:
+    "The value none removes a setting: --timeout none, --retry-attempts none (the whole policy).",
+  examples: [
+    "mail --retry-attempts 5 --retry-delay 10s --timeout 30s",
+    "mail --concurrency 2 --order strict --keep-count 10000",
+  ],
+  flags: {
+    retry: false,
+    timeout: false,
+    retention: false,
+    order: false,
+    concurrency: false,
+    keep: false,
+  },
+  moreFlags: (command) => {
+    addSettings(command);
+    return async (given) => {
+      const options = queueOptionsOf(given);
+      if (Object.keys(options).length > 0) return { ...options };
+      throw new InvalidOptionsError("Nothing to set: pass at least one option.");
+    };
+  },
+  say: sayChanged("is configured"),
+};
 
-Examples:
-  $ etask queues set mail --retry-attempts 5 --retry-delay 10s --timeout 30s
-  $ etask queues set mail --concurrency 2 --order strict --keep-count 10000
-`;
-
-/** Adds `etask queues set`. */
-export function addQueuesSet(queues: Command, cli: Cli): void {
-  queues
-    .command("set")
-    .description("Changes a queue's settings; omitted ones stay unchanged.")
-    .argument("<queue>", "queue name")
+function addSettings(command: Command): void {
+  command
     .option("--retry-attempts <n>", "total attempts, for tasks without their own retry policy")
     .addOption(
       new Option(
@@ -58,20 +72,7 @@ export function addQueuesSet(queues: Command, cli: Cli): void {
     )
     .option("--concurrency <n>", "maximum running tasks of this queue per worker")
     .option("--keep-count <n>", "maximum number of finished tasks to keep")
-    .option("--keep-bytes <size>", "maximum total size of finished tasks to keep, such as 64MiB")
-    .addHelpText("after", EXAMPLES)
-    .action((queue: string, _options, command: Command) =>
-      set(cli, queue, command.optsWithGlobals<SetArguments>()),
-    );
-}
-
-async function set(cli: Cli, queue: string, given: SetArguments): Promise<void> {
-  const options = queueOptionsOf(given);
-  if (Object.keys(options).length === 0) {
-    throw new InvalidOptionsError("Nothing to set: pass at least one option.");
-  }
-  const change = await withApp(cli, given, (app) => app.queues.configure(queue, options));
-  sayChange(cli, queue, change, "is configured");
+    .option("--keep-bytes <size>", "maximum total size of finished tasks to keep, such as 64MiB");
 }
 
 function queueOptionsOf(given: SetArguments): QueueOptions {

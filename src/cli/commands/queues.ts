@@ -1,16 +1,28 @@
 import type { Command } from "commander";
 import { byWhom } from "../../base/by-whom.ts";
+import { counted } from "../../base/counted.ts";
 import { ageText } from "../../base/duration.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import type { QueueView } from "../../index.ts";
-import { atOf, pastOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-import { addQueuesControl } from "./queues-control.ts";
-import { addQueuesSet } from "./queues-set.ts";
+import { requireQueue } from "../../task/keys/names.ts";
+import type { Cli } from "../cli.ts";
+import {
+  addOperations,
+  type CommandRun,
+  perform,
+  print,
+  sayChanged,
+} from "../operation-commands.ts";
+import { SET_QUEUE } from "./queues-set.ts";
 import { runningText } from "./workers.ts";
 
-interface ReadArguments extends GlobalOptions {
-  readonly at?: string;
-}
+/** Interval at which a purge reports its progress. */
+const PROGRESS_MS = 2_000;
+
+const PURGE_NOTES = `
+Permanently removes all waiting tasks of the queue; running tasks continue. For a long queue it
+prints its progress every two seconds. If it is interrupted, the tasks removed so far stay removed.
+`;
 
 const EXAMPLES = `
 Examples:
@@ -25,39 +37,49 @@ export function addQueues(program: Command, cli: Cli): void {
     .summary("list, pause, drain, purge and configure queues")
     .description("Manages queues.")
     .addHelpText("after", EXAMPLES);
-  queues
-    .command("list")
-    .description("Lists queues that have waiting or running tasks, a live worker or settings.")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask queues list\n")
-    .action((_options, command: Command) => list(cli, command.optsWithGlobals<ReadArguments>()));
-  queues
-    .command("get")
-    .description("Shows a queue and its settings.")
-    .argument("<queue>", "queue name")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask queues get mail\n")
-    .action((queue: string, _options, command: Command) =>
-      get(cli, queue, command.optsWithGlobals<ReadArguments>()),
-    );
-  addQueuesControl(queues, cli);
-  addQueuesSet(queues, cli);
+  addOperations(queues, cli, {
+    list: { examples: [""], say: sayQueues },
+    get: { examples: ["mail"], say: sayQueue },
+    pause: { examples: ["mail --reason 'relay is down'"], say: sayChanged("is paused") },
+    resume: { examples: ["mail"], say: sayChanged("is active") },
+    drain: {
+      notes: "The queue stays paused even if --timeout expires or the command is interrupted.",
+      examples: ["mail --timeout 5m"],
+      say: ({ output }, { queue }: QueueView) =>
+        output.line(`${queue} is paused and has no running tasks`),
+    },
+    purge: { notes: PURGE_NOTES, examples: ["mail --confirm mail"], act: purge },
+    set: SET_QUEUE,
+  });
 }
 
-async function list(cli: Cli, options: ReadArguments): Promise<void> {
-  const { output } = cli;
-  const queues = await withApp(cli, { ...options, reads: true }, (app) =>
-    app.queues.list(atOf(options)),
-  );
-  if (output.json) {
-    for (const queue of queues) output.record(queue);
-    return;
+async function purge(run: CommandRun): Promise<void> {
+  const { clock, output } = run.cli;
+  const queue = requireQueue(run.input.queue);
+  if (run.input.confirm === undefined) {
+    throw new InvalidOptionsError(
+      `This permanently removes the waiting tasks of ${queue}. To confirm, add --confirm ${queue}.`,
+    );
   }
+  let saidAt = clock.now();
+  const onProgress = ({ done: removed }: { readonly done: number }) => {
+    if (clock.now() < saidAt + PROGRESS_MS) return;
+    saidAt = clock.now();
+    output.note(`${counted(removed, "task")} removed so far`, { removed });
+  };
+  const done = await perform<{ removed: number }>(run, "queues.purge", run.input, { onProgress });
+  print(run, done, () => output.line(`${counted(done.removed, "task")} removed from ${queue}`));
+}
+
+function sayQueues(
+  { output, clock }: Cli,
+  { items: queues }: { items: readonly QueueView[] },
+): void {
   if (queues.length === 0) {
     output.note("No queues: there are no waiting or running tasks and no workers.");
     return;
   }
-  const now = cli.clock.now();
+  const now = clock.now();
   const rows = queues.map((view) => [
     view.queue,
     waitingText(view),
@@ -69,16 +91,8 @@ async function list(cli: Cli, options: ReadArguments): Promise<void> {
   output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows);
 }
 
-async function get(cli: Cli, queue: string, options: ReadArguments): Promise<void> {
-  const view = await withApp(cli, { ...options, reads: true }, (app) =>
-    app.queues.get(queue, atOf(options)),
-  );
-  if (cli.output.json) cli.output.record(view);
-  else for (const [name, text] of linesOf(view, cli.clock.now())) say(cli, name, text);
-}
-
-function say({ output }: Cli, name: string, text: string): void {
-  output.line(`${name.padEnd(13)}${text}`);
+function sayQueue({ output, clock }: Cli, view: QueueView): void {
+  for (const [name, text] of linesOf(view, clock.now())) output.line(`${name.padEnd(13)}${text}`);
 }
 
 function linesOf(view: QueueView, now: number): [string, string][] {

@@ -1,28 +1,19 @@
 import type { Command } from "commander";
+import { taskFields } from "../../app/operations/fields.ts";
 import { firstFew } from "../../base/first-few.ts";
-import type { ScheduleView } from "../../index.ts";
+import type { Page, ScheduleView } from "../../index.ts";
 import { requireScheduleName } from "../../schedule/resolve-schedule.ts";
-import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
-import { atOf, pageOf, pastOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import type { Cli } from "../cli.ts";
 import { actOnEach } from "../failure.ts";
+import {
+  addOperations,
+  type CommandRun,
+  type Presentation,
+  perform,
+  print,
+} from "../operation-commands.ts";
 import { saySchedule, timeText, whenText } from "../schedule-text.ts";
-import { addSchedulesCreate } from "./schedules-create.ts";
-
-interface ListArguments extends GlobalOptions {
-  readonly limit?: string;
-  readonly cursor?: string;
-  readonly at?: string;
-}
-
-interface GetArguments extends GlobalOptions {
-  readonly at?: string;
-}
-
-interface PauseArguments extends GlobalOptions {
-  readonly reason?: string;
-  readonly by?: string;
-}
+import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
 
 const EXAMPLES = `
 Schedules are kept in the store and run by the Beat leader, so at least one worker or etask beat
@@ -40,79 +31,99 @@ export function addSchedules(program: Command, cli: Cli): void {
     .summary("create, show, pause, trigger and remove schedules")
     .description("Manages cron, interval and one-time schedules.")
     .addHelpText("after", EXAMPLES);
-  schedules
-    .command("list")
-    .description("Lists schedules, sorted by name.")
-    .option("--limit <n>", "page size, 1 to 1000 (default: 100)")
-    .option("--cursor <name>", "continue after this name")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask schedules list\n")
-    .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
-  schedules
-    .command("get")
-    .description("Shows a schedule with its next run and recent runs.")
-    .argument("<name>", "schedule name")
-    .addOption(pastOption())
-    .addHelpText("after", "\nExample:\n  $ etask schedules get nightly\n")
-    .action((name: string, _options, command: Command) =>
-      get(cli, name, command.optsWithGlobals<GetArguments>()),
-    );
-  addSchedulesCreate(schedules, cli);
-  addChanges(schedules, cli);
+  addOperations(schedules, cli, {
+    list: { examples: [""], act: list },
+    get: { examples: ["nightly"], say: sayOne },
+    create: CREATE,
+    preview: PREVIEW,
+    pause: {
+      examples: ["nightly --reason 'new disks'"],
+      say: ({ output }, { name }: ScheduleView) => output.line(`${name} paused`),
+    },
+    resume: {
+      examples: ["nightly"],
+      say: ({ output }, { name, nextRun }: ScheduleView) =>
+        output.line(
+          nextRun ? `${name} runs next at ${timeText(nextRun)}` : `${name} has no more runs`,
+        ),
+    },
+    trigger: {
+      examples: ["nightly"],
+      say: ({ output }, { id }: { id: string }) => output.line(id),
+    },
+    remove: REMOVE,
+  });
 }
 
-function addChanges(schedules: Command, cli: Cli): void {
-  schedules
-    .command("pause")
-    .description("Pauses a schedule; its existing tasks continue.")
-    .argument("<name>", "schedule name")
-    .option("--reason <text>", "the reason to record")
-    .option("--by <text>", "the name to record as the author")
-    .addHelpText("after", "\nExample:\n  $ etask schedules pause nightly --reason 'new disks'\n")
-    .action((name: string, _options, command: Command) =>
-      pause(cli, name, command.optsWithGlobals<PauseArguments>()),
-    );
-  schedules
-    .command("resume")
-    .description("Resumes a paused schedule from its next future run.")
-    .argument("<name>", "schedule name")
-    .addHelpText("after", "\nExample:\n  $ etask schedules resume nightly\n")
-    .action((name: string, _options, command: Command) =>
-      resume(cli, name, command.optsWithGlobals<GlobalOptions>()),
-    );
-  schedules
-    .command("trigger")
-    .description("Runs a schedule now and prints the task id. Regular runs are not affected.")
-    .argument("<name>", "schedule name")
-    .addHelpText("after", "\nExample:\n  $ etask schedules trigger nightly\n")
-    .action((name: string, _options, command: Command) =>
-      trigger(cli, name, command.optsWithGlobals<GlobalOptions>()),
-    );
-  schedules
-    .command("remove")
-    .description("Removes schedules; their existing tasks continue.")
-    .argument("<names...>", "schedule names")
-    .addHelpText("after", "\nExample:\n  $ etask schedules remove nightly\n")
-    .action((names: readonly string[], _options, command: Command) =>
-      remove(cli, names, command.optsWithGlobals<GlobalOptions>()),
-    );
+const CREATE: Presentation = {
+  notes: "Requires exactly one of --cron, --every or --at.",
+  examples: [
+    "nightly --task disk.scrub --cron '0 3 * * *' --time-zone Europe/Berlin",
+    "pulse --task node.check --every 10s --overlap skip --expires-in 10s",
+    "once --task report.build --input @report.json --at 2030-01-31T09:00:00Z",
+  ],
+  flags: Object.fromEntries(
+    ["task", ...Object.keys(taskFields("schedule"))].map((name) => [name, false]),
+  ),
+  moreFlags: (command) => {
+    addTaskOptions(command)
+      .requiredOption("--task <name>", "the task to run")
+      .option("--app <file>", "app module, to apply the task's definition");
+    return async (given) => ({ task: given.task, ...taskOptionsOf(given) });
+  },
+  act: async (run) => {
+    if (run.given.app !== undefined) run.app.registry.get(run.input.task as string);
+    print(run, await perform(run, "schedules.create", run.input), sayOne);
+  },
+};
+
+const PREVIEW: Presentation = {
+  examples: [
+    "nightly --count 5",
+    "--cron '30 2 * * *' --time-zone Europe/Berlin --start 2030-03-30T00:00Z",
+  ],
+  flags: { name: false },
+  moreFlags: (command) => {
+    command.argument("[name]", "schedule name");
+    return async () => ({ name: command.args[0] });
+  },
+  act: async (run) => {
+    const { output } = run.cli;
+    type Preview = { runs: readonly Date[]; timeZone?: string };
+    const { runs, timeZone } = await perform<Preview>(run, "schedules.preview", run.input);
+    for (const each of runs) print(run, { run: each }, () => output.line(lineOf(each, timeZone)));
+    if (runs.length === 0) output.note("No more runs.");
+  },
+};
+
+const REMOVE: Presentation = {
+  examples: ["nightly"],
+  flags: { name: false },
+  moreFlags: (command) => {
+    command.argument("<names...>", "schedule names");
+    return async () => ({ names: command.args.map((name) => requireScheduleName(name)) });
+  },
+  act: (run) =>
+    actOnEach(run.cli, run.input.names as string[], async (name) => {
+      const removed = await perform(run, "schedules.remove", { name });
+      print(run, removed, ({ output }) => output.line(`${name} removed`));
+    }),
+};
+
+function sayOne({ output }: Cli, schedule: ScheduleView): void {
+  saySchedule(output, schedule);
 }
 
-async function list(cli: Cli, given: ListArguments): Promise<void> {
-  const { output } = cli;
-  const page = await withApp(cli, { ...given, reads: true }, (app) =>
-    app.schedules.list(pageOf(given)),
-  );
-  if (output.json) for (const schedule of page.schedules) output.record(schedule);
-  else if (page.schedules.length > 0) output.table(TITLES, page.schedules.map(rowOf));
-  else if (page.cursor === undefined) output.note("No schedules.");
-  const dropped = page.schedules
+async function list(run: CommandRun): Promise<void> {
+  const page = await perform<Page<ScheduleView>>(run, "schedules.list", run.input);
+  print(run, page, ({ output }) => {
+    if (page.items.length > 0) output.table(TITLES, page.items.map(rowOf));
+    else if (page.cursor === undefined) output.note("No schedules.");
+  });
+  const dropped = page.items
     .filter(({ declared, nextRun }) => declared?.droppedAt && nextRun)
     .map(({ name }) => name);
-  if (dropped.length > 0) output.note(droppedText(dropped), { dropped });
-  if (page.cursor === undefined) return;
-  const { cursor: next, revision } = page;
-  output.note(`More results: add --cursor ${next}`, { cursor: next, revision });
+  if (dropped.length > 0) run.cli.output.note(droppedText(dropped), { dropped });
 }
 
 function droppedText(names: readonly string[]): string {
@@ -136,42 +147,19 @@ function rowOf(schedule: ScheduleView): string[] {
   ];
 }
 
-async function get(cli: Cli, name: string, options: GetArguments): Promise<void> {
-  const schedule = await withApp(cli, { ...options, reads: true }, (app) =>
-    app.schedules.get(name, atOf(options)),
-  );
-  if (!schedule) throw new ScheduleNotFoundError(name);
-  saySchedule(cli.output, schedule);
-}
-
-async function pause(cli: Cli, name: string, { reason, by, ...global }: PauseArguments) {
-  const options = { ...(reason !== undefined && { reason }), ...(by !== undefined && { by }) };
-  const schedule = await withApp(cli, global, (app) => app.schedules.pause(name, options));
-  if (cli.output.json) cli.output.record(schedule);
-  else cli.output.line(`${name} paused`);
-}
-
-async function resume(cli: Cli, name: string, global: GlobalOptions): Promise<void> {
-  const schedule = await withApp(cli, global, (app) => app.schedules.resume(name));
-  const next = timeText(schedule.nextRun);
-  if (cli.output.json) cli.output.record(schedule);
-  else cli.output.line(next ? `${name} runs next at ${next}` : `${name} has no more runs`);
-}
-
-async function trigger(cli: Cli, name: string, global: GlobalOptions): Promise<void> {
-  const { id, revision } = await withApp(cli, global, (app) => app.schedules.trigger(name));
-  if (cli.output.json) cli.output.record({ id, revision });
-  else cli.output.line(id);
-}
-
-async function remove(cli: Cli, names: readonly string[], global: GlobalOptions): Promise<void> {
-  const { output } = cli;
-  for (const name of names) requireScheduleName(name);
-  await withApp(cli, global, (app) =>
-    actOnEach(cli, names, async (name) => {
-      if (!(await app.schedules.remove(name))) throw new ScheduleNotFoundError(name);
-      if (output.json) output.record({ name, removed: true });
-      else output.line(`${name} removed`);
-    }),
-  );
+/** The time of a run in UTC, and in the schedule's time zone if that is another. */
+function lineOf(run: Date, timeZone: string | undefined): string {
+  const utc = timeText(run) ?? "";
+  if (timeZone === undefined || timeZone === "UTC") return utc;
+  const local = new Intl.DateTimeFormat("en-GB", {
+    timeZone,
+    weekday: "short",
+    day: "2-digit",
+    month: "short",
+    hour: "2-digit",
+    minute: "2-digit",
+    second: "2-digit",
+    timeZoneName: "short",
+  });
+  return `${utc}  ${local.format(run)}`;
 }

@@ -1,86 +1,25 @@
-import type { Command } from "commander";
 import { ageText } from "../../base/duration.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { printable } from "../../base/printable.ts";
-import type { StepView, TaskTree } from "../../index.ts";
-import { failureText, TaskNotFoundError } from "../../task/failure.ts";
-import { requireId } from "../../task/keys/names.ts";
+import type { StepView, TaskTree, WholeTree } from "../../index.ts";
+import { failureText } from "../../task/failure.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
-import { atOf, pastOption, readInput } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import type { Cli } from "../cli.ts";
+import type { Presentation } from "../operation-commands.ts";
 import type { Colour, Output } from "../output.ts";
 
-interface TreeArguments extends GlobalOptions {
-  readonly at?: string;
-}
-
-interface SignalArguments extends GlobalOptions {
-  readonly value?: string;
-  readonly id?: string;
-}
-
-const TREE_EXAMPLES = `
+const NOTES = `
 Steps are listed in the order they started. For a step with many tasks, failed tasks come first,
 then unfinished ones.
-
-Example:
-  $ etask tasks tree order-7
-`;
-
-const SIGNAL_EXAMPLES = `
-A signal that arrives early is kept until the task waits for it.
-
-Example:
-  $ etask tasks signal order-7 approved --value '{"by":"anna"}'
 `;
 
 const LOSER_CONTINUES =
   "a losing branch of ctx.race([…]) was not stopped; use named branches: ctx.race({ one: () => … })";
 
-/** Adds `etask tasks tree` and `signal`. */
-export function addTasksTree(tasks: Command, cli: Cli): void {
-  tasks
-    .command("tree")
-    .description("Shows a workflow's steps and child tasks as a tree.")
-    .argument("<id>", "task id")
-    .addOption(pastOption())
-    .addHelpText("after", TREE_EXAMPLES)
-    .action((id: string, _options, command: Command) =>
-      sayTree(cli, requireId(id), command.optsWithGlobals<TreeArguments>()),
-    );
-  tasks
-    .command("signal")
-    .description("Sends a signal to a workflow.")
-    .argument("<id>", "task id")
-    .argument("<signal>", "signal name")
-    .option("--value <json>", "signal value: JSON, @FILE, or - for stdin")
-    .option("--id <text>", "idempotency key: a signal with this id is accepted only once")
-    .addHelpText("after", SIGNAL_EXAMPLES)
-    .action((id: string, signal: string, _options, command: Command) =>
-      sendSignal(cli, id, signal, command.optsWithGlobals<SignalArguments>()),
-    );
-}
+/** `etask tasks tree` */
+export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], say: sayTree };
 
-async function sendSignal(
-  cli: Cli,
-  id: string,
-  signal: string,
-  given: SignalArguments,
-): Promise<void> {
-  const value = given.value === undefined ? undefined : await readInput(given.value, cli.stdin);
-  const once = given.id === undefined ? {} : { id: given.id };
-  const revision = await withApp(cli, given, ({ tasks }) => tasks.signal(id, signal, value, once));
-  if (cli.output.json) cli.output.record({ id, signal, revision });
-  else cli.output.line(`Sent signal ${signal} to ${id}`);
-}
-
-async function sayTree(cli: Cli, id: string, given: TreeArguments): Promise<void> {
-  const { output, clock } = cli;
-  const tree = await withApp(cli, { ...given, reads: true }, ({ tasks }) =>
-    tasks.tree(id, atOf(given)),
-  );
-  if (!tree) throw new TaskNotFoundError(id);
-  if (output.json) return output.record(tree);
+function sayTree({ output, clock }: Cli, tree: WholeTree): void {
   output.paintedLine(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
   for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
   if (tree.partial) output.note("The tree is too large: some tasks are not shown.");

@@ -1,12 +1,8 @@
 import type { Command } from "commander";
 import { ageText } from "../../base/duration.ts";
-import type { WorkerView } from "../../index.ts";
-import { atOf, pastOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-
-interface ListArguments extends GlobalOptions {
-  readonly at?: string;
-}
+import type { LostWorkerView, Page, WorkerView } from "../../index.ts";
+import type { Cli } from "../cli.ts";
+import { addOperations } from "../operation-commands.ts";
 
 /** Tasks of a lost worker that are named. */
 const TASKS_SHOWN = 3;
@@ -29,34 +25,18 @@ export function addWorkers(program: Command, cli: Cli): void {
     .summary("list live and lost workers")
     .description("Shows live workers and workers that died while running tasks.")
     .addHelpText("after", EXAMPLES);
-  workers
-    .command("list")
-    .description("Lists live workers in order of registration.")
-    .addOption(pastOption())
-    .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => list(cli, command.optsWithGlobals<ListArguments>()));
-  workers
-    .command("lost")
-    .description("Lists workers that died while running tasks in the past week, newest first.")
-    .addOption(pastOption())
-    .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => lost(cli, command.optsWithGlobals<ListArguments>()));
+  addOperations(workers, cli, {
+    list: { examples: [""], say: sayLive },
+    lost: { examples: [""], say: sayLost },
+  });
 }
 
-async function lost(cli: Cli, options: ListArguments): Promise<void> {
-  const { output } = cli;
-  const { items } = await withApp(cli, { ...options, reads: true }, (app) =>
-    app.workers.lost(atOf(options)),
-  );
-  if (output.json) {
-    for (const worker of items) output.record(worker);
-    return;
-  }
+function sayLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void {
   if (items.length === 0) {
     output.note("No workers died while running tasks.");
     return;
   }
-  const now = cli.clock.now();
+  const now = clock.now();
   const rows = items.map(({ id, host = "-", pid = "-", at, how, count, tasks }) => {
     const named = tasks.slice(0, TASKS_SHOWN);
     const others = count > named.length ? [`and ${count - named.length} more`] : [];
@@ -66,20 +46,12 @@ async function lost(cli: Cli, options: ListArguments): Promise<void> {
   output.table(["ID", "HOST", "PID", "SINCE", "CAUSE", "TASKS"], rows);
 }
 
-async function list(cli: Cli, options: ListArguments): Promise<void> {
-  const { output } = cli;
-  const { items: workers } = await withApp(cli, { ...options, reads: true }, (app) =>
-    app.workers.list(atOf(options)),
-  );
-  if (output.json) {
-    for (const worker of workers) output.record(worker);
-    return;
-  }
+function sayLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>): void {
   if (workers.length === 0) {
     output.note("No live workers.");
     return;
   }
-  const now = cli.clock.now();
+  const now = clock.now();
   const rows = workers.map((worker) => [
     worker.id,
     worker.host,

@@ -1,43 +1,96 @@
-import type { App } from "../../app/app.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { Acted, Right } from "../../client/contract.ts";
-import type { Redaction } from "../redaction.ts";
-
-/** The context of an action. */
-export interface ActWorld extends Redaction {
-  readonly app: App;
-  readonly clock: Clock;
-  /** Recorded as the user who did it, where etask records that. */
-  readonly by: string | undefined;
-}
-
-/** An action that the dashboard offers. */
-export interface ActionHandler<Given> {
-  readonly right: Right;
-  readonly act: (world: ActWorld, given: Given) => Promise<Acted>;
-}
-
-const IDS_SHOWN = 20;
-
-/** The answer after these tasks were changed; it names the first ones. */
-export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
-  return {
-    ...{ done: ids.length, refused: [], cursor: undefined },
-    ids: ids.slice(0, IDS_SHOWN),
-    ...rest,
-  };
-}
-
-/** Whether an optional member has a value: forms send an empty text for none, but 0 is one. */
-export function isGiven<T>(value: T | null | undefined): value is T {
-  return value !== undefined && value !== null && value !== "";
-}
-
 /**
- * The condition that a task is unchanged since the user saw it, if the request says when that was.
+ * `POST api/act`, by which the page acts. Each action is an operation of the table, under an older
+ * name and with one form of answer. No field is ever ignored: it may be the one that was meant to
+ * prevent harm, such as `dryRun` or `revision`.
  */
-export function ifSeen({ revision }: { readonly revision?: number | undefined }): {
-  readonly ifRevision?: number;
-} {
-  return revision === undefined ? {} : { ifRevision: revision };
+import { fieldsOf, type OperationInput } from "../../app/operations/operation.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
+import type { Act, Acted } from "../../client/contract.ts";
+import { requireRight } from "../access.ts";
+import { operate, operationNamed, type Requester } from "../operate.ts";
+import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
+
+/** The operation of each action, then its fields. The first one names what it acts on. */
+const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
+  cancel: ["tasks.cancel", "reason"],
+  retry: ["tasks.retry", "change"],
+  remove: ["tasks.remove"],
+  run: ["tasks.edit"],
+  edit: ["tasks.edit", "change"],
+  retryGroup: ["tasks.retry", "group", "dryRun", "cursor"],
+  enqueue: ["tasks.enqueue", ...Object.keys(fieldsOf(operationNamed("tasks.enqueue")))],
+  pause: ["queues.pause", "queue", "reason", "revision"],
+  resume: ["queues.resume", "queue", "revision"],
+  purge: ["queues.purge", "queue"],
+  configure: ["queues.set", "queue", "settings", "revision"],
+  setLimit: ["limits.set", "limit", "key", "number", "revision"],
+  pauseLimit: ["limits.pause", "limit", "key", "for", "reason", "revision"],
+  resumeLimit: ["limits.resume", "limit", "key", "revision"],
+  drainAgent: ["agents.drain", "agent", "reason"],
+  resumeAgent: ["agents.resume", "agent"],
+  trigger: ["schedules.trigger", "schedule"],
+  pauseSchedule: ["schedules.pause", "schedule", "reason", "revision"],
+  resumeSchedule: ["schedules.resume", "schedule", "revision"],
+  removeSchedule: ["schedules.remove", "schedule"],
+};
+const ON_TASKS: readonly Act["action"][] = ["cancel", "retry", "remove", "run", "edit"];
+const SELECTORS = { tasks: ["tasks"], filter: ["filter", "dryRun", "cursor"] } as const;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field. */
+export function actIn(body: unknown): Act {
+  const given: OperationInput = Object(body);
+  const action = requireOneOf("action", given.action, Object.keys(ACTIONS) as Act["action"][]);
+  const selector = ON_TASKS.includes(action) ? selectorOf(action, given) : undefined;
+  const supported = [...(selector ? SELECTORS[selector] : []), ...ACTIONS[action].slice(1)];
+  for (const [name, value] of Object.entries(given)) {
+    if (name === "action" || value === null || supported.includes(name)) continue;
+    throw new InvalidOptionsError(
+      `${action}${selector ? ` with ${selector}` : ""} does not support ${shown(name)}, so ` +
+        `nothing was done. It supports: ${supported.join(", ")}.`,
+    );
+  }
+  if (supported.includes("dryRun") && "dryRun" in given) requireBoolean("dryRun", given.dryRun);
+  return given as Act;
+}
+
+function selectorOf(action: string, given: object): keyof typeof SELECTORS {
+  if ("tasks" in given) return "tasks";
+  if ("filter" in given) return "filter";
+  throw new InvalidOptionsError(`${action} needs tasks or filter; got neither.`);
+}
+
+/** Performs an action. */
+export async function performAct(requester: Requester, act: Act): Promise<Acted> {
+  const [name, subject = ""] = ACTIONS[act.action];
+  const operation = operationNamed(name);
+  requireRight(requester.visitor, operation.right);
+  if (act.action === "retryGroup") return retryGroup(requester, act);
+  if (ON_TASKS.includes(act.action)) return actOnTasks(requester, name, act as never);
+  const { action, [subject]: target, settings, number, revision, ...rest } = withValues(act);
+  const [arg = ""] = Object.keys(operation.args ?? {});
+  const confirm = action === "purge" ? target : undefined;
+  const own = { ...rest, [arg]: target, ifRevision: revision, confirm };
+  const nested = ACTIONS[act.action].find((each) => each === "settings" || each === "number");
+  const values = Object.entries(operation.options ?? {}).filter(([, { nullable }]) => nullable);
+  if (nested)
+    requireKnownKeys(
+      nested,
+      (settings ?? number) as object,
+      values.map(([each]) => each),
+    );
+  const input = { ...Object(settings ?? number), ...withValues(own) };
+  try {
+    const { id, changed } = await operate<{ id?: string; changed?: boolean }>(
+      requester,
+      name,
+      input,
+    );
+    if (action === "resumeAgent" && !changed) return acted([]);
+    return acted([id ?? [target, rest.key].filter(Boolean).join(" for ")]);
+  } catch (error) {
+    if (action === "removeSchedule" && Object(error).code === "SCHEDULE_NOT_FOUND")
+      return acted([]);
+    throw error;
+  }
 }

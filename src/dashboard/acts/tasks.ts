@@ -1,3 +1,5 @@
+/** The page's actions on selected tasks, on all that match a filter, and on a group of errors. */
+import type { OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
 import {
@@ -8,30 +10,15 @@ import {
   shown,
 } from "../../base/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
-import type {
-  Act,
-  Acted,
-  SeenTask,
-  TaskAction,
-  TaskEdit,
-  TaskQuery,
-} from "../../client/contract.ts";
-import type {
-  EditOptions,
-  ManyOptions,
-  ManyProgress,
-  ManyReport,
-  Revision,
-  TaskState,
-} from "../../index.ts";
+import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
+import type { ManyReport, Revision, TaskState } from "../../index.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { requireRight } from "../access.ts";
 import { groupFailures } from "../failure-groups.ts";
-import { type ActionHandler, type ActWorld, acted, ifSeen, isGiven } from "./act.ts";
+import { CHANGED_MAX, operate, type Requester } from "../operate.ts";
 
-const TASKS_MAX = 1_000;
-const REFUSED_SHOWN = 20;
+const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
-const CHANGES = ["input", "queue", "priority", "in"];
 const FILTERS = ["tab", "state", "queue", "name", "prefix", "error", "since", "until"];
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
@@ -43,87 +30,72 @@ const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   all: undefined,
 };
 
-type Given = Extract<Act, { readonly action: TaskAction }>;
-
-/** The actions on one task, each on condition that it is unchanged since the user saw it. */
-const ONE: Readonly<
-  Record<TaskAction, (world: ActWorld, seen: SeenTask, given: Given) => unknown>
-> = {
-  cancel: async ({ app, by }, { id, ...seen }, { reason }) => {
-    const note = { ...(reason && { reason }), ...(by && { by }) };
-    const { outcome } = await app.tasks.cancel(id, { ...note, ...ifSeen(seen) });
-    if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
-  },
-  retry: ({ app }, { id, ...seen }, { change }) =>
-    app.tasks.retry(id, { ...editOf(change), ...ifSeen(seen) }),
-  remove: ({ app }, { id, ...seen }) => app.tasks.remove(id, ifSeen(seen)),
-  run: ({ app }, { id, ...seen }) => app.tasks.edit(id, { in: 0, ...ifSeen(seen) }),
-  edit: ({ app }, { id, ...seen }, { change }) =>
-    app.tasks.edit(id, { ...editOf(change), ...ifSeen(seen) }),
-};
-
-/** An action on selected tasks, or on all that match a filter. */
-function handlerOf(action: TaskAction, right: ActionHandler<Given>["right"]): ActionHandler<Given> {
+/** The answer after these items were changed; it names the first ones. */
+export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted {
   return {
-    right,
-    act: (world, given) => {
-      requireKnownKeys("change", given.change ?? {}, CHANGES);
-      if (!("tasks" in given)) return toAll(world, action, given);
-      return toEach(requireTasks(given.tasks), async (seen) => {
-        if (given.change?.input !== undefined) await requireWholeInput(world, seen.id);
-        await ONE[action](world, seen, given);
-      });
-    },
+    done: ids.length,
+    refused: [],
+    cursor: undefined,
+    ids: ids.slice(0, SHOWN_MAX),
+    ...rest,
   };
 }
 
-/** @throws InvalidOptionsError if `redact` hides a part of the task's input from the user. */
-async function requireWholeInput({ app, altersInput }: ActWorld, id: string): Promise<void> {
-  const task = altersInput && (await app.tasks.get(id));
-  if (!task || !altersInput(task)) return;
-  throw new InvalidOptionsError(
-    `Parts of the input of ${id} are hidden from you, and a new input would overwrite them. ` +
-      "Leave the input out, or change it with etask tasks edit.",
-  );
+/** The fields that have a value. Forms send an empty text for none, but that is an input. */
+export function withValues(given: object): OperationInput {
+  const hasValue = ([name, value]: [string, unknown]) =>
+    value !== undefined && (name === "input" || (value !== null && value !== ""));
+  return Object.fromEntries(Object.entries(given).filter(hasValue));
 }
 
-/** The actions on tasks. */
-export const TASK_ACTION_HANDLERS: Readonly<Record<TaskAction, ActionHandler<Given>>> & {
-  readonly retryGroup: ActionHandler<Extract<Act, { readonly action: "retryGroup" }>>;
-  readonly enqueue: ActionHandler<Extract<Act, { readonly action: "enqueue" }>>;
-} = {
-  cancel: handlerOf("cancel", "cancel"),
-  retry: handlerOf("retry", "retry"),
-  remove: handlerOf("remove", "remove"),
-  run: handlerOf("run", "edit"),
-  edit: handlerOf("edit", "edit"),
-  retryGroup: {
-    right: "retry",
-    act: async (world, { group, dryRun, cursor }) => {
-      const { app } = world;
-      requireText("group", group, GROUP_LENGTH_MAX);
-      const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
-      const { letters, complete } = await readFailures(app.store, until);
-      const groups = await groupFailures(app.store, letters, world);
-      const { letters: alike = [] } = groups.find(({ key }) => key === group) ?? {};
-      const some = alike.slice(0, TASKS_MAX);
-      const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
-      const ids = some.map(({ id }) => id);
-      if (dryRun) return acted(ids, { ...rest, done: alike.length });
-      const done = await toEach(some, ({ id }) => app.tasks.retry(id));
-      // Without any success there is no cursor, or the client would continue for ever.
-      return { ...done, ...(done.done > 0 && rest) };
-    },
-  },
-  enqueue: {
-    right: "enqueue",
-    act: async ({ app }, { name, input, queue, in: delay }) => {
-      const options = { ...(isGiven(queue) && { queue }), ...(isGiven(delay) && { in: delay }) };
-      const { id } = await app.enqueue(name, input, options);
-      return acted([id]);
-    },
-  },
-};
+/** Performs the operation `name`, or its form for many tasks. */
+export async function actOnTasks(
+  requester: Requester,
+  name: string,
+  given: Extract<Act, { readonly action: TaskAction }>,
+): Promise<Acted> {
+  const { action, reason } = given;
+  requireKnownKeys("change", given.change ?? {}, ["input", "queue", "priority", "in"]);
+  if (given.change) requireRight(requester.visitor, "edit");
+  const change = action === "run" ? { in: 0 } : given.change && withValues(given.change);
+  if ("tasks" in given) {
+    return toEach(requireTasks(given.tasks), async ({ id, revision: ifRevision }) => {
+      const input = { ...change, ...withValues({ id, ifRevision, reason }) };
+      const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
+      if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
+    });
+  }
+  const { dryRun, cursor } = given;
+  const filter = selectionOf(given.filter);
+  if (action === "retry" && (filter.state ?? "failed") !== "failed") {
+    throw new InvalidOptionsError(
+      `A filter can retry only failed tasks; got state ${filter.state}.`,
+    );
+  }
+  const input = withValues({ filter, change, reason, dryRun, cursor });
+  const report = await operate<ManyReport>(requester, `${name}Many`, input);
+  return acted(report.ids, { cursor: report.cursor });
+}
+
+/** Retries the tasks in a group of errors. */
+export async function retryGroup(
+  requester: Requester,
+  { group, dryRun, cursor }: Extract<Act, { readonly action: "retryGroup" }>,
+): Promise<Acted> {
+  const { app } = requester;
+  requireText("group", group, GROUP_LENGTH_MAX);
+  const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
+  const { letters, complete } = await readFailures(app.store, until);
+  const groups = await groupFailures(app.store, letters, requester);
+  const { letters: alike = [] } = groups.find(({ key }) => key === group) ?? {};
+  const some = alike.slice(0, CHANGED_MAX);
+  const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
+  const ids = some.map(({ id }) => id);
+  if (dryRun) return acted(ids, { ...rest, done: alike.length });
+  const done = await toEach(some, ({ id }) => app.tasks.retry(id));
+  // Without any success there is no cursor, or the client would continue for ever.
+  return { ...done, ...(done.done > 0 && rest) };
+}
 
 async function toEach<T extends SeenTask>(
   tasks: readonly T[],
@@ -140,7 +112,7 @@ async function toEach<T extends SeenTask>(
       return [];
     }
   });
-  return acted(outcomes.flat(), { refused: refused.slice(0, REFUSED_SHOWN) });
+  return acted(outcomes.flat(), { refused: refused.slice(0, SHOWN_MAX) });
 }
 
 /**
@@ -149,59 +121,6 @@ async function toEach<T extends SeenTask>(
  */
 function untilOf(cursor: string): Revision {
   return requireInteger("cursor", Number(cursor.split("/")[0]), 0, Number.MAX_SAFE_INTEGER);
-}
-
-/** A thousand at a time, so that the user sees the progress and can stop. */
-async function toAll(
-  world: ActWorld,
-  action: TaskAction,
-  given: Extract<Given, { readonly filter: unknown }>,
-): Promise<Acted> {
-  const { app, by } = world;
-  const { dryRun = false, cursor, change, reason } = given;
-  const fits = selectionOf(given.filter);
-  const page = { limit: TASKS_MAX, ...(cursor && { cursor }) };
-  if (change?.input !== undefined && world.altersInput) {
-    const ids = new Set<string>();
-    const onProgress = (found: ManyProgress) => {
-      for (const id of found.ids) ids.add(id);
-    };
-    const would = await many({ ...page, dryRun: true, ...(action === "edit" && { onProgress }) });
-    for (const id of would.ids) ids.add(id);
-    await inLanes([...ids], (id) => requireWholeInput(world, id));
-  }
-  const report = await many({ ...page, dryRun });
-  return acted(report.ids, { done: report.done, cursor: report.cursor });
-
-  async function many(options: ManyOptions): Promise<ManyReport> {
-    switch (action) {
-      case "cancel":
-        return app.tasks.cancelMany(fits, {
-          ...options,
-          ...(reason && { reason }),
-          ...(by && { by }),
-        });
-      case "remove":
-        return app.tasks.removeMany(fits, options);
-      case "run":
-        return app.tasks.editMany(fits, { in: 0 }, options);
-      case "edit":
-        return app.tasks.editMany(fits, editOf(change), options);
-      case "retry": {
-        const { state, ...chosen } = fits;
-        if (state !== undefined && state !== "failed") {
-          throw new InvalidOptionsError(
-            `A filter can retry only failed tasks; got state ${state}.`,
-          );
-        }
-        const { retried, ids, cursor } = await app.tasks.retryMany({
-          ...{ ...chosen, ...options },
-          ...(change && { change: editOf(change) }),
-        });
-        return { done: retried, skipped: 0, ids, cursor };
-      }
-    }
-  }
 }
 
 /** The filter as the app takes it: a tab for a single state selects tasks in this state. */
@@ -220,10 +139,8 @@ function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
       `filter.tab ${shown(tab)} and filter.state ${shown(state)} contradict each other: omit one.`,
     );
   }
-  const members = Object.entries({ ...others, state: ofTab ?? state }).filter(
-    ([, value]) => value !== undefined && value !== "",
-  );
-  if (members.length > 0) return Object.fromEntries(members);
+  const selection = withValues({ ...others, state: ofTab ?? state });
+  if (Object.keys(selection).length > 0) return selection;
   throw new InvalidOptionsError(
     "filter must select tasks by tab (waiting, scheduled, running, failed), " +
       "state, queue, name, prefix or error.",
@@ -231,9 +148,9 @@ function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
 }
 
 function requireTasks(given: unknown): readonly SeenTask[] {
-  if (!Array.isArray(given) || given.length === 0 || given.length > TASKS_MAX) {
+  if (!Array.isArray(given) || given.length === 0 || given.length > CHANGED_MAX) {
     throw new InvalidOptionsError(
-      `tasks must be a list of 1 to ${TASKS_MAX} tasks, each { id, revision }; got ${shown(given)}.`,
+      `tasks must be a list of 1 to ${CHANGED_MAX} tasks, each { id, revision }; got ${shown(given)}.`,
     );
   }
   for (const [index, task] of given.entries()) {
@@ -242,14 +159,4 @@ function requireTasks(given: unknown): readonly SeenTask[] {
     if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision"]);
   }
   return given;
-}
-
-function editOf(change: TaskEdit | undefined): EditOptions {
-  const { input, queue, priority, in: delay } = change ?? {};
-  return {
-    ...(input !== undefined && { input }),
-    ...(isGiven(queue) && { queue }),
-    ...(priority !== undefined && { priority }),
-    ...(isGiven(delay) && { in: delay }),
-  };
 }

@@ -1,8 +1,7 @@
 import type { ScheduleAnswer, ScheduleList } from "../../client/contract.ts";
-import type { ScheduleView } from "../../index.ts";
-import { viewOf } from "../../task/read/view.ts";
+import { redactedSchedule } from "../../schedule/schedule-view.ts";
 import { NotFound } from "../refusal.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View } from "./view.ts";
 
 const SCHEDULES_MAX = 500;
 const NEXT = 10;
@@ -14,7 +13,9 @@ export const SCHEDULES: View = {
   read: async (world) => {
     const { app, past } = world;
     const { items, cursor } = await app.schedules.list({ limit: SCHEDULES_MAX, ...past });
-    const shown = items.map((schedule) => seen(schedule, world)) as unknown as ScheduleList["rows"];
+    const shown = items.map((schedule) =>
+      redactedSchedule(schedule, world.redact),
+    ) as unknown as ScheduleList["rows"];
     return { rows: shown, more: cursor !== undefined, ...momentOf(world) } satisfies ScheduleList;
   },
 };
@@ -28,20 +29,7 @@ export const SCHEDULE: View = {
     const found = await app.schedules.get(name, past);
     if (!found) throw new NotFound(`There is no schedule ${name}.`);
     const next = (await app.schedules.preview(name, NEXT)).map((date) => date.toISOString());
-    const shown = seen(found, world) as unknown as ScheduleAnswer["schedule"];
+    const shown = redactedSchedule(found, world.redact) as unknown as ScheduleAnswer["schedule"];
     return { schedule: shown, next, ...momentOf(world) } satisfies ScheduleAnswer;
   },
 };
-
-/** The input of a schedule is redacted like that of its tasks. */
-function seen(schedule: ScheduleView, { redact }: ViewWorld): ScheduleView {
-  const { name, task, queue, priority, createdAt, nextRun = createdAt, revision } = schedule;
-  const spec = {
-    ...{ id: name, name: task, queue, priority, headers: schedule.headers },
-    ...(schedule.input !== undefined && { input: schedule.input }),
-    schedule: { name, tick: nextRun.getTime() },
-    createdAt: createdAt.getTime(),
-  };
-  const { input, headers } = redact(viewOf({ spec, revision }));
-  return { ...schedule, input, headers };
-}

@@ -15,7 +15,6 @@ import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { latestFirst } from "./latest.ts";
 import type { Listed, Listing, TaskIndex } from "./listing.ts";
 
-export { FAIL_REASONS } from "../records/records.ts";
 export { selectionOf } from "./filter.ts";
 export { cursorFrom } from "./latest.ts";
 export type { Listed };

@@ -1,0 +1,197 @@
+/** The fields of operations' inputs, with those that several operations share. */
+import type { Right } from "../../base/rights.ts";
+import { type DelayOptions, OPTION_TABLE, optionsFor } from "../../task/define/enqueue-options.ts";
+import { FAIL_REASONS } from "../../task/records/records.ts";
+import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
+
+/**
+ * What a field takes. `time` is an instant, `age` an instant or how long ago it was, and `moment`
+ * an age or a revision.
+ */
+export type FieldType =
+  "text" | "integer" | "boolean" | "duration" | "time" | "age" | "moment" | "json";
+
+/** A field of an operation's input. It yields a flag of the command and a schema in OpenAPI. */
+export interface Field {
+  readonly type: FieldType;
+  readonly help: string;
+  /** What the command's help calls its value. */
+  readonly label?: string;
+  readonly choices?: readonly string[];
+  /** It takes one value or several. */
+  readonly list?: boolean;
+  /** `null` is a value. Otherwise it is the same as no value. */
+  readonly nullable?: true;
+  /** It is an object with these fields. */
+  readonly fields?: InputFields;
+  /** A right that giving it needs, besides that of the operation. */
+  readonly right?: Right;
+}
+
+/** Fields by their names. */
+export type InputFields = Readonly<Record<string, Field>>;
+
+/** A field that takes something other than text. */
+export function field(type: FieldType, help: string, more: Partial<Field> = {}): Field {
+  return { type, help, ...more };
+}
+
+/** A field that takes text. */
+export function textField(label: string, help: string, more: Partial<Field> = {}): Field {
+  return field("text", help, { label, ...more });
+}
+
+/** The same fields, each with more said of it. */
+export function eachWith(fields: InputFields, more: Partial<Field>): InputFields {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, one]) => [name, { ...one, ...more }]),
+  );
+}
+
+/** A payload. */
+export function payloadField(help: string): Field {
+  return field("json", help, { nullable: true });
+}
+
+/** For reads that can show the past. */
+export const PAST: InputFields = {
+  at: field("moment", "show a past state: an age such as 5m, a date, or a revision"),
+};
+
+/** For lists. */
+export const PAGING: InputFields = {
+  limit: field("integer", "page size, 1 to 1000 (default: 100)"),
+  cursor: textField("cursor", "cursor from the previous page"),
+  ...PAST,
+};
+
+/** For changes that depend on what the caller has seen. */
+export const SEEN: InputFields = {
+  ifRevision: field("integer", "only if unchanged since this revision"),
+};
+
+/** For changes that are recorded with their author. */
+export const NOTED: InputFields = {
+  reason: textField("text", "the reason to record"),
+  by: textField("text", "the name to record as the author"),
+};
+
+/** For changes of many tasks. */
+export const BULK: InputFields = {
+  dryRun: field("boolean", "list the matching tasks without changing them"),
+  limit: field("integer", "maximum number of tasks (default: all, and over HTTP 1000)"),
+  cursor: textField("cursor", "continue from the cursor of an earlier run"),
+};
+
+const NAMED: InputFields = {
+  prefix: textField("prefix", "only ids with this prefix"),
+  queue: textField("queue", "only tasks in this queue", { list: true }),
+  name: textField("task", "only tasks with this name", { list: true }),
+  error: textField("name", "only tasks whose last error has this name or code"),
+};
+
+/** Selects tasks in any state. */
+export const TASK_FILTER: InputFields = {
+  ...NAMED,
+  state: textField("state", "only tasks in this state", { list: true, choices: TASK_STATES }),
+  since: field(
+    "age",
+    "only tasks created or changed since this time, such as 10m or 2030-01-31T09:00Z",
+  ),
+  until: field("age", "only tasks created up to this time, such as 7d"),
+};
+
+/** Selects failed tasks. */
+export const FAILED_FILTER: InputFields = {
+  ...NAMED,
+  reason: textField("reason", "only tasks that failed for this reason", { choices: FAIL_REASONS }),
+  since: field("age", "only tasks that failed since this time, such as 10m or 2030-01-31T09:00Z"),
+  until: field("age", "only tasks that failed up to this time"),
+};
+
+/** Selects tasks that can be retried. */
+export const ENDED_FILTER: InputFields = {
+  ...FAILED_FILTER,
+  state: textField("state", "select this final state (default: failed)", {
+    list: true,
+    choices: FINAL_STATES,
+  }),
+};
+
+const WHEN = {
+  in: field("duration", "run after this delay; 0 means now"),
+  at: field("time", "run at this time, such as 2030-01-31T09:00:00Z"),
+};
+
+/** What can be changed of a task. */
+export const CHANGE: InputFields = eachWith(
+  {
+    input: payloadField("new input"),
+    queue: textField("name", "move to this queue"),
+    priority: field("integer", "new priority, 0 to 9; 9 runs first"),
+    ...WHEN,
+  },
+  { right: "edit" },
+);
+
+const DELAY: Readonly<Record<keyof DelayOptions, Field>> = {
+  id: textField("id", "task id; if it already exists, no task is created (default: generated)"),
+  idPrefix: textField("prefix", "prefix of the generated id"),
+  ...WHEN,
+  queue: textField("name", OPTION_TABLE.queue.flag.help),
+  priority: field("integer", OPTION_TABLE.priority.flag.help),
+  when: textField("when", OPTION_TABLE.when.flag.help, { choices: ["always", "idle"] }),
+  preempt: field("boolean", "stop and requeue an idle task when its host gets busy"),
+  atMostOnce: field("boolean", OPTION_TABLE.atMostOnce.flag.help),
+  totalTimeout: field("duration", OPTION_TABLE.totalTimeout.flag.help),
+  expiresIn: field("duration", OPTION_TABLE.expiresIn.flag.help),
+  expiresAt: field("time", "expire the task if it has not started by this time"),
+  headers: field("json", "an object of short texts that the handler reads from ctx.headers"),
+  timeout: field("json", "time limit per attempt: a duration, or { soft, hard }"),
+  retry: field("json", "{ attempts, backoff, delay, max, jitter, noRetry }"),
+  retention: field("json", "how long it is kept: a duration, or { succeeded, failed }"),
+  unique: field("json", "deduplication: a key, or { key, again }"),
+  throttle: field("json", "{ key, per }: at most one task per period"),
+  debounce: field("json", "{ key, wait, maxWait, payload }: one task after the last call"),
+  limit: field("json", "replaces the limits of the definition; false means none"),
+};
+
+/** The options of a task that is enqueued once, or by a schedule. */
+export function taskFields(place: "delay" | "schedule"): InputFields {
+  const allowed = optionsFor(place);
+  return Object.fromEntries(Object.entries(DELAY).filter(([name]) => allowed.includes(name)));
+}
+
+/** When a schedule runs. */
+export const RHYTHM: InputFields = {
+  cron: textField(
+    "expression",
+    "cron expression: 5 fields, 6 with seconds first, or an alias like @daily",
+  ),
+  every: field("duration", "run at this interval, at least 1s"),
+  at: field("time", "run once at this time, such as 2030-01-31T09:00:00Z"),
+  timeZone: textField(
+    "zone",
+    "time zone of the cron expression, such as Europe/Berlin (default: UTC)",
+  ),
+  dst: field("json", "what to do when daylight saving begins or ends", {
+    fields: {
+      missing: textField(
+        "policy",
+        "how to handle times skipped by daylight saving (default: shift)",
+        {
+          choices: ["shift", "skip"],
+        },
+      ),
+      repeated: textField(
+        "policy",
+        "how to handle times repeated by daylight saving (default: first)",
+        {
+          choices: ["first", "both"],
+        },
+      ),
+    },
+  }),
+  start: field("time", "no runs before this time"),
+  end: field("time", "no runs after this time"),
+};

@@ -1,0 +1,98 @@
+/** What an operation is, and how it is performed. */
+import type { Clock } from "../../base/clock.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireBoolean, requireKnownKeys } from "../../base/options.ts";
+import type { Right } from "../../base/rights.ts";
+import type { ManyProgress } from "../../task/query/act-on-many.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import type { App } from "../app.ts";
+import type { InputFields } from "./fields.ts";
+
+/** The input of an operation: one object with its arguments and options. */
+export type OperationInput = Readonly<Record<string, unknown>>;
+
+/** What the caller of an operation brings besides the input. */
+export interface CallContext {
+  readonly clock: Clock;
+  /** Aborts when the caller no longer waits. */
+  readonly signal?: AbortSignal;
+  /** Told of the progress of a long change. */
+  readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
+}
+
+/** An entry of the table of operations. The function checks the values of the fields. */
+export interface Operation<Args extends string = string, Result = unknown> {
+  readonly help: string;
+  readonly right: Right;
+  /** The required fields, which are the first arguments of the method and of the command. */
+  readonly args?: Readonly<Record<Args, InputFields[string]>>;
+  readonly options?: InputFields;
+  /** Describes the result. */
+  readonly returns: string;
+  run(
+    app: App,
+    input: Readonly<Record<NoInfer<Args>, never>>,
+    caller: CallContext,
+  ): Promise<Result>;
+  /**
+   * Removes from the result what `redact` hides of tasks. `false`: that is not possible, so only
+   * those who see everything may call it. Absent: the result has no payloads.
+   */
+  readonly redact?: false | ((result: never, redact: (task: TaskView) => TaskView) => unknown);
+}
+
+/** Whether an operation changes nothing. */
+export function onlyReads({ right }: Operation): boolean {
+  return right === "read" || right === "payloads";
+}
+
+/** All fields of an operation's input. */
+export function fieldsOf({ args, options }: Operation): InputFields {
+  return { ...args, ...options };
+}
+
+/**
+ * The input without the fields that have no value. No field is ever ignored: it may be the one that
+ * was meant to prevent harm, such as `dryRun`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) for a field that is unknown or missing.
+ */
+export function knownInput(name: string, operation: Operation, given: unknown): OperationInput {
+  const input = knownIn(name, fieldsOf(operation), given);
+  const missing = Object.entries(operation.args ?? {}).find(([arg]) => !(arg in input));
+  if (missing) throw new InvalidOptionsError(`${name} needs ${missing[0]}: ${missing[1].help}.`);
+  return input;
+}
+
+function knownIn(what: string, fields: InputFields, given: unknown): OperationInput {
+  requireKnownKeys(what, given as object, Object.keys(fields));
+  const entries = Object.entries(given as object).flatMap(([name, value]) => {
+    const { type, nullable, list, fields: inner } = fields[name] as InputFields[string];
+    if (value === undefined || (value === null && !nullable)) return [];
+    if (type === "boolean") requireBoolean(name, value);
+    if (!inner) return [[name, value]];
+    if (!list || !Array.isArray(value)) return [[name, knownIn(name, inner, value)]];
+    return [[name, value.map((each, index) => knownIn(`${name}[${index}]`, inner, each))]];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** Gives the app a method for each operation that its noun does not have yet. */
+export function addMethods(
+  app: App,
+  operations: Readonly<Record<string, Operation>>,
+  clock: Clock,
+): void {
+  for (const [name, operation] of Object.entries(operations)) {
+    const [noun, verb] = name.split(".") as [keyof App, string];
+    if (verb in (app[noun] as object)) continue;
+    const args = Object.keys(operation.args ?? {});
+    const method = async (...given: unknown[]) => {
+      const { signal, ...options } = Object(given[args.length]);
+      const named = Object.fromEntries(args.map((arg, index) => [arg, given[index]]));
+      const input = knownInput(name, operation, { ...options, ...named });
+      return operation.run(app, input as never, { clock, ...(signal && { signal }) });
+    };
+    Object.defineProperty(app[noun], verb, { value: method, writable: true, configurable: true });
+  }
+}

@@ -1,0 +1,616 @@
+/**
+ * # The table of operations
+ *
+ * An entry named `noun.verb` is the method `app.noun.verb(...args, options)`, the command
+ * `etask noun verb`, the route `POST api/noun.verb` and a part of the OpenAPI document. A new
+ * operation needs nothing but its entry; {@link TaskOperations} can give its method a type, and
+ * `cli/commands/` its command a text for people in place of JSON.
+ */
+import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
+import { type Duration, durationMs } from "../../base/duration.ts";
+import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
+import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
+import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
+import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
+import type { Revision } from "../../store/store.ts";
+import type { TaskHandle } from "../../task/define/handle.ts";
+import { TaskNotFoundError } from "../../task/failure.ts";
+import type { Page } from "../../task/read/page.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import {
+  BULK,
+  CHANGE,
+  ENDED_FILTER,
+  eachWith,
+  FAILED_FILTER,
+  field,
+  NOTED,
+  PAGING,
+  PAST,
+  payloadField,
+  RHYTHM,
+  SEEN,
+  TASK_FILTER,
+  taskFields,
+  textField,
+} from "./fields.ts";
+import type { CallContext, Operation } from "./operation.ts";
+
+/** How long to wait for news. */
+export interface PollOptions {
+  /** Default 30 s, at most 5 minutes. */
+  readonly timeout?: Duration;
+  readonly signal?: AbortSignal;
+}
+
+/** The methods of `app.tasks` that come from the table alone. */
+export interface TaskOperations {
+  /** The task once it has ended, or as it is after the timeout. */
+  wait(id: string, options?: PollOptions): Promise<TaskView>;
+  /**
+   * The next changes of the tasks with a prefix; pass `after` on to miss none. See also `watch`.
+   */
+  changes(
+    options?: PollOptions & { readonly prefix?: string; readonly after?: Revision },
+  ): Promise<ChangePage>;
+}
+
+const TASK = { id: textField("id", "task id") };
+const KIND = { name: textField("name", "task name") };
+const QUEUE = { queue: textField("queue", "queue name") };
+const LIMIT = { name: textField("name", "limit name") };
+const SCHEDULE = { name: textField("name", "schedule name") };
+const AGENT = { name: textField("name", "agent name") };
+const FILTER = { filter: field("json", "which tasks", { fields: TASK_FILTER }) };
+const CHANGES = { change: field("json", "what to change", { fields: CHANGE, right: "edit" }) };
+const ENQUEUE = { input: payloadField("task input (default: none)"), ...taskFields("delay") };
+const CANCEL = {
+  ...NOTED,
+  grace: field("duration", "how long a running handler has to stop (default: 10s)"),
+};
+const POLL = { timeout: field("duration", "how long to wait, at most 5m (default: 30s)") };
+const KEY = { key: textField("key", "only tasks with this key") };
+
+const PAGE = "A page: { items, cursor, revision }.";
+const REPORT = "{ done, skipped, ids, cursor }; with a cursor, more tasks may match.";
+const CHANGED = "The name, with revision and changed.";
+
+/** All operations, in the order in which help lists them. */
+export const OPERATIONS: Readonly<Record<string, Operation>> = {
+  "tasks.enqueue": operation({
+    help: "Enqueues a task. It is on disk when this returns.",
+    right: "enqueue",
+    args: KIND,
+    options: ENQUEUE,
+    returns: "{ id, created, enqueued, revision }",
+    run: async ({ tasks }, { name, input, ...options }: Given<"name" | "input">) =>
+      receiptFor(await tasks.enqueue(name, input, options)),
+  }),
+  "tasks.enqueueMany": operation({
+    help: "Enqueues tasks of one type, in order. If one is invalid, none is enqueued.",
+    right: "enqueue",
+    args: { ...KIND, items: field("json", "the tasks", { list: true, fields: ENQUEUE }) },
+    options: taskFields("delay"),
+    returns: "{ items }, each as from tasks.enqueue.",
+    run: async ({ tasks }, { name, items, ...options }) => ({
+      items: (await tasks.enqueueMany(name, items, options)).map(receiptFor),
+    }),
+  }),
+  "tasks.list": operation({
+    help: "Lists tasks, sorted by id or newest first.",
+    right: "read",
+    options: { latest: field("boolean", "newest first"), ...TASK_FILTER, ...PAGING },
+    returns: PAGE,
+    run: ({ tasks }, options) => tasks.list(options),
+    redact: (page: Page<TaskView>, redact) => ({
+      ...page,
+      items: page.items.map((each) => redact(each)),
+    }),
+  }),
+  "tasks.get": operation({
+    help: "Shows all details of a task.",
+    right: "read",
+    args: TASK,
+    options: PAST,
+    returns: "The task, with its state, result and error.",
+    run: async ({ tasks }, { id, ...options }) => (await tasks.get(id, options)) ?? noTask(id),
+    redact: (task: TaskView, redact) => redact(task),
+  }),
+  "tasks.wait": operation({
+    help: "Shows a task once it has ended, or as it is after the timeout.",
+    right: "read",
+    args: TASK,
+    options: POLL,
+    returns: "The task, as from tasks.get. It has ended if it has finishedAt.",
+    run: async ({ tasks }, { id, ...options }, { signal }) => {
+      const task = tasks.handle(id);
+      await task.settle({ timeout: pollMs(options), ...(signal && { signal }) }).catch((error) => {
+        if (!(error instanceof WaitTimeoutError)) throw error;
+      });
+      return task.state();
+    },
+    redact: (task: TaskView, redact) => redact(task),
+  }),
+  "tasks.changes": operation({
+    help: "Waits for the next changes of tasks, and returns them in order and without gaps.",
+    right: "read",
+    options: {
+      prefix: textField("prefix", "only ids with this prefix"),
+      after: field("integer", "start after this revision (default: now)", { label: "revision" }),
+      ...POLL,
+    },
+    returns: "{ changes, after }. Pass after to the next call, also if there were no changes.",
+    run: ({ store }, options, caller) => pollChanges(store, options, pollMs(options), caller),
+    redact: ({ changes, after }: ChangePage, redact) => ({
+      changes: changes.map((change) => ({ ...change, task: change.task && redact(change.task) })),
+      after,
+    }),
+  }),
+  "tasks.why": operation({
+    help: "Explains why a task is not running, or how it ended.",
+    right: "payloads",
+    args: TASK,
+    returns: "{ reasons }, each with a code, a text and a remedy.",
+    run: async ({ tasks }, { id }) => {
+      const why = await tasks.why(id);
+      return why.reasons[0].code === "unknown" ? noTask(id) : why;
+    },
+    redact: false,
+  }),
+  "tasks.tree": operation({
+    help: "Shows a workflow's steps and child tasks as a tree.",
+    right: "payloads",
+    args: TASK,
+    options: PAST,
+    returns: "{ task, steps, unread, revision }",
+    run: async ({ tasks }, { id, ...options }) => (await tasks.tree(id, options)) ?? noTask(id),
+    redact: false,
+  }),
+  "tasks.log": operation({
+    help: "Shows a task's log.",
+    right: "payloads",
+    args: TASK,
+    options: { after: field("integer", "start after this line number", { label: "line" }) },
+    returns: "{ lines, dropped }",
+    run: async ({ tasks }, { id, ...options }) =>
+      (await tasks.get(id)) ? tasks.log(id, options) : noTask(id),
+  }),
+  "tasks.failed": operation({
+    help: "Lists failed tasks (dead letters) with their reasons, by queue, oldest first.",
+    right: "payloads",
+    options: { ...FAILED_FILTER, ...PAGING },
+    returns: PAGE,
+    run: ({ tasks }, options) => tasks.failed(options),
+    redact: false,
+  }),
+  "tasks.signal": operation({
+    help: "Sends a signal to a workflow.",
+    right: "edit",
+    args: { ...TASK, signal: textField("signal", "signal name") },
+    options: {
+      value: payloadField("signal value"),
+      signalId: textField("text", "idempotency key: a signal with this id is accepted only once"),
+    },
+    returns: "{ id, signal, revision }",
+    run: async (
+      { tasks },
+      { id, signal, value, signalId }: Given<"id" | "signal" | "value" | "signalId">,
+    ) => {
+      const once = signalId === undefined ? {} : { id: signalId };
+      return { id, signal, revision: await tasks.signal(id, signal, value, once) };
+    },
+  }),
+  "tasks.cancel": operation({
+    help: "Cancels unfinished tasks.",
+    right: "cancel",
+    args: TASK,
+    options: { ...CANCEL, ...SEEN },
+    returns: "{ id, outcome, state, revision }",
+    run: ({ tasks }, { id, ...options }) => tasks.cancel(id, options),
+  }),
+  "tasks.cancelMany": operation({
+    help: "Cancels all unfinished tasks that match a filter.",
+    right: "cancel",
+    args: FILTER,
+    options: { ...CANCEL, ...BULK },
+    returns: REPORT,
+    run: ({ tasks }, { filter, ...options }, caller) =>
+      tasks.cancelMany(filter, { ...options, ...followed(caller) }),
+  }),
+  "tasks.edit": operation({
+    help: "Changes the input, queue, priority or start time of waiting or scheduled tasks.",
+    right: "edit",
+    args: TASK,
+    options: { ...CHANGE, ...SEEN },
+    returns: "{ id, revision }",
+    run: async ({ tasks }, { id, ...change }) => ({ id, revision: await tasks.edit(id, change) }),
+  }),
+  "tasks.editMany": operation({
+    help: "Changes all waiting or scheduled tasks that match a filter.",
+    right: "edit",
+    args: { ...FILTER, ...CHANGES },
+    options: BULK,
+    returns: REPORT,
+    run: ({ tasks }, { filter, change, ...options }, caller) =>
+      tasks.editMany(filter, change, { ...options, ...followed(caller) }),
+  }),
+  "tasks.retry": operation({
+    help: "Retries failed or other finished tasks.",
+    right: "retry",
+    args: TASK,
+    options: { ...CHANGE, ...SEEN },
+    returns: "{ id, revision, generation }",
+    run: ({ tasks }, { id, ...options }) => tasks.retry(id, options),
+  }),
+  "tasks.retryMany": operation({
+    help: "Retries the failed tasks that match a filter.",
+    right: "retry",
+    args: {
+      filter: field("json", "which tasks; {} for all failed ones", { fields: ENDED_FILTER }),
+    },
+    options: { ...CHANGES, ...BULK },
+    returns: "{ retried, skipped, ids, more, cursor }",
+    run: ({ tasks }, { filter, ...options }) => tasks.retryMany({ ...Object(filter), ...options }),
+  }),
+  "tasks.remove": operation({
+    help: "Removes tasks with their results, logs and history.",
+    right: "remove",
+    args: TASK,
+    options: SEEN,
+    returns: "{ id, removed }",
+    run: async ({ tasks }, { id, ...options }) => ({
+      id,
+      removed: (await tasks.remove(id, options)) || noTask(id),
+    }),
+  }),
+  "tasks.removeMany": operation({
+    help: "Removes all tasks that match a filter, except running ones.",
+    right: "remove",
+    args: FILTER,
+    options: BULK,
+    returns: REPORT,
+    run: ({ tasks }, { filter, ...options }, caller) =>
+      tasks.removeMany(filter, { ...options, ...followed(caller) }),
+  }),
+
+  "queues.list": operation({
+    help: "Lists queues that have waiting or running tasks, a live worker or settings.",
+    right: "read",
+    options: PAST,
+    returns: "{ items }",
+    run: async ({ queues }, options) => ({ items: await queues.list(options) }),
+  }),
+  "queues.get": operation({
+    help: "Shows a queue and its settings.",
+    right: "read",
+    args: QUEUE,
+    options: PAST,
+    returns: "The queue.",
+    run: ({ queues }, { queue, ...options }) => queues.get(queue, options),
+  }),
+  "queues.pause": operation({
+    help: "Pauses a queue: no new tasks start, and running tasks continue.",
+    right: "pause",
+    args: QUEUE,
+    options: { ...NOTED, ...SEEN },
+    returns: CHANGED,
+    run: ({ queues }, { queue, ...options }) => queues.pause(queue, options),
+  }),
+  "queues.resume": operation({
+    help: "Resumes a paused queue.",
+    right: "pause",
+    args: QUEUE,
+    options: SEEN,
+    returns: CHANGED,
+    run: ({ queues }, { queue, ...options }) => queues.resume(queue, options),
+  }),
+  "queues.drain": operation({
+    help: "Pauses a queue and waits for its running tasks to finish. It stays paused.",
+    right: "pause",
+    args: QUEUE,
+    options: { ...NOTED, timeout: field("duration", "maximum time to wait (default: no limit)") },
+    returns: CHANGED,
+    run: ({ queues }, { queue, ...options }, { signal }) =>
+      queues.drain(queue, { ...options, ...(signal && { signal }) }),
+  }),
+  "queues.purge": operation({
+    help: "Permanently removes a queue's waiting tasks.",
+    right: "purge",
+    args: QUEUE,
+    options: {
+      confirm: textField("queue", "repeat the queue name to confirm (required)"),
+      includeScheduled: field("boolean", "also remove scheduled tasks"),
+    },
+    returns: "{ queue, removed }",
+    run: async ({ queues }, { queue, ...options }: Given<"queue" | "confirm">, caller) => {
+      const onProgress = (done: number) => caller.onProgress?.({ done });
+      return { queue, removed: await queues.purge(queue, { ...options, onProgress }) };
+    },
+  }),
+  "queues.set": operation({
+    help: "Changes a queue's settings; omitted ones stay unchanged.",
+    right: "configure",
+    args: QUEUE,
+    options: {
+      ...eachWith(
+        {
+          retry: field("json", "retry policy for tasks without their own"),
+          timeout: field("json", "time limit per attempt"),
+          retention: field("json", "how long finished tasks are kept"),
+          order: textField("kind", "strict or sharded"),
+          concurrency: field("integer", "maximum running tasks of this queue per worker"),
+          keep: field("json", "{ count, bytes }: the most finished tasks to keep"),
+        },
+        { nullable: true },
+      ),
+      ...SEEN,
+    },
+    returns: CHANGED,
+    run: ({ queues }, { queue, ...options }) => queues.set(queue, options),
+  }),
+
+  "limits.list": operation({
+    help: "Lists limits, sorted by name.",
+    right: "read",
+    options: PAGING,
+    returns: PAGE,
+    run: ({ limits }, options) => limits.list(options),
+  }),
+  "limits.get": operation({
+    help: "Shows a limit and, per key, the tasks that hold it and the number waiting.",
+    right: "read",
+    args: LIMIT,
+    options: PAST,
+    returns: "The limit.",
+    run: ({ limits }, { name, ...options }) => limits.get(name, options),
+  }),
+  "limits.set": operation({
+    help: "Changes a concurrency or rate limit, for all keys or for one.",
+    right: "configure",
+    args: LIMIT,
+    options: {
+      ...eachWith(
+        {
+          running: field("integer", "concurrency limit: maximum running tasks"),
+          unfinished: field("integer", "maximum tasks that have started but not finished"),
+          starts: textField("n/time", "rate limit: maximum starts per period, such as 100/1m"),
+          ready: field("integer", "round-robin weight: tasks per turn of a key"),
+        },
+        { nullable: true },
+      ),
+      key: textField("key", "only for this key"),
+      ...SEEN,
+    },
+    returns: CHANGED,
+    run: ({ limits }, { name, ...options }) => limits.set(name, options),
+  }),
+  "limits.pause": operation({
+    help: "Pauses a limit, so that no task that uses it starts.",
+    right: "pause",
+    args: LIMIT,
+    options: {
+      for: field("duration", "how long to pause (default: until resumed)"),
+      ...{ ...KEY, ...NOTED, ...SEEN },
+    },
+    returns: CHANGED,
+    run: ({ limits }, { name, ...options }) => limits.pause(name, options),
+  }),
+  "limits.resume": operation({
+    help: "Resumes a paused limit.",
+    right: "pause",
+    args: LIMIT,
+    options: { ...KEY, ...SEEN },
+    returns: CHANGED,
+    run: ({ limits }, { name, ...options }) => limits.resume(name, options),
+  }),
+  "limits.remove": operation({
+    help: "Removes a limit's settings; the next app that declares the limit stores it again.",
+    right: "configure",
+    args: LIMIT,
+    options: SEEN,
+    returns: CHANGED,
+    run: async ({ limits }, { name, ...options }) => {
+      const removed = await limits.remove(name, options);
+      // Throws if the limit does not exist.
+      if (!removed.changed) await limits.get(name);
+      return removed;
+    },
+  }),
+
+  "schedules.list": operation({
+    help: "Lists schedules, sorted by name.",
+    right: "read",
+    options: PAGING,
+    returns: PAGE,
+    run: async ({ schedules }, options) => {
+      const { items, cursor, revision } = await schedules.list(options);
+      return { items, cursor, revision };
+    },
+    redact: (page: Page<ScheduleView>, redact) => ({
+      ...page,
+      items: page.items.map((each) => redactedSchedule(each, redact)),
+    }),
+  }),
+  "schedules.get": operation({
+    help: "Shows a schedule with its next run and recent runs.",
+    right: "read",
+    args: SCHEDULE,
+    options: PAST,
+    returns: "The schedule.",
+    run: async ({ schedules }, { name, ...options }) =>
+      (await schedules.get(name, options)) ?? noSchedule(name),
+    redact: redactedSchedule,
+  }),
+  "schedules.create": operation({
+    help: "Creates a cron, interval or one-time schedule.",
+    right: "schedules",
+    args: {
+      name: textField("name", "schedule name, also the prefix of its tasks' ids"),
+      task: textField("name", "the task to run", { right: "enqueue" }),
+    },
+    options: {
+      input: ENQUEUE.input,
+      ...RHYTHM,
+      jitter: field("duration", "delay each run by a random time up to this (default: 0)"),
+      overlap: textField(
+        "policy",
+        "what to do if the previous run has not finished (default: skip)",
+        {
+          choices: OVERLAPS,
+        },
+      ),
+      catchUp: field(
+        "duration",
+        "missed runs to catch up: none, last, or all within a duration (default: last)",
+        {
+          label: "which",
+        },
+      ),
+      ...taskFields("schedule"),
+      replace: field("boolean", "replace the definition of an existing schedule"),
+    },
+    returns: "The schedule.",
+    run: ({ schedules }, { name, replace, ...options }: Given<"name" | "task" | "replace">) =>
+      schedules.create(name, options, { replace }),
+    redact: redactedSchedule,
+  }),
+  "schedules.preview": operation({
+    help: "Shows the next runs of a schedule, or of a cron expression, an interval or a time.",
+    right: "read",
+    options: {
+      ...{ ...SCHEDULE, ...RHYTHM },
+      count: field("integer", "number of runs, 1 to 1000 (default: 10)"),
+    },
+    returns: "{ runs, timeZone }",
+    run: async (
+      { schedules },
+      { name, count, ...rhythm }: Partial<Given<"name" | "count" | "timeZone">>,
+    ) => {
+      if ((name === undefined) === (Object.keys(rhythm).length === 0)) {
+        throw new InvalidOptionsError("Pass either a schedule name or one of cron, every or at.");
+      }
+      const runs = await schedules.preview(name ?? rhythm, count);
+      return {
+        runs,
+        timeZone: (name === undefined ? rhythm : await schedules.get(name))?.timeZone,
+      };
+    },
+  }),
+  "schedules.pause": operation({
+    help: "Pauses a schedule; its existing tasks continue.",
+    right: "schedules",
+    args: SCHEDULE,
+    options: { ...NOTED, ...SEEN },
+    returns: "The schedule.",
+    run: ({ schedules }, { name, ...options }) => schedules.pause(name, options),
+    redact: redactedSchedule,
+  }),
+  "schedules.resume": operation({
+    help: "Resumes a paused schedule from its next future run.",
+    right: "schedules",
+    args: SCHEDULE,
+    options: SEEN,
+    returns: "The schedule.",
+    run: ({ schedules }, { name, ...options }) => schedules.resume(name, options),
+    redact: redactedSchedule,
+  }),
+  "schedules.trigger": operation({
+    help: "Runs a schedule now, and returns the task id. Regular runs are not affected.",
+    right: "schedules",
+    args: SCHEDULE,
+    returns: "{ id, revision }",
+    run: async ({ schedules }, { name }) => {
+      const { id, revision } = await schedules.trigger(name);
+      return { id, revision };
+    },
+  }),
+  "schedules.remove": operation({
+    help: "Removes schedules; their existing tasks continue.",
+    right: "schedules",
+    args: SCHEDULE,
+    returns: "{ name, removed }",
+    run: async ({ schedules }, { name }) => ({
+      name,
+      removed: (await schedules.remove(name)) || noSchedule(name),
+    }),
+  }),
+
+  "workers.list": operation({
+    help: "Lists live workers in order of registration.",
+    right: "read",
+    options: PAST,
+    returns: PAGE,
+    run: ({ workers }, options) => workers.list(options),
+  }),
+  "workers.lost": operation({
+    help: "Lists workers that died while running tasks in the past week, newest first.",
+    right: "read",
+    options: PAST,
+    returns: PAGE,
+    run: ({ workers }, options) => workers.lost(options),
+  }),
+
+  "agents.nodes": operation({
+    help: "Lists all nodes, including offline ones.",
+    right: "read",
+    options: { labels: field("json", "only nodes that have all of these labels") },
+    returns: PAGE,
+    run: ({ agents }, options) => agents.nodes(options),
+  }),
+  "agents.drain": operation({
+    help: "Stops new calls to a node, even across reboots. Running calls finish.",
+    right: "pause",
+    args: AGENT,
+    options: {
+      ...NOTED,
+      wait: field("duration", "wait up to this long for running calls to finish"),
+    },
+    returns: "{ name, changed }",
+    run: async ({ agents }, { name, ...options }) => ({
+      name,
+      changed: await agents.drain(name, options),
+    }),
+  }),
+  "agents.resume": operation({
+    help: "Resumes calls to a drained node.",
+    right: "pause",
+    args: AGENT,
+    returns: "{ name, changed }",
+    run: async ({ agents }, { name }) => ({ name, changed: await agents.resume(name) }),
+  }),
+  "agents.forget": operation({
+    help: "Removes a permanently offline node from the list.",
+    right: "configure",
+    args: AGENT,
+    returns: "{ name, changed }",
+    run: ({ agents }, { name }) => agents.forget(name).then(() => ({ name, changed: true })),
+  }),
+};
+
+/** Fields of an input, which may be passed on as anything: the methods check them. */
+type Given<Name extends string> = Readonly<Record<Name, never>>;
+
+/** Tells the compiler which fields `run` has. */
+function operation<Args extends string = never>(entry: Operation<Args>): Operation {
+  return entry;
+}
+
+function receiptFor({ id, created, enqueued, revision }: TaskHandle) {
+  return { id, created, enqueued, revision };
+}
+
+function followed({ clock: _clock, ...rest }: CallContext) {
+  return rest;
+}
+
+function pollMs({ timeout = "30s" }: PollOptions): number {
+  return durationMs("timeout", timeout, 1, 300_000);
+}
+
+function noTask(id: string): never {
+  throw new TaskNotFoundError(id);
+}
+
+function noSchedule(name: string): never {
+  throw new ScheduleNotFoundError(name);
+}

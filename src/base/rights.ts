@@ -1,0 +1,19 @@
+/** All permissions. */
+export const RIGHTS: readonly Right[] = [
+  ...(["read", "payloads", "enqueue", "cancel", "retry", "edit", "remove"] as const),
+  ...(["pause", "configure", "purge", "schedules"] as const),
+];
+
+/** A permission. `payloads`: see inputs, results, errors and logs. */
+export type Right =
+  | "read"
+  | "payloads"
+  | "enqueue"
+  | "cancel"
+  | "retry"
+  | "edit"
+  | "remove"
+  | "pause"
+  | "configure"
+  | "purge"
+  | "schedules";

@@ -1,0 +1,76 @@
+/** Turns the fields of an operation into flags, and the values of these into its input. */
+import { type Command, Option } from "commander";
+import type { Field, FieldType, InputFields } from "../app/operations/fields.ts";
+import type { OperationInput } from "../app/operations/operation.ts";
+import { durationArgument, readInput, wholeNumber } from "./arguments.ts";
+import type { Cli } from "./cli.ts";
+
+/** The options of a command, as commander has parsed them. */
+export type GivenFlags = Readonly<Record<string, unknown>>;
+
+/** Reads the values of some flags. */
+export type FlagReader = (given: GivenFlags, cli: Cli) => Promise<OperationInput>;
+
+/** Other names for the flags of fields; `false` for none. */
+export type FlagNames = Readonly<Record<string, string | false>>;
+
+type Reader = (text: string, flag: string, cli: Cli) => unknown;
+
+/** What help calls the value of each type, and how it is read. */
+const TYPES: Readonly<Record<FieldType, readonly [label: string, read?: Reader]>> = {
+  text: ["text"],
+  integer: ["n", (text, flag) => wholeNumber(flag, text)],
+  boolean: [""],
+  duration: ["duration", durationArgument],
+  time: ["time"],
+  age: ["time", durationArgument],
+  moment: ["moment", (text) => (/^\d+$/.test(text) ? Number(text) : text)],
+  json: ["json", (text, _flag, { stdin }) => readInput(text, stdin)],
+};
+
+/** Adds a flag for each field; those of an object begin with its name. */
+export function addFlags(
+  command: Command,
+  fields: InputFields,
+  names: FlagNames = {},
+  prefix = "--",
+): FlagReader {
+  const readers = Object.entries(fields).flatMap(([name, field]) => {
+    const flag = names[name] ?? prefix + name.replace(/[A-Z]/g, (each) => `-${each.toLowerCase()}`);
+    if (flag === false) return [];
+    if (field.fields) {
+      const inner = addFlags(command, field.fields, {}, `${flag}-`);
+      const read = async (given: GivenFlags, cli: Cli): Promise<unknown> => {
+        const found = await inner(given, cli);
+        return Object.keys(found).length > 0 ? found : undefined;
+      };
+      return [{ name, read }];
+    }
+    const option = optionOf(flag, field);
+    command.addOption(name === "at" && "in" in fields ? option.conflicts("in") : option);
+    const [, convert] = TYPES[field.type];
+    const read = ({ [option.attributeName()]: value }: GivenFlags, cli: Cli) =>
+      convert && typeof value === "string" ? convert(value, flag, cli) : value;
+    return [{ name, read }];
+  });
+  return async (given, cli) => {
+    const input: Record<string, unknown> = {};
+    for (const { name, read } of readers) {
+      const value = await read(given, cli);
+      if (value !== undefined) input[name] = value;
+    }
+    return input;
+  };
+}
+
+function optionOf(
+  flag: string,
+  { type, help, label = TYPES[type][0], list, choices }: Field,
+): Option {
+  const value = type === "boolean" ? "" : ` <${label}${list ? "..." : ""}>`;
+  const option = new Option(
+    flag + value,
+    help + (type === "json" ? "; JSON, @FILE, or - for stdin" : list ? "; takes several" : ""),
+  );
+  return choices ? option.choices(choices) : option;
+}

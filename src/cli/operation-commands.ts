@@ -1,0 +1,138 @@
+/**
+ * The commands that come from the table of operations. Each takes its arguments and flags from its
+ * entry, and prints the result as JSON unless a {@link Presentation} says more.
+ */
+import type { Command } from "commander";
+import type { App } from "../app/app.ts";
+import {
+  type CallContext,
+  knownInput,
+  type Operation,
+  type OperationInput,
+  onlyReads,
+} from "../app/operations/operation.ts";
+import { OPERATIONS } from "../app/operations/table.ts";
+import type { Page } from "../index.ts";
+import { type Cli, withApp } from "./cli.ts";
+import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
+import { loadTasksIn } from "./load-tasks.ts";
+
+/** A run of a command, with the open app. */
+export interface CommandRun {
+  readonly cli: Cli;
+  readonly app: App;
+  readonly given: GivenFlags;
+  readonly input: OperationInput;
+}
+
+/** What a command adds to its operation. */
+export interface Presentation {
+  /** Text for the end of its help. */
+  readonly notes?: string;
+  readonly examples?: readonly string[];
+  readonly flags?: FlagNames;
+  /** Adds flags that are no fields, and returns what they add to the input. */
+  readonly moreFlags?: (command: Command) => FlagReader | undefined;
+  /** Prints the result for people. With `--json`, the result is printed, or each of its items. */
+  readonly say?: (cli: Cli, result: never, input: never, run: CommandRun) => void;
+  /** Performs the operation and prints, in place of the usual. */
+  readonly act?: (run: CommandRun) => Promise<void>;
+}
+
+/** A presentation, a function that adds the command itself, or `false` for no command. */
+export type Presentations = Readonly<
+  Record<string, Presentation | ((group: Command, cli: Cli) => void) | false>
+>;
+
+/** Adds to a command such as `etask queues` one for each operation of that noun. */
+export function addOperations(group: Command, cli: Cli, presentations: Presentations): void {
+  const noun = `${group.name()}.`;
+  for (const name of Object.keys(OPERATIONS).filter((each) => each.startsWith(noun))) {
+    const shown = presentations[name.slice(noun.length)] ?? {};
+    if (typeof shown === "function") shown(group, cli);
+    else if (shown) addOperation(group, cli, name, shown);
+  }
+}
+
+/** Adds a command with the name and the description of an operation, and nothing else. */
+export function commandFor(
+  group: Command,
+  name: string,
+  { notes, examples = [] }: Presentation,
+): Command {
+  const command = group.command(name.split(".")[1] ?? "").description(operationOf(name).help);
+  const lines = examples.map((each) =>
+    `  $ etask ${group.name()} ${command.name()} ${each}`.trimEnd(),
+  );
+  const title = lines.length === 1 ? "Example:" : "Examples:";
+  const parts = [notes?.trim(), lines.length > 0 && [title, ...lines].join("\n")].filter(Boolean);
+  return command.addHelpText("after", `\n${parts.join("\n\n")}\n`);
+}
+
+/** The entry of an operation that exists. */
+export function operationOf(name: string): Operation {
+  return OPERATIONS[name] as Operation;
+}
+
+/** Performs an operation. */
+export function perform<Result>(
+  { cli, app }: Pick<CommandRun, "cli" | "app">,
+  name: string,
+  input: OperationInput,
+  caller: Omit<CallContext, "clock"> = {},
+): Promise<Result> {
+  const operation = operationOf(name);
+  const checked = knownInput(name, operation, input) as never;
+  return operation.run(app, checked, { clock: cli.clock, ...caller }) as Promise<Result>;
+}
+
+/** Opens the app for an operation, with the module of `--app` if that is given. */
+export async function runWithApp(
+  { cli, given, input }: Omit<CommandRun, "app">,
+  name: string,
+  use: (run: CommandRun) => Promise<void>,
+): Promise<void> {
+  const options = {
+    ...given,
+    reads: onlyReads(operationOf(name)),
+    tasks: await loadTasksIn(given),
+  };
+  await withApp(cli, options, (app) => use({ cli, app, given, input }));
+}
+
+/** Prints a result. */
+export function print(run: CommandRun, result: unknown, say: Presentation["say"]): void {
+  const { output } = run.cli;
+  const { items, cursor, revision } = result as Partial<Page<unknown>>;
+  if (say && !output.json) say(run.cli, result as never, run.input as never, run);
+  else for (const each of items ?? [result]) output.record(each);
+  if (items && cursor !== undefined) {
+    output.note(`More results: add --cursor ${cursor}`, { cursor, revision });
+  }
+}
+
+function addOperation(group: Command, cli: Cli, name: string, shown: Presentation): void {
+  const { args = {}, options = {} } = operationOf(name);
+  const command = commandFor(group, name, shown);
+  const named = Object.entries(args).filter(([arg]) => shown.flags?.[arg] !== false);
+  for (const [arg, { help }] of named) command.argument(`<${arg}>`, help);
+  const readers = [addFlags(command, options, shown.flags), shown.moreFlags?.(command)];
+  command.action(async () => {
+    const given = command.optsWithGlobals();
+    const input = Object.fromEntries(named.map(([arg], at) => [arg, command.processedArgs[at]]));
+    for (const read of readers) Object.assign(input, await read?.(given, cli));
+    await runWithApp({ cli, given, input }, name, async (run) => {
+      if (shown.act) await shown.act(run);
+      else print(run, await perform(run, name, input), shown.say);
+    });
+  });
+}
+
+/** Says that a queue or a limit now is `what`, or was already. */
+export function sayChanged(what: string): NonNullable<Presentation["say"]> {
+  return ({ output }, change: { changed: boolean; revision: number }, input: OperationInput) => {
+    const name = [input.queue ?? input.name, input.key].filter(Boolean).join(" for ");
+    if (change.changed) output.line(`${name} ${what} as of revision ${change.revision}`);
+    else output.line(`${name} ${what} already; nothing changed`);
+  };
+}

@@ -1,0 +1,109 @@
+/** Performs an operation of the table for a user, within that user's rights. */
+import type { App } from "../app/app.ts";
+import type { InputFields } from "../app/operations/fields.ts";
+import {
+  fieldsOf,
+  knownInput,
+  type Operation,
+  type OperationInput,
+} from "../app/operations/operation.ts";
+import { OPERATIONS } from "../app/operations/table.ts";
+import { systemClock } from "../base/clock.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { inLanes } from "../base/lanes.ts";
+import { requireInteger, shown } from "../base/options.ts";
+import { requireRight, type Visitor } from "./access.ts";
+import type { Redaction } from "./redaction.ts";
+import { Forbidden, NotFound } from "./refusal.ts";
+
+/** Most tasks that one request changes, so that the user sees the progress and can stop. */
+export const CHANGED_MAX = 1_000;
+
+/** Who asks for an operation, and of which app. */
+export interface Requester extends Redaction {
+  readonly app: App;
+  readonly visitor: Visitor;
+  readonly signal?: AbortSignal;
+}
+
+/** @throws NotFound */
+export function operationNamed(name: string): Operation {
+  if (Object.hasOwn(OPERATIONS, name)) return OPERATIONS[name] as Operation;
+  throw new NotFound(`There is no api/${name}. For the list of operations, get api/openapi.json.`);
+}
+
+/** @throws Forbidden, and what the operation throws. */
+export async function operate<Result>(
+  requester: Requester,
+  name: string,
+  given: unknown,
+): Promise<Result> {
+  const { app, visitor, signal } = requester;
+  const operation = operationNamed(name);
+  requireRight(visitor, operation.right);
+  if (operation.redact === false && requester.redacts) {
+    throw new Forbidden(`${name} cannot hide payloads from you. Use tasks.get or tasks.list.`);
+  }
+  const fields = fieldsOf(operation);
+  const input = { ...knownInput(name, operation, given) };
+  requireFieldRights(visitor, fields, input);
+  if ("by" in fields && visitor.user !== undefined) input.by = authorOf(visitor.user, input);
+  if ("dryRun" in fields) {
+    input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
+  }
+  const run = (more: OperationInput = {}) =>
+    operation.run(app, { ...input, ...more } as never, {
+      clock: systemClock,
+      ...(signal && { signal }),
+    });
+  if (requester.altersInput) await requireWholeInputs(requester, input, run);
+  const result = await run();
+  return (
+    operation.redact ? operation.redact(result as never, requester.redact) : result
+  ) as Result;
+}
+
+function requireFieldRights(visitor: Visitor, fields: InputFields, input: OperationInput): void {
+  for (const name of Object.keys(input)) {
+    const right = fields[name]?.right;
+    if (right) requireRight(visitor, right);
+  }
+}
+
+function authorOf(user: string, { by = user }: OperationInput): string {
+  if (by === user) return user;
+  throw new InvalidOptionsError(`by is recorded as ${user}, who sent the request. Omit it.`);
+}
+
+/** @throws InvalidOptionsError if a new input would replace one that `redact` partly hides. */
+async function requireWholeInputs(
+  { app, altersInput }: Requester,
+  input: OperationInput,
+  run: (more: OperationInput) => Promise<unknown>,
+): Promise<void> {
+  const isOne = "input" in input && "id" in input && !("name" in input);
+  if (!isOne && !("input" in Object(input.change))) return;
+  const { ids } = isOne ? { ids: [input.id] } : Object(await run({ dryRun: true }));
+  await inLanes(ids as readonly string[], async (id) => {
+    const task = await app.tasks.get(id);
+    if (!task || !altersInput?.(task)) return;
+    throw new InvalidOptionsError(
+      `Parts of the input of ${id} are hidden from you, and a new input would overwrite them. ` +
+        "Leave the input out, or change it with etask tasks edit.",
+    );
+  });
+}
+
+/**
+ * Only its definition or the request can say where a task belongs.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if neither does.
+ */
+export function requireQueueKnown({ registry }: App, { name, queue, items }: OperationInput): void {
+  if (typeof name !== "string" || registry.find(name) || queue) return;
+  if (Array.isArray(items) && items.every((item) => item?.queue)) return;
+  throw new InvalidOptionsError(
+    `This server has no definition of the task ${shown(name)}, so it does not know its queue. ` +
+      "Check the name, start the server with --app FILE, or pass queue.",
+  );
+}

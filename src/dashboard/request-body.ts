@@ -1,0 +1,49 @@
+/** Reads the JSON in a request's body. */
+import { isUtf8 } from "node:buffer";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { requireExactNumbers } from "../base/exact-numbers.ts";
+
+const BODY_BYTES_MAX = 2 * 1_048_576;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) also if the URL has one of `fields`. */
+export async function readBody(request: Request, fields: readonly string[]): Promise<unknown> {
+  // Other parameters may be meant for `authorize`.
+  const { searchParams } = new URL(request.url);
+  const stray = fields.find((name) => searchParams.has(name));
+  if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
+  return parse(await bodyOf(request));
+}
+
+/** Measured while reading, because the length need not be declared. */
+async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
+  if (bodyUsed) {
+    throw new InvalidOptionsError(
+      "The server has already read the request body: make it read request.clone() instead.",
+    );
+  }
+  const parts: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const part of body ?? []) {
+    bytes += part.length;
+    if (bytes > BODY_BYTES_MAX) {
+      throw new InvalidOptionsError(
+        `The request body is too large: at most ${BODY_BYTES_MAX} bytes are allowed.`,
+      );
+    }
+    parts.push(part);
+  }
+  return Buffer.concat(parts);
+}
+
+function parse(body: Buffer): unknown {
+  if (!isUtf8(body)) throw new InvalidOptionsError("The request is not valid UTF-8.");
+  const text = body.toString();
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    throw new InvalidOptionsError("The request is not valid JSON.");
+  }
+  requireExactNumbers("The request", text);
+  return value;
+}

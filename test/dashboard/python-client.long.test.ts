@@ -1,0 +1,73 @@
+import { execFile, spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+import { MissingProgram } from "../../scripts/debian.mjs";
+import { ROOT } from "../../scripts/setup.mjs";
+import { makePlace, type Place, PROCESSES_MS } from "../cli/command.ts";
+import { startEtcd } from "../support/etcd-server.ts";
+
+const FOLDER = join(ROOT, "examples/python");
+const APP = ["--app", join(FOLDER, "tasks.ts")];
+
+/** `-S`: nothing but the standard library can be imported. */
+async function python(...args: string[]): Promise<string[]> {
+  if (spawnSync("python3", ["-V"]).status !== 0)
+    throw new MissingProgram("apt-get install python3");
+  const { stdout } = await promisify(execFile)("python3", ["-S", "-B", ...args], { cwd: FOLDER });
+  return stdout.trim().split("\n");
+}
+
+async function serve(place: Place, port = "0") {
+  const server = place.start("dashboard", ...APP, "--token", "secret", "--port", port, "--json");
+  const { url } = JSON.parse(await server.line("stdout", (line) => line.includes("url")));
+  return { server, url: url as string };
+}
+
+test.each(["embedded", "etcd"])(
+  "python client: the example runs against a worker on %s",
+  async (kind) => {
+    const etcd = kind === "etcd" ? await startEtcd() : undefined;
+    await using place = await makePlace(etcd && `etcd://127.0.0.1:${etcd.endpoint.port}/python`);
+    place.start("worker", ...APP, "--queue", "nodes");
+    const { url } = await serve(place);
+    expect(await python("control_plane.py", url, "secret")).toEqual([
+      "tonight: ['scheduled']",
+      "cancel: cancelled",
+      "check: sda is healthy",
+      "check: sdb is healthy",
+      "check: There is no device xyz.",
+      "retry: sdc is healthy",
+      "reboot: node-2 rebooted, approved by on-call",
+      "history: pending > running > failed > pending > running > succeeded",
+    ]);
+  },
+  PROCESSES_MS,
+);
+
+test(
+  "python client: a watch misses nothing while its server is killed",
+  async () => {
+    await using place = await makePlace();
+    const { server, url } = await serve(place);
+    const first = await place.within((app) => app.tasks.enqueue("note", 0, { id: "n/0" }));
+    const watching = python(
+      "-c",
+      `import etask, itertools
+client = etask.Client("${url}", "secret")
+for change in itertools.islice(client.watch("n/", ${first.revision}), 3):
+    client.enqueue("ack", id="ack/" + change["id"], queue="acks")
+    print(change["id"])`,
+    );
+    await place.within(async (app) => {
+      await app.tasks.enqueue("note", 1, { id: "n/1" });
+      await expect.poll(() => app.tasks.get("ack/n/1"), { timeout: 30_000 }).toBeDefined();
+      server.signal("SIGKILL");
+      await server.ended;
+      for (const n of [2, 3]) await app.tasks.enqueue("note", n, { id: `n/${n}` });
+    });
+    await serve(place, new URL(url).port);
+    expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
+  },
+  PROCESSES_MS,
+);
