@@ -130,7 +130,7 @@ export {
   batched,
 } from "./task/define/batch.ts";
 export type { BatchLimits, BatchOptions } from "./task/define/batch-limits.ts";
-export type { TaskContext } from "./task/define/context.ts";
+export type { HandlerApp, TaskContext } from "./task/define/context.ts";
 export type {
   CancelOptions,
   CancelReceipt,

@@ -263,7 +263,8 @@ function banned(node: ts.Node): string | undefined {
     return "a default export";
   }
   if (ts.isEnumDeclaration(node)) return "an enum";
-  if (ts.isModuleDeclaration(node)) return "a namespace";
+  // `declare module "…"` only adds types to a module.
+  if (ts.isModuleDeclaration(node) && !ts.isStringLiteral(node.name)) return "a namespace";
   if (node.kind === ts.SyntaxKind.AnyKeyword) return "any";
   if (ts.isNonNullExpression(node)) return "a non-null assertion";
   if (ts.isParameter(node) && ts.isParameterPropertyDeclaration(node, node.parent)) {

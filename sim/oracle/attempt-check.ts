@@ -6,12 +6,14 @@
  * So the store's content can be compared with the attempt that held the task when it was written,
  * whatever the writing code believed.
  */
+
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeLog, decodeProgress } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Origin } from "../world/handlers.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
+import { DECLARED } from "../world/limits.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 import { isNoted, type TaskStep } from "./task-step.ts";
@@ -34,6 +36,8 @@ export class AttemptCheck {
   /** Tasks that sleep between two steps. */
   readonly #asleep = new Set<string>();
   /** Tasks with a pending cancel. */
+  /** Takes of tasks whose definition has not been applied yet. */
+  readonly #undefined = new Set<string>();
   readonly #wanted = new Set<string>();
   /** Every take by task and fence, and whether a handler was started for it. */
   readonly #takes = new Map<string, boolean>();
@@ -69,6 +73,8 @@ export class AttemptCheck {
         const { attempt, worker = "" } = next;
         this.#holders.set(id, { fence: revision, attempt, worker });
         this.#takes.set(`${id}@${revision}`, false);
+        if (step.task.spec?.name === DECLARED && step.task.spec.byName)
+          this.#undefined.add(`${id}@${revision}`);
       } else this.#holders.delete(id);
     }
   }
@@ -102,6 +108,9 @@ export class AttemptCheck {
     if (given?.spoilt) this.#find("I6", fence, id, "its input was changed by an earlier attempt");
     const find = (what: string) => this.#find("I7", fence, id, what);
     const before = this.#takes.get(`${id}@${fence}`);
+    if (this.#undefined.has(`${id}@${fence}`)) {
+      this.#find("W8", fence, id, "a handler was started without the limits of its definition");
+    }
     if (before === undefined) find("a handler was started without a take");
     else if (before) find(`a handler was started twice for attempt ${attempt}`);
     this.#takes.set(`${id}@${fence}`, true);

@@ -153,7 +153,10 @@ export class HistoryCheck {
 
   #applySpec(event: WatchEvent, id: string): void {
     const task = this.#task(id);
-    if (event.type === "put" && task.state?.state === "running") {
+    // The worker that applies a definition does so as it gives the task back.
+    const isDefined =
+      event.type === "put" && task.spec?.byName && !decodeSpec(event.entry.value).byName;
+    if (event.type === "put" && task.state?.state === "running" && !isDefined) {
       this.#find("I3", event.modRevision, id, "its spec was written while it ran");
     }
     task.spec = event.type === "put" ? decodeSpec(event.entry.value) : undefined;

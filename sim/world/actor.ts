@@ -21,6 +21,7 @@ import { SimStore } from "../network/sim-store.ts";
 import { defineFlows } from "./flows.ts";
 import { aroundFor, defineTasks } from "./handlers.ts";
 import type { Ledger } from "./ledger.ts";
+import { DECLARED } from "./limits.ts";
 
 /** The purpose of a process. Every process may enqueue tasks. */
 export type Role =
@@ -33,6 +34,8 @@ export interface ActorWorld {
   readonly seed: number;
   readonly network: Network;
   readonly ledger: Ledger;
+  /** Whether the processes define the kind `DECLARED`, and so store its limits. */
+  readonly declares?: boolean;
   /** Other tasks than the usual ones, and what to do with each new app. */
   program?(life: SimLife): { readonly tasks: readonly BaseTask[]; opened(app: App): unknown };
 }
@@ -62,11 +65,18 @@ export function beginLife(
   return { process, clock, random, store };
 }
 
-function usualTasks({ process, clock }: SimLife, ledger: Ledger): BaseTask[] {
+function usualTasks({ process, clock }: SimLife, { ledger, declares }: ActorWorld): BaseTask[] {
   const around = aroundFor(process.name, clock, ledger);
   const plain = defineTasks(clock, ledger, around) as BaseTask[];
+  const limit = [
+    { running: 1, key: ({ n }: { n: number }) => String(n % 3) },
+    { across: "declared.open", unfinished: 3 },
+  ];
   return [
     ...plain,
+    ...(declares
+      ? plain.slice(0, 1).map((task) => task.derive({ name: DECLARED, limit } as never))
+      : []),
     ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
   ];
 }
@@ -118,7 +128,7 @@ export class Actor {
   /** Starts a new life, unless the process is running or retired. */
   start(): void {
     if (this.alive || this.#retired) return;
-    const { network, ledger } = this.#with;
+    const { network } = this.#with;
     this.#lives += 1;
     const life = beginLife(this.#with, `${this.name}.${this.#lives}`, this.#skewMs);
     const { process, clock, random, store } = life;
@@ -127,7 +137,7 @@ export class Actor {
     this.#app = undefined;
     this.#stopping = undefined;
     const program = this.#with.program?.(life);
-    const tasks = program?.tasks ?? usualTasks(life, ledger);
+    const tasks = program?.tasks ?? usualTasks(life, this.#with);
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
     void this.#run(async () => {

@@ -12,11 +12,14 @@ import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import type { EditOptions } from "../../src/task/define/control.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
+import { requestOf } from "../../src/task/define/enqueue-request.ts";
+import type { EnqueueRequest } from "../../src/task/define/enqueuer.ts";
 import type { SendSignalOptions } from "../../src/task/define/steps.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type Means, planStages, SIGNAL } from "./flows.ts";
 import { type Input, KINDS, MOVES } from "./handlers.ts";
 import type { Ledger, Order, Sighting } from "./ledger.ts";
+import { DECLARED } from "./limits.ts";
 
 /** An action of a user. */
 export type Act =
@@ -259,6 +262,11 @@ async function performs(act: Act, doer: Doer): Promise<void> {
   }
 }
 
+/** The request of a producer that lacks the task's definition. */
+function byName({ name, input, options }: Act & { kind: "enqueue" }): EnqueueRequest {
+  return requestOf(name, input, Number.POSITIVE_INFINITY, options) as EnqueueRequest;
+}
+
 async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void> {
   const { app, ledger } = doer;
   const { input, options } = act;
@@ -266,7 +274,10 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
   const order: Order = { n: input.n, sentAt, answer: { kind: "waiting" } };
   ledger.orders.push(order);
   try {
-    const handle = await app.enqueue(act.name, input, options);
+    const handle =
+      act.name === DECLARED
+        ? app.backend.handle(await app.broker.enqueue(byName(act)))
+        : await app.enqueue(act.name, input, options);
     order.answer = { kind: handle.created ? "created" : "joined", id: handle.id };
     doer.note(`order ${input.n} ${order.answer.kind} ${handle.id}`);
     // A joined task may have ended, and a task named by a throttle may be gone.

@@ -7,6 +7,7 @@ import type { Act, LimitAct } from "./acts.ts";
 import type { Step } from "./plan.ts";
 
 const WORLDS = 0.35;
+const BY_NAME_WORLDS = 0.15;
 const TASKS = 0.75;
 const CHANGES = 0.12;
 /** The share of those worlds in which some tasks are idle work, which gives its permits back. */
@@ -40,6 +41,19 @@ export function withLimits(seed: number, steps: readonly Step[]): readonly Step[
   const idle = chanceFor(seed, "idle");
   if (!idle.happens(IDLE_WORLDS)) return limited;
   return limited.map((step) => ({ ...step, act: idleAct(idle, step.act) }));
+}
+
+/** The kind of task whose definition has limits, and which is enqueued without that definition. */
+export const DECLARED = "declared";
+
+/** In some of the worlds, sends the plain tasks by name to a definition with limits. */
+export function withByName(seed: number, steps: readonly Step[]): readonly Step[] {
+  if (!chanceFor(seed, "by name").happens(BY_NAME_WORLDS)) return steps;
+  return steps.map((step) => {
+    const { act } = step;
+    if (act.kind !== "enqueue" || act.name !== "plain" || act.options.limit) return step;
+    return { ...step, act: { ...act, name: DECLARED } };
+  });
 }
 
 function idleAct(chance: Chance, act: Act): Act {

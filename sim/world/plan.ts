@@ -7,7 +7,7 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
 import type { Role } from "./actor.ts";
 import { type Act, planAct, type Uses } from "./acts.ts";
-import { withLimits } from "./limits.ts";
+import { withByName, withLimits } from "./limits.ts";
 
 /** One process. */
 export interface Cast {
@@ -101,7 +101,7 @@ export function planOf(seed: number): Plan {
     seed,
     cast,
     rates: calm ? NO_FAULTS : planRates(chance),
-    steps: withLimits(seed, planSteps(chance, { cast, queues, busyMs })),
+    steps: withByName(seed, withLimits(seed, planSteps(chance, { cast, queues, busyMs }))),
     incidents: calm ? [] : planIncidents(chance, cast, busyMs),
     busyMs,
     clean: chance.happens(0.3),

@@ -2,6 +2,7 @@
  * Runs a plan: first all acts with their faults; then a time without faults, in which every
  * accepted task must end; finally, when retention is over, nothing may be left.
  */
+
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type { Events } from "../../src/base/events.ts";
@@ -20,7 +21,7 @@ import { Actor } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
 import { Incidents } from "./incidents.ts";
 import { Ledger } from "./ledger.ts";
-import { resumeLimits } from "./limits.ts";
+import { DECLARED, resumeLimits } from "./limits.ts";
 import { isOrdered, type Plan, QUEUES, type Step } from "./plan.ts";
 
 /** The result of a run. */
@@ -94,7 +95,8 @@ class World {
     this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     this.#network = new Network(this.#scheduler, chanceFor(seed, "network"));
-    const world = { seed, network: this.#network, ledger: this.#ledger };
+    const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
+    const world = { seed, network: this.#network, ledger: this.#ledger, declares };
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
     this.#network.storage.listen((batch) => {

@@ -9,6 +9,7 @@ import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { type DeclaredSchedule, requireDeclared } from "../schedule/define-schedule.ts";
 import type { Store } from "../store/store.ts";
+import { DEFINITION } from "../task/define/app-definition.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
@@ -25,7 +26,7 @@ export interface AppOptions {
   readonly store?: string | Store;
   /**
    * The app that owns the declared schedules, if several share a store: 1 to 100 letters, digits
-   * and `_ . -`. Programs without a name, such as `etask worker`, join the app that has one.
+   * and `_ . -`. Programs without a name join the app that has one.
    */
   readonly name?: string;
   /** Schedules from `defineSchedule(…)`; stored when the app opens. */
@@ -53,10 +54,12 @@ export interface AppOptions {
   /** The source of random numbers, for tests. */
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
+  /** @internal The options of the app that a test has moved. */
+  readonly [DEFINITION]?: AppOptions | undefined;
 }
 
 /** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
-export const WATCHED: unique symbol = Symbol("watched");
+export const WATCHED: unique symbol = Symbol.for("etask.watched");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -86,6 +89,10 @@ const PAYLOAD_BYTES_DEFAULT = 262_144;
 export interface AppPlan {
   /** The store or its URL. */
   readonly given: string | Store;
+  /** Identifies the app, also after a test has moved it. */
+  readonly definition: AppOptions;
+  /** Whether the store of its definition outlives the process. */
+  readonly isReal: boolean;
   readonly name: string;
   readonly schedules: readonly DeclaredSchedule[];
   readonly registry: Registry;
@@ -120,7 +127,10 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const logger = loggerOf(options.logger);
   const warning = options.store === undefined ? programStoreWarning() : undefined;
   if (warning !== undefined && logger) logger.warn?.(warning, {});
-  const world = { clock, random, payloadBytesMax, beat, middleware };
+  const definition = options[DEFINITION] ?? { ...options };
+  const store = definition.store ?? storeOfEnvironment();
+  const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
+  const world = { clock, random, payloadBytesMax, beat, middleware, definition, isReal };
   return { ...world, name, schedules, registry, telemetry, given, logger, watched };
 }
 

@@ -6,7 +6,6 @@ import { publish } from "../base/events.ts";
 import { type Random, systemRandom } from "../base/random.ts";
 import { within } from "../base/within.ts";
 import { Beat } from "../beat/beat.ts";
-import type { BeatOptions } from "../beat/beat-options.ts";
 import { Broker } from "../broker/broker.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
@@ -16,12 +15,12 @@ import { Schedules } from "../schedule/schedules.ts";
 import { openStore } from "../store/open-store.ts";
 import { openSharedStore } from "../store/shared-store.ts";
 import type { Store } from "../store/store.ts";
-import { addHost, bindComing, type Named } from "../task/define/bindings.ts";
+import { StoreClosedError } from "../store/store-errors.ts";
+import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
+import { addHost, bindComing } from "../task/define/bindings.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
-import type { Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
@@ -32,14 +31,29 @@ import { Agents } from "./agents.ts";
 import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { DEFAULT_STORE } from "./default-store.ts";
-import { enqueuerOn, enqueuerOnFirstUse } from "./enqueuers.ts";
+import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { Tasks, Workers } from "./nouns.ts";
+import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
 import { Workforce } from "./workforce.ts";
 
 export { type AppOptions, DEFAULT_STORE, type Telemetry };
 
+declare module "../task/define/context.ts" {
+  interface HandlerApp extends App {}
+}
+
+declare module "../task/define/app-definition.ts" {
+  interface AppDefinition extends AppOptions {}
+}
+
 const OBSERVED_MS_MAX = 5_000;
+
+/** The members of an app that reach its store. */
+const ON_STORE = [
+  ...["store", "host", "tasks", "broker", "backend"],
+  ...["queues", "limits", "schedules", "workers", "agents"],
+] as const;
 
 /** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */
 type Release = (inUse?: Promise<unknown>) => Promise<void>;
@@ -67,36 +81,24 @@ export class App implements AsyncDisposable {
   /** List, drain and resume the agents on nodes. */
   readonly agents: Agents;
   /** @internal */ readonly registry: Registry;
+  /** @internal */ readonly host: AppHost;
+  readonly #plan: AppPlan;
   readonly #world: { clock: Clock; random: Random };
-  readonly #payloadBytesMax: number;
-  readonly #middleware: readonly Middleware[];
   readonly #release: Release;
   readonly #unbinds: (() => void)[];
-  readonly #beatOptions: BeatOptions | undefined;
   readonly #workforce: Workforce;
-  readonly #enqueuer: Enqueuer;
+  /** Its own members, which a test does not replace. */
+  readonly #own: Pick<App, (typeof ON_STORE)[number]>;
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
-  constructor(
-    store: Store,
-    registry: Registry,
-    options: {
-      clock: Clock;
-      random: Random;
-      payloadBytesMax: number;
-      beat: BeatOptions | undefined;
-      middleware: readonly Middleware[];
-      release: Release;
-    },
-  ) {
-    const { clock, random, payloadBytesMax, middleware } = options;
+  constructor(store: Store, plan: AppPlan, release: Release) {
+    const { clock, random, registry, payloadBytesMax, middleware } = plan;
     this.store = store;
     this.registry = registry;
+    this.#plan = plan;
     this.#world = { clock, random };
-    this.#payloadBytesMax = payloadBytesMax;
-    this.#release = options.release;
-    this.#middleware = middleware;
+    this.#release = release;
     this.queues = new Queues(store, this.#world);
     this.limits = new Limits(store, this.#world);
     const workforce = new Workforce(store, clock);
@@ -114,21 +116,27 @@ export class App implements AsyncDisposable {
     });
     this.workers = new Workers(store, clock);
     this.agents = new Agents(store, clock);
-    this.#beatOptions = options.beat;
     this.schedules = new Schedules(store, this.#world, {
       find: (name) => registry.find(name),
       handle: (receipt) => this.backend.handle(receipt),
       middleware,
     });
-    this.#enqueuer = enqueuerOn(this, payloadBytesMax);
-    const bind = (task: RegisteredTask) => task.bind(this.#enqueuer);
-    this.#unbinds = registry.tasks.map(bind);
-    const takeOver = (task: Named, isOwn: boolean) => {
+    const host: AppHost = new AppHost(this, payloadBytesMax, (task, isOwn) => {
       const isKnown = registry.replace(task as RegisteredTask);
-      if (isKnown && isOwn) this.#unbinds.push(bind(task as RegisteredTask));
+      if (isKnown && isOwn) this.#unbinds.push((task as RegisteredTask).bind(host));
       return isKnown;
-    };
-    this.#unbinds.push(addHost({ place: this.#enqueuer.place, takeOver }, registry.tasks));
+    });
+    this.host = host;
+    this.#unbinds = [
+      ...registry.tasks.map((task) => task.bind(host)),
+      addHost(host, registry.tasks),
+    ];
+    this.#own = { ...this };
+    for (const member of ON_STORE) {
+      const get = () => (testFor(plan)?.app ?? this.#own)[member];
+      Object.defineProperty(this, member, { get });
+    }
+    Object.defineProperty(this, DEFINITION, { value: plan.definition });
     for (const { name, retry } of registry.tasks) {
       if (retry && retry.attempts === undefined) publish("etask:task:never-retried", { name });
     }
@@ -142,8 +150,9 @@ export class App implements AsyncDisposable {
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
     const task = this.registry.find(requireTaskName(name));
-    const request = requestOf(task ?? { name }, input, this.#payloadBytesMax, options);
-    return this.#enqueuer.enqueue(request instanceof Promise ? await request : request, wait);
+    const { broker, backend } = this;
+    const made = requestOf(task ?? name, input, this.#plan.payloadBytesMax, options);
+    return backend.handle(await broker.enqueue(made instanceof Promise ? await made : made, wait));
   }
 
   /** This app's workers in this process that have not stopped. */
@@ -163,6 +172,8 @@ export class App implements AsyncDisposable {
    *   the app has no tasks.
    */
   createWorker(options?: WorkerOptions): Worker {
+    const test = testFor(this.#plan);
+    if (test) return test.app.createWorker(options);
     if (this.registry.names.length === 0) {
       throw new InvalidOptionsError("A worker needs tasks: list them in createApp({ tasks }).");
     }
@@ -172,15 +183,16 @@ export class App implements AsyncDisposable {
       store: this.store,
       world: this.#world,
       registry: this.registry,
-      middleware: this.#middleware,
-      resultBytesMax: this.#payloadBytesMax,
+      host: this.host,
+      middleware: this.#plan.middleware,
+      resultBytesMax: this.#plan.payloadBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
-      neglected: (id: string) => this.backend.attend(id),
+      neglected: (id: string) => this.#own.backend.attend(id),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
     const worker: Worker = new Worker(parts, options);
-    this.#workforce.addWorker(worker, () => (this.#beatOptions ? this.createBeat() : undefined));
+    this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.createBeat() : undefined));
     return worker;
   }
 
@@ -189,14 +201,19 @@ export class App implements AsyncDisposable {
    * Workers start one by themselves, unless the app has `beat: false`.
    */
   createBeat(): Beat {
+    const test = testFor(this.#plan);
+    if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    const beat = new Beat(this.store, this.#world, this.#beatOptions, this.#middleware);
+    const beat = new Beat(this.store, this.#world, this.#plan.beat, this.#plan.middleware);
     this.#workforce.addBeat(beat);
     return beat;
   }
 
-  /** Stops the workers, ends all waits, and closes the store if the app opened it. Idempotent. */
+  /**
+   * Stops the workers, ends all waits, and closes the store if the app opened it. Idempotent. Calls
+   * of `task.delay` and their handles continue while another app of the same store is open.
+   */
   close(): Promise<void> {
     this.#closed ??= this.#end();
     return this.#closed;
@@ -210,9 +227,11 @@ export class App implements AsyncDisposable {
     await this.#workforce.stop();
     // Only now, because running handlers may enqueue tasks until their workers have stopped.
     for (const unbind of this.#unbinds) unbind();
-    await this.broker.close();
-    await this.backend.close();
-    await this.#release(this.#workforce.departures);
+    const { broker, backend, host } = this.#own;
+    await broker.close();
+    await backend.close();
+    const uses = [this.#workforce.departures, host.outliving];
+    await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
   }
 }
 
@@ -222,6 +241,8 @@ export class App implements AsyncDisposable {
  * loading the program then needs no store. With `schedules`, it opens at once; without `await` it
  * then logs a failure, and tries again until the store can be opened.
  *
+ * Exported from the app module, it is also the definition for `etask --app` and `testApp({ app })`.
+ *
  * @throws InvalidOptionsError, StoreUrlError, TaskDuplicateError before anything is opened.
  * @throws StoreError when the store cannot be reached or must not be used.
  * @throws InvalidScheduleError, ScheduleConflictError when a declared schedule cannot be stored.
@@ -230,21 +251,43 @@ export class App implements AsyncDisposable {
  */
 export function createApp(options: AppOptions = {}): Promise<App> {
   try {
-    const plan = appPlanOf(options);
-    const open = onceOpen(async () => {
+    const plan = appPlanOf(APP_OVERRIDE.change?.(options) ?? options);
+    const openOwn = onceOpen(async () => {
       const app = await openApp(plan);
       for (const unbind of unbinds) unbind();
       return app;
     });
+    const open = (): Promise<App> => {
+      const test = testFor(plan);
+      if (test) return openInTest(test, plan);
+      return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
+    };
     const enqueuer = enqueuerOnFirstUse(open, plan);
     const unbinds = plan.registry.tasks.map((task) => bindComing(task, enqueuer));
-    return promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
+    const app = promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
+    return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {
-    return Promise.reject(error);
+    return Object.defineProperty(Promise.reject(error), DEFINITION, { value: options });
   }
 }
 
-async function openApp({ given, registry, schedules, name, ...plan }: AppPlan): Promise<App> {
+async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan): Promise<App> {
+  const { definition } = plan;
+  if (appDefinitionOf(app) === definition) return app;
+  const moved = {
+    given: store,
+    clock,
+    schedules: [],
+    telemetry: undefined,
+    logger: false,
+  } as const;
+  const guest = guests.get(definition) ?? openApp({ ...plan, ...moved });
+  guests.set(definition, guest);
+  return guest;
+}
+
+async function openApp(plan: AppPlan): Promise<App> {
+  const { given, registry, schedules, name } = plan;
   const { clock, random, logger, telemetry } = plan;
   const stopLogging = logger ? logEvents(logger) : () => {};
   let store: Store | undefined;
@@ -267,13 +310,14 @@ async function openApp({ given, registry, schedules, name, ...plan }: AppPlan): 
   };
   try {
     store = typeof given === "string" ? await openStoreAt(given, { clock, random }) : given;
+    if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
     await ensureSchema(store, clock);
     await declareLimits(store, registry.tasks, plan.watched);
     if (schedules.length > 0) {
       const find = (task: string) => registry.find(task);
       await declareSchedules(store, { clock, random }, name, schedules, find, plan.watched);
     }
-    app = new App(store, registry, { ...plan, release });
+    app = new App(store, plan, release);
     observed = telemetry?.observe?.(app);
     return app;
   } catch (error) {

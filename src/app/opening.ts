@@ -17,17 +17,17 @@ import type { AppPlan } from "./app-options.ts";
 const PAUSE_FIRST_MS = 250;
 const PAUSE_MAX_MS = 10_000;
 
-/** Calls `open` at once, and returns the function by which the app's promise calls it. */
+/**
+ * Calls `open` in the next turn of the event loop, unless the app is awaited by then. Returns the
+ * function by which the app's promise calls it.
+ */
 export function openForSchedules<App>(open: () => Promise<App>, plan: AppPlan): () => Promise<App> {
-  let isFirstTurn = true;
   let isAwaited = false;
   plan.clock.nextTurn(() => {
-    isFirstTurn = false;
+    if (!isAwaited) open().catch((error: unknown) => keepOpening(open, plan, error));
   });
-  open().catch((error: unknown) => (isAwaited ? undefined : keepOpening(open, plan, error)));
   return () => {
-    // A request that awaits the app later does not take care of its schedules.
-    isAwaited ||= isFirstTurn;
+    isAwaited = true;
     return open();
   };
 }

@@ -19,7 +19,7 @@ import { shellWord } from "../base/shell-word.ts";
 import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { canRun, kindOf } from "../task/keys/canvas-names.ts";
-import { DEFAULT_QUEUE } from "../task/keys/names.ts";
+import { DEFAULT_QUEUE, takesFrom } from "../task/keys/names.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
@@ -141,7 +141,7 @@ function isReady({ state, dueAt }: TaskView, now: number): boolean {
 }
 
 function takes({ queues, kinds }: LiveWorker, name: string, queue: string): boolean {
-  return queues.includes(queue) && canRun(kinds, name);
+  return takesFrom(queues, queue) && canRun(kinds, name);
 }
 
 function whatBlocks(
@@ -169,7 +169,7 @@ function whatIsMissing(
   const start = `npx etask worker --app FILE${of}${on}`;
   if (workers.length === 0)
     return `no worker is running on ${store ?? "this store"}. Start one: ${start}`;
-  const taking = workers.filter(({ queues }) => queues.includes(queue));
+  const taking = workers.filter(({ queues }) => takesFrom(queues, queue));
   if (taking.length === 0) {
     return `no live worker serves queue "${queue}". Start one: ${start}`;
   }

@@ -2,7 +2,7 @@ import type { Clock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { awaited, limitWait, waitMs } from "../base/wait-limit.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
+import { HistoryLostError, StoreClosedError } from "../store/store-errors.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -54,13 +54,14 @@ export class BackendHandle implements TaskHandle {
   readonly revision: Revision;
   readonly created: boolean;
   readonly enqueued: TaskHandle["enqueued"];
-  readonly #backend: HandleParts;
+  /** Returns other parts once the app has closed, if the handle outlives it. */
+  readonly #backend: () => HandleParts;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
-    backend: HandleParts,
+    backend: () => HandleParts,
     { id, revision, created, replaced = false }: HandleFacts,
     openAt: Revision | undefined = created ? revision : undefined,
   ) {
@@ -96,7 +97,7 @@ export class BackendHandle implements TaskHandle {
     const { timeout, signal } = options;
     const ms = waitMs(timeout);
     if (ms === undefined) return this.#settled(signal);
-    const { clock } = this.#backend;
+    const { clock } = this.#backend();
     const late = () =>
       `Timed out after ${ms} ms waiting for task ${this.id}. The task itself continues.`;
     using limit = limitWait({ clock, ms, signal, late });
@@ -104,62 +105,83 @@ export class BackendHandle implements TaskHandle {
   }
 
   async #settled(signal: AbortSignal | undefined): Promise<Settlement> {
-    this.#backend.attendance.begin();
-    const ended = await this.#backend.waiters.wait(this.id, this.#openAt, signal);
+    const ended = await this.#ask(({ attendance, waiters }) => {
+      attendance.begin();
+      return waiters.wait(this.id, this.#openAt, signal);
+    });
     if (ended === undefined) throw new TaskNotFoundError(this.id);
     return settlementOf(ended);
   }
 
   async state(): Promise<TaskView> {
-    const task = await readTask(this.#backend.store, this.id);
+    const task = await this.#ask(({ store }) => readTask(store, this.id));
     if (!task) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
 
   async *watch(options: { signal?: AbortSignal } = {}): AsyncGenerator<TaskView, void> {
     requireKnownKeys("watch", options, ["signal"]);
-    const { watched, attendance } = this.#backend;
+    const backend = this.#backend();
+    const { store, watched, attendance } = backend;
     watched.push(this.id);
     attendance.begin();
     try {
-      const views = watchTask(this.#backend.store, this.id, options.signal);
+      const views = watchTask(store, this.id, options.signal);
       for await (const view of awaited(views, options.signal)) {
         yield view;
         if (isFinal(view.state)) return;
       }
+    } catch (error) {
+      if (!this.#hasMoved(backend, error)) throw error;
+      yield* this.watch(options);
     } finally {
       watched.splice(watched.indexOf(this.id), 1);
     }
   }
 
   log(options?: LogOptions): Promise<LogPage> {
-    return readLog(this.#backend.store, this.id, options);
+    return this.#ask(({ store }) => readLog(store, this.id, options));
   }
 
   cancel(options?: CancelOptions): Promise<CancelReceipt> {
-    return this.#backend.control.cancel(this.id, options);
+    return this.#ask(({ control }) => control.cancel(this.id, options));
   }
 
   signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
-    return this.#backend.control.signal(this.id, signal, value, options);
+    return this.#ask(({ control }) => control.signal(this.id, signal, value, options));
   }
 
   reschedule(when: Reschedule): Promise<Revision> {
-    return this.#backend.control.reschedule(this.id, when);
+    return this.#ask(({ control }) => control.reschedule(this.id, when));
   }
 
   setPriority(priority: number): Promise<Revision> {
-    return this.#backend.control.update(this.id, { priority });
+    return this.#ask(({ control }) => control.update(this.id, { priority }));
   }
 
   edit(input: unknown): Promise<Revision> {
-    return this.#backend.control.edit(this.id, input);
+    return this.#ask(({ control }) => control.edit(this.id, input));
   }
 
   async retry(options?: ManualRetryOptions): Promise<BackendHandle> {
-    const { revision } = await this.#backend.control.retry(this.id, options);
+    const { revision } = await this.#ask(({ control }) => control.retry(this.id, options));
     this.#openAt = revision;
     return new BackendHandle(this.#backend, { id: this.id, revision, created: false }, revision);
+  }
+
+  async #ask<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
+    const backend = this.#backend();
+    try {
+      return await use(backend);
+    } catch (error) {
+      if (!this.#hasMoved(backend, error)) throw error;
+      return this.#ask(use);
+    }
+  }
+
+  /** Whether a call failed only because its app closed, and another app can repeat it. */
+  #hasMoved(from: HandleParts, error: unknown): boolean {
+    return error instanceof StoreClosedError && error.applied === "no" && from !== this.#backend();
   }
 }
 

@@ -20,7 +20,7 @@ import { readTask } from "../task/read/task-reader.ts";
 import { type ProgressView, type TaskView, viewOf } from "../task/read/view.ts";
 import type { ProgressRecord } from "../task/records/records.ts";
 import { Attendance, type OwnWorker } from "./attendance.ts";
-import { BackendHandle, type HandleFacts } from "./backend-handle.ts";
+import { BackendHandle, type HandleFacts, type HandleParts } from "./backend-handle.ts";
 import { followLog } from "./follow-log.ts";
 import { listLatest } from "./latest-tasks.ts";
 import { type ListOptions, prefixOf, resolveListOptions } from "./list-options.ts";
@@ -62,9 +62,9 @@ export interface ProgressUpdate {
  * @deprecated Programs use `app.tasks`, which calls this.
  */
 export class Backend {
+  /** @internal */ readonly parts: HandleParts;
   readonly #store: Store;
   readonly #world: LoopWorld;
-  readonly #control: TaskControl;
   readonly #waiters: Waiters;
   readonly #attendance: Attendance;
   readonly #watched: string[] = [];
@@ -82,9 +82,10 @@ export class Backend {
   ) {
     this.#store = store;
     this.#world = world;
-    this.#control = control;
     this.#waiters = new Waiters(store, world);
     this.#attendance = new Attendance(store, world, () => this.#awaited(), workers);
+    const waits = { waiters: this.#waiters, attendance: this.#attendance, watched: this.#watched };
+    this.parts = { store, clock: world.clock, control, ...waits };
   }
 
   /** Reports what is missing if no living worker takes a task, as if somebody waited for it. */
@@ -198,23 +199,15 @@ export class Backend {
     yield* this.#waiters.ids;
   }
 
-  /** @internal A handle for a task that was enqueued earlier or elsewhere. */
-  handle(receipt: HandleFacts): BackendHandle {
+  /** @internal A handle for a task. Each of its calls uses the backend that `serving` returns. */
+  handle(receipt: HandleFacts, serving = (): Backend => this): BackendHandle {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
         "backend.handle expects the receipt that broker.enqueue returned; got " +
           `${shown(receipt)}. To get a handle by id, call app.tasks.handle(id).`,
       );
     }
-    const parts = {
-      store: this.#store,
-      clock: this.#world.clock,
-      waiters: this.#waiters,
-      attendance: this.#attendance,
-      watched: this.#watched,
-      control: this.#control,
-    };
-    return new BackendHandle(parts, receipt);
+    return new BackendHandle(() => serving().parts, receipt);
   }
 
   /** Fails all waits with `STORE_CLOSED`. */

@@ -1,63 +1,90 @@
 /**
  * Loads app modules.
  *
- * An app module is an ES module that exports tasks and schedules, each by itself (by name or as the
- * default) or in lists. Its exports `telemetry` and `middleware` are passed to `createApp` if they
- * have the right shape. All other exports are ignored.
+ * An app module is an ES module that exports its app: the result of `createApp`, awaited or not.
+ * Instead or besides, it may export tasks and schedules, by themselves or in lists, and `telemetry`
+ * and `middleware` if they have the right shape. All other exports are ignored.
  */
 
 import { isUtf8 } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { AppOptions, Telemetry } from "../app/app.ts";
+import type { App, AppOptions, Telemetry } from "../app/app.ts";
+import { DEFAULT_STORE, defaultStoreFor } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { firstFew } from "../base/first-few.ts";
 import { shown } from "../base/options.ts";
 import type { DeclaredSchedule, Middleware } from "../index.ts";
+import { APP_OVERRIDE, appDefinitionOf } from "../task/define/app-definition.ts";
 import { importModule, isTask } from "../task/define/task-module.ts";
 
 /** A task as `createApp` accepts it. */
 export type AppTask = NonNullable<AppOptions["tasks"]>[number];
 
-/** The exports of an app module that etask uses, without duplicates. */
-export interface AppModule extends Pick<AppOptions, "telemetry" | "middleware"> {
-  readonly tasks: readonly AppTask[];
-  readonly schedules: readonly DeclaredSchedule[];
+/** What an app module defines, with the command's flags applied. */
+export interface AppModule {
+  readonly options: AppOptions;
+  /** The exported app, unless other exports add to its options. */
+  readonly app?: App | Promise<App>;
 }
+
+/** Applies the flags of a command, other than `--store`, to the options of an app. */
+export type AppFlags = (options: AppOptions) => AppOptions;
 
 /** The module exists but throws while it is loaded, so another argument would not help. */
 export class ModuleFailedError extends InvalidOptionsError {}
 
 /**
- * The tasks that a module exports; see {@link loadApp}.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`)
- */
-export async function loadTasks(file: string): Promise<readonly AppTask[]> {
-  return (await loadApp(file)).tasks;
-}
-
-/**
- * Loads the tasks, schedules, telemetry and middleware that a module exports.
+ * Loads an app module. The flags apply to every app that it creates meanwhile, because one that it
+ * awaits opens before its exports are known.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the module does not exist, cannot be loaded,
- *   or exports no task.
+ *   or exports neither an app nor a task.
  */
-export async function loadApp(file: string): Promise<AppModule> {
+export async function loadApp(
+  file: string,
+  store: string | undefined,
+  flags: AppFlags = (options) => options,
+): Promise<AppModule> {
   const path = resolve(file);
   await requireFile(path);
+  // Apps that name no store get that of the command, whenever they are created.
+  const usual = store ?? (process.env.ETASK_STORE || defaultStoreFor(file));
+  if (usual !== DEFAULT_STORE) process.env.ETASK_STORE = usual;
+  // The command logs events itself, so the default logger would repeat them.
+  const change: AppFlags = (own) => flags({ logger: false, ...own, ...(store && { store }) });
+  APP_OVERRIDE.change = change;
   const exported = await loadModule(path);
-  const tasks = new Set(Object.entries(exported).flatMap(([name, value]) => tasksIn(name, value)));
-  const schedules = new Set(Object.values(exported).flat().filter(isSchedule));
-  if (tasks.size > 0) {
-    return { tasks: [...tasks], schedules: [...schedules], ...surroundingsIn(exported) };
+  const app = appIn(exported);
+  const own = appDefinitionOf(app) ?? change({});
+  const tasks = Object.entries(exported).flatMap(([name, value]) => tasksIn(name, value));
+  const schedules = Object.values(exported).flat().filter(isSchedule);
+  if (!app && tasks.length === 0) {
+    const names = Object.keys(exported);
+    throw new InvalidOptionsError(
+      `The app module ${path} exports no task and no app. Add: export const app = ` +
+        `createApp({ tasks: [...] }). It exports ${names.length === 0 ? "nothing" : firstFew(names)}.`,
+    );
   }
-  const names = Object.keys(exported);
-  throw new InvalidOptionsError(
-    `The app module ${path} exports no task. Export the result of defineTask(...) or an instance ` +
-      `of a BaseTask subclass, individually or in an array. It exports ${names.length === 0 ? "nothing" : firstFew(names)}.`,
-  );
+  const options = {
+    ...surroundingsIn(exported),
+    ...own,
+    tasks: [...new Set([...(own.tasks ?? []), ...tasks])],
+    schedules: [...new Set([...(own.schedules ?? []), ...schedules])],
+  };
+  const isWhole =
+    tasks.every((task) => own.tasks?.includes(task)) &&
+    schedules.every((schedule) => own.schedules?.includes(schedule)) &&
+    Object.keys(surroundingsIn(exported)).every((option) => option in own);
+  return app && isWhole ? { options, app } : { options };
+}
+
+/** The export `app`, or else the default export, or else the only app among the exports. */
+function appIn(exported: Record<string, unknown>): AppModule["app"] {
+  const all = [...new Set(Object.values(exported))].filter(appDefinitionOf);
+  const only = all.length === 1 ? all : [];
+  return [exported.app, exported.default, ...only].find(appDefinitionOf) as AppModule["app"];
 }
 
 /**
@@ -87,6 +114,8 @@ async function loadModule(path: string): Promise<Record<string, unknown>> {
     throw new ModuleFailedError(`The app module ${path} could not be loaded: ${why}`, {
       cause: error,
     });
+  } finally {
+    APP_OVERRIDE.change = undefined;
   }
 }
 

@@ -3,11 +3,12 @@ import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { DEFAULT_STORE, defaultStoreFor, otherStoreWarning } from "../app/default-store.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import type { Logger } from "../base/event-log.ts";
+import { logEvents } from "../base/event-log.ts";
 import type { Random } from "../base/random.ts";
 import type { Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
+import { type AppFlags, type AppModule, loadApp } from "./app-module.ts";
 import type { Output } from "./output.ts";
 
 /** The environment of a command. */
@@ -49,7 +50,7 @@ export function storeUrlOf({ env }: Cli, { store, app }: StoreChoice): string {
 }
 
 /** A warning if the project of `--app` uses another store than the one at `url`. */
-export function storeWarningOf(url: string, { store, app }: StoreChoice): string | undefined {
+function storeWarningOf(url: string, { store, app }: StoreChoice): string | undefined {
   // A path in `--store` is relative to the working directory, like any other argument.
   return store === undefined && app !== undefined ? otherStoreWarning(url, app) : undefined;
 }
@@ -92,20 +93,52 @@ export async function withStore<T>(
   }
 }
 
-/** Opens the store and an app on it, calls `use`, and closes both. */
+/**
+ * Opens the app of `--app` with the command's flags, or one without tasks. Its store is the first
+ * of `--store`, the app's `store` option, `ETASK_STORE` and the project's `.etask`.
+ */
+export async function openApp(
+  cli: Cli,
+  choice: StoreUse,
+  flags: AppFlags,
+  warn: (text: string) => void,
+): Promise<App> {
+  const { options, app }: AppModule =
+    choice.app === undefined
+      ? { options: flags({ logger: false }) }
+      : await loadApp(choice.app, choice.store, flags);
+  const { store = choice.store } = options;
+  if (typeof store === "object") return app ?? createApp(options);
+  const chosen = { ...choice, ...(store !== undefined && { store }) };
+  const url = storeUrlOf(cli, chosen);
+  const warning = storeWarningOf(url, chosen);
+  if (warning !== undefined) warn(warning);
+  if (choice.reads && isMissing(url)) return createApp({ ...options, store: "memory:" });
+  return app ?? createApp({ ...options, store: url });
+}
+
+/** Opens the app of `--app`, or else one with `tasks`, calls `use`, and closes it. */
 export async function withApp<T>(
   cli: Cli,
   options: StoreUse & { readonly tasks?: AppOptions["tasks"] },
   use: (app: App) => Promise<T>,
 ): Promise<T> {
-  const logger: Logger = {
+  const note = (message: string, facts?: Record<string, unknown>) =>
+    cli.output.note(message, facts);
+  const stopLogging = logEvents({
     warn: (message, facts) => {
       // All other events show in the command's result or error.
-      if (facts.event === "etask:task:unattended") cli.output.note(message, facts);
+      if (facts.event === "etask:task:unattended") note(message, facts);
     },
-  };
-  return withStore(cli, options, async (store) => {
-    await using app = await createApp({ store, tasks: options.tasks ?? [], logger });
-    return await use(app);
   });
+  const run = async (opening: Promise<App>) => {
+    await using app = await opening;
+    return await use(app);
+  };
+  const plain = (store: Store) => createApp({ store, tasks: options.tasks ?? [], logger: false });
+  return (
+    options.app === undefined
+      ? withStore(cli, options, (store) => run(plain(store)))
+      : run(openApp(cli, options, (own) => own, note))
+  ).finally(stopLogging);
 }

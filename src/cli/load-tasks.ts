@@ -1,4 +1,4 @@
-import { type AppTask, loadTasks } from "./app-module.ts";
+import { type AppTask, loadApp } from "./app-module.ts";
 import type { GlobalOptions } from "./cli.ts";
 
 /** Options of a command that can load the app's tasks. */
@@ -8,6 +8,6 @@ export interface WithTasks extends GlobalOptions {
 }
 
 /** The tasks of the module given by `--app`; an empty list without it. */
-export async function loadTasksIn({ app }: WithTasks): Promise<readonly AppTask[]> {
-  return app === undefined ? [] : loadTasks(app);
+export async function loadTasksIn({ app, store }: WithTasks): Promise<readonly AppTask[]> {
+  return app === undefined ? [] : ((await loadApp(app, store)).options.tasks ?? []);
 }

@@ -1,5 +1,5 @@
 import type { Logger as Pino } from "pino";
-import type { Logger } from "../base/event-log.ts";
+import { logEvents } from "../base/event-log.ts";
 import type { Output } from "./output.ts";
 import type { WorkerLogLevel } from "./worker-log.ts";
 
@@ -7,16 +7,14 @@ import type { WorkerLogLevel } from "./worker-log.ts";
 export const LOG_LEVELS: readonly WorkerLogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
 /**
- * Creates a log, and the logger by which an app writes to it. Loads the logging library only here,
- * because short commands do not need it.
+ * Creates a log that receives the events of this process from now on. Loads the logging library
+ * only here, because short commands do not need it.
  */
-export async function startLog(
-  output: Output,
-  level: WorkerLogLevel,
-): Promise<{ readonly log: Pino; readonly logger: Logger }> {
+export async function startLog(output: Output, level: WorkerLogLevel): Promise<Pino> {
   // Work continues when the log can no longer be written, because its reader or terminal is gone.
   output.needed = false;
   const { createWorkerLog, loggerOf } = await import("./worker-log.ts");
   const log = createWorkerLog(output, level);
-  return { log, logger: loggerOf(log) };
+  logEvents(loggerOf(log));
+  return log;
 }

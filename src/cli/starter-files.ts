@@ -12,15 +12,18 @@ export interface ProjectStyle {
   readonly awaits: boolean;
 }
 
-/** A file with one task. */
+/** The app module, with one task. */
 export function taskFile({ typescript }: ProjectStyle): string {
   const input = typescript ? "{ name }: { name: string }" : "{ name }";
-  return `import { defineTask } from "etask";
+  return `import { createApp, defineTask } from "etask";
 
 export const greet = defineTask({
   name: "greet",
   run: (${input}) => \`Hello, \${name}!\`,
 });
+
+// The one definition for your program, "etask worker --app" and testApp({ app }).
+export const app = createApp({ tasks: [greet] });
 `;
 }
 
@@ -29,16 +32,14 @@ export function producerFile(style: ProjectStyle, tasks: string): string {
   const { awaits, extension, imported } = style;
   const beside = `./${basename(tasks, extension)}${imported}`;
   const lines = [
-    "const app = await createApp({ tasks: [greet] });",
     'const task = await greet.delay({ name: "World" });',
     `console.log(\`enqueued as \${task.id}\`);`,
     'console.log(await task.result({ timeout: "1m" }));',
-    "await app.close();",
+    "await (await app).close();",
   ];
   const indented = lines.map((line) => `  ${line}`);
   const program = awaits ? lines : ["async function main() {", ...indented, "}", "", "main();"];
-  return `import { createApp } from "etask";
-import { greet } from "${beside}";
+  return `import { app, greet } from "${beside}";
 
 ${program.join("\n")}
 `;

@@ -3,6 +3,7 @@ import { firstFew } from "../base/first-few.ts";
 import { inLanes } from "../base/lanes.ts";
 import type { LiveWorker, RunningList } from "../broker/queues/work-view.ts";
 import type { QueueView, Store } from "../index.ts";
+import { takesFrom } from "../task/keys/names.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { WAITING_READS_MAX, waitingKinds } from "../worker/waiting-kinds.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
@@ -79,7 +80,7 @@ async function unknownIn(
   queue: string,
 ): Promise<string[]> {
   const known = new Set(
-    workers.filter(({ queues }) => queues.includes(queue)).flatMap(({ kinds }) => kinds),
+    workers.filter(({ queues }) => takesFrom(queues, queue)).flatMap(({ kinds }) => kinds),
   );
   const waiting = [...(await waitingKinds(store, queue))].filter(([name]) => !known.has(name));
   return waiting.map(([name, count]) => `${name} in ${queue} (${count})`);

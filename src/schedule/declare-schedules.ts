@@ -101,7 +101,9 @@ async function resolveAll(
     }
     seen.add(name);
     const definition = await resolveSchedule(options, find);
-    declarations.push({ app, name, version, hash: digestOf(definition), definition });
+    // Programs that declare the same schedule agree, whether or not they list its task.
+    const { byName: _unlisted, ...declared } = definition;
+    declarations.push({ app, name, version, hash: digestOf(declared), definition });
   }
   return declarations;
 }

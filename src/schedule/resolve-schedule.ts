@@ -224,7 +224,7 @@ function resolveTaskOptions(
 ) {
   const own = Object.entries(given).filter(([name]) => SCHEDULED_TASK_OPTIONS.includes(name));
   const options = withChanges(task, Object.fromEntries(own));
-  const { settings, expiresInMs } = resolveDelayOptions(task, options);
+  const { settings, expiresInMs } = resolveDelayOptions("run" in task ? task : undefined, options);
   if (expiresInMs === undefined) return settings;
   if (expiresInMs <= jitterMs) {
     throw new InvalidScheduleError(

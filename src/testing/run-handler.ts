@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from "../base/clock.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
@@ -20,7 +21,7 @@ export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskStep
 
 const CONTEXT = [
   ...["id", "name", "queue", "priority", "headers", "attempt", "fence"],
-  ...["signal", "progress", "advance", "log", "store"],
+  ...["signal", "progress", "advance", "log", "store", "app"],
 ];
 
 /**
@@ -67,6 +68,10 @@ export async function runHandler(
       log: () => {},
       store: createMemoryStorage().open(),
       ...fields,
+      get app() {
+        if (fields.app) return fields.app;
+        throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
+      },
       ...stepMethods(workflow, given.substitute),
       get attempt() {
         return attempt + (workflow.call?.attempt ?? 1) - 1;

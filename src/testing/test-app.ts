@@ -1,4 +1,5 @@
 import { type App, type AppOptions, createApp } from "../app/app.ts";
+import { OPEN_TESTS, type OpenTest } from "../app/open-tests.ts";
 import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
 import { shown } from "../base/options.ts";
@@ -16,6 +17,8 @@ import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { PartResult, RangeOptions, RangePage, Store } from "../store/store.ts";
+import { appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
+import { enterHost } from "../task/define/bindings.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
 import { readJournal } from "../task/step-record.ts";
@@ -28,6 +31,11 @@ import { createVirtualClock, PASSING_MS_MAX, VirtualClock } from "./virtual-cloc
 
 /** Options of {@link testApp}: those of `createApp`, except for the store, and these. */
 export interface TestAppOptions extends Omit<AppOptions, "store" | "clock"> {
+  /**
+   * The app to move onto the test's store and clock, as its module exports it. The other options
+   * override its own, and its worker takes from all queues.
+   */
+  readonly app?: App | Promise<App>;
   /** Default: a clock at the beginning of 2030, in UTC. */
   readonly clock?: VirtualClock;
   /** Options of the worker. `false`: no worker, so that tasks stay as they were enqueued. */
@@ -62,6 +70,7 @@ export class TestApp implements AsyncDisposable {
   readonly #apps: App[];
   readonly #time: TimeSkipper;
   readonly #stuck: StuckTest;
+  readonly #open: OpenTest;
   #options: TestWorld["options"];
 
   /** @internal Use {@link testApp}. */
@@ -72,6 +81,13 @@ export class TestApp implements AsyncDisposable {
     this.#apps = apps;
     this.#time = time;
     this.#stuck = stuck;
+    this.#open = {
+      ...{ store, clock, guests: new Map() },
+      get app() {
+        return time.app;
+      },
+    };
+    OPEN_TESTS.add(this.#open);
   }
 
   /** The app itself, for everything else: `t.app.schedules`, `t.app.queues` … */
@@ -87,7 +103,7 @@ export class TestApp implements AsyncDisposable {
    */
   async restart(changes: RestartOptions = {}): Promise<void> {
     refuseOptions(changes, ["store", "clock"], "restart reuses the test's store and clock");
-    const { worker, ...options } = { ...this.#options, ...changes };
+    const { worker, ...options } = withDefinition({ ...this.#options, ...changes });
     const app = await createApp({ ...options, clock: this.clock, store: this.#store });
     this.#apps.push(app);
     await this.#time.stopWorkers();
@@ -171,7 +187,9 @@ export class TestApp implements AsyncDisposable {
   /** Closes the app and all that belongs to it. Handlers have a second to end. Idempotent. */
   async close(): Promise<void> {
     this.#stuck.close();
-    await this.#time.close(this.#apps);
+    const guests = await Promise.allSettled(this.#open.guests.values());
+    const apps = guests.flatMap((guest) => (guest.status === "fulfilled" ? [guest.value] : []));
+    await this.#time.close([...this.#apps, ...apps]).finally(() => OPEN_TESTS.delete(this.#open));
     await this.#store.close();
   }
 
@@ -182,7 +200,8 @@ export class TestApp implements AsyncDisposable {
 
 /**
  * Opens an app for a test: with a store in memory, a worker, and a clock that stands still until
- * {@link TestApp.skip}, {@link TestApp.until} or {@link TestApp.run} moves it.
+ * {@link TestApp.skip}, {@link TestApp.until} or {@link TestApp.run} moves it. Until it is closed,
+ * every app of a real store uses the test's store instead.
  *
  * ```ts
  * const t = await testApp({ tasks: [trial] });
@@ -195,14 +214,18 @@ export class TestApp implements AsyncDisposable {
  * @throws what `createApp` throws.
  */
 export async function testApp(options: TestAppOptions): Promise<TestApp> {
-  const { worker, clock = createVirtualClock(), ...rest } = Object(options) as TestAppOptions;
-  refuseOptions(rest, ["store"], "testApp has its own in-memory store");
+  const { clock = createVirtualClock(), ...given } = Object(options) as TestAppOptions;
+  refuseOptions(given, ["store"], "testApp has its own in-memory store");
+  const { worker, ...rest } = withDefinition(given);
   if (!(clock instanceof VirtualClock)) {
     throw new InvalidOptionsError(`clock must come from createVirtualClock; got ${shown(clock)}.`);
   }
   requireRealTimers();
   let changed = () => {};
   const store = new KeptStore(createMemoryStorage({ clock }).open(), () => changed());
+  let t: TestApp | undefined;
+  // Before the first `await`, where this still is the async context of the test.
+  enterHost(() => t?.app.host);
   const app = await createApp({ ...rest, clock, store });
   const time = new TimeSkipper(app, clock);
   const apps = [app];
@@ -211,14 +234,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
     time.changed();
     stuck.changed();
   };
-  const t = new TestApp({
-    options: { ...rest, ...(worker !== undefined && { worker }) },
-    clock,
-    store,
-    apps,
-    time,
-    stuck,
-  });
+  t = new TestApp({ options: given, clock, store, apps, time, stuck });
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
     app.createBeat().start();
@@ -228,6 +244,17 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
     await t.close();
     throw error;
   }
+}
+
+/** The options of a test, with those of its `app` as defaults. */
+function withDefinition({ app, ...given }: TestWorld["options"]): TestWorld["options"] {
+  if (app === undefined) return given;
+  const definition = appDefinitionOf(app);
+  if (!definition) {
+    throw new InvalidOptionsError(`app must be the result of createApp(); got ${shown(app)}.`);
+  }
+  const worker = given.worker !== false && { queues: "*" as const, ...given.worker };
+  return { ...definition, ...given, worker, [DEFINITION]: definition };
 }
 
 /** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */

@@ -10,6 +10,7 @@
  * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
  * close the session (`departure.ts`), which shows other workers that this one is gone.
  */
+
 import { setMaxListeners } from "node:events";
 import { aborted } from "../base/aborted.ts";
 import { publish } from "../base/events.ts";
@@ -23,8 +24,10 @@ import type { RoomWatch } from "../host/room/room-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
+import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
+import { takesFrom } from "../task/keys/names.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
@@ -61,6 +64,7 @@ export interface WorkerWorld {
   readonly store: Store;
   readonly world: LoopWorld;
   readonly registry: Registry;
+  readonly host: Host;
   readonly middleware: readonly Middleware[];
   readonly options: ResolvedWorkerOptions;
   readonly resultBytesMax: number;
@@ -132,6 +136,7 @@ export class Incarnation {
       store,
       world: world.world,
       registry: this.#tasks,
+      host: world.host,
       middleware: world.middleware,
       hands,
       worker,
@@ -169,7 +174,7 @@ export class Incarnation {
       ...{ store, world, worker: this.worker, session: this.#session, hands },
       serves: (name, queue) =>
         !this.#stopTaking.signal.aborted &&
-        options.queues.includes(queue) &&
+        takesFrom(options.queues, queue) &&
         !!this.#tasks.find(name),
       run: (attempt) => void this.#run(attempt, NO_SEAT),
     });

@@ -7,7 +7,7 @@ import {
   resolveIdleOptions,
 } from "../host/room/idle-options.ts";
 import { LEASE_TTL_MS_MAX } from "../store/limits.ts";
-import { DEFAULT_QUEUE, requireQueue, requireWorkerName } from "../task/keys/names.ts";
+import { ALL_QUEUES, DEFAULT_QUEUE, requireQueue, requireWorkerName } from "../task/keys/names.ts";
 import {
   type IsolationOptions,
   type ResolvedIsolationOptions,
@@ -29,8 +29,8 @@ export interface WorkerOptions {
    * host is full.
    */
   readonly concurrency?: number | { readonly min: number; readonly max: number };
-  /** The queues to take from, 1 to 64. Default `["default"]`. */
-  readonly queues?: readonly string[];
+  /** The queues to take from, 1 to 64, or `"*"` for all, also later ones. Default `["default"]`. */
+  readonly queues?: readonly string[] | "*";
   /**
    * Time after this process's death until its tasks go back to their queues, 2 s to 1 h. Default 15
    * s. A shorter time recovers faster; a longer one survives longer pauses of process or network.
@@ -97,17 +97,18 @@ const CONCURRENCY_MAX = 10_000;
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function resolveWorkerOptions(given: WorkerOptions = {}): ResolvedWorkerOptions {
   requireKnownKeys("worker", given, OPTIONS);
-  const queues = given.queues ?? [DEFAULT_QUEUE];
+  const queues = given.queues === ALL_QUEUES ? [ALL_QUEUES] : (given.queues ?? [DEFAULT_QUEUE]);
   if (!Array.isArray(queues) || queues.length < 1 || queues.length > QUEUES_MAX) {
     throw new InvalidOptionsError(
-      `queues must be a list of 1 to ${QUEUES_MAX} queue names; got ${shown(queues)}.`,
+      `queues must be a list of 1 to ${QUEUES_MAX} queue names, or "*"; got ${shown(queues)}.`,
     );
   }
   const { idle = {} } = given;
+  const isAll = queues.length === 1 && queues[0] === ALL_QUEUES;
   return {
     name: given.name === undefined ? undefined : requireWorkerName(given.name),
     ...resolveConcurrency(given.concurrency),
-    queues: [...new Set(queues.map((queue) => requireQueue(queue)))],
+    queues: isAll ? [ALL_QUEUES] : [...new Set(queues.map((queue) => requireQueue(queue)))],
     leaseTtlMs: durationMs("leaseTtl", given.leaseTtl ?? 15_000, 2_000, LEASE_TTL_MS_MAX),
     drainMs: durationMs("drain", given.drain ?? 20_000, 0, 86_400_000),
     awakeMs: durationMs("awake", given.awake ?? 5_000, 0, 3_600_000),

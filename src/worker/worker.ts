@@ -13,6 +13,7 @@ import { RoomWatch } from "../host/room/room-watch.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
+import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
@@ -33,6 +34,8 @@ export interface WorkerParts {
   readonly store: Store;
   readonly world: LoopWorld;
   readonly registry: Registry;
+  /** The app of the worker. */
+  readonly host: Host;
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
   readonly resultBytesMax: number;
@@ -83,6 +86,7 @@ export class Worker implements AsyncDisposable {
     const isolation = new Isolation({
       ...parts,
       options: options.isolation,
+      inTest: options.rehearsal !== undefined,
       sizeMax: concurrencyMax(options),
     });
     this.#parts = parts;

@@ -19,6 +19,7 @@ async function setup(options: WorkerOptions, tasks = 100) {
       store: world.storage.open(),
       world,
       registry: app.registry,
+      host: app.host,
       resultBytesMax: 1_000,
       openMeter: () => ({ sample: () => host.sample, close: () => {} }),
     },

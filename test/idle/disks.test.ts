@@ -22,6 +22,7 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
   const host: { sample: HostSample } = { sample: { ...CALM, diskWait: 0.81 } };
   const worker = new Worker({
     ...{ store: world.storage.open(), world, registry: app.registry, resultBytesMax: 1_000 },
+    host: app.host,
     openMeter: () => ({ sample: () => host.sample, close: () => {} }),
   });
   await world.drive(worker.start());

@@ -29,6 +29,8 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   coordination: ["session", "until-answered", "until-gone"],
   task: [
     "acceptances",
+    "define/app-definition",
+    "define/bindings",
     "define/enqueue-options",
     "define/input",
     "define/run-task",

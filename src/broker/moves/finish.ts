@@ -39,7 +39,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import { released, retried, sleeps, snoozeAgain, snoozed } from "./wait-again.ts";
+import { redefined, released, retried, sleeps, snoozeAgain, snoozed } from "./wait-again.ts";
 
 /** The outcome of an attempt, decided by the process that ran it. */
 export type Outcome =
@@ -71,7 +71,7 @@ export type Outcome =
       readonly unguarded?: true;
     }
   /** Given back: the attempt does not count, and the task returns to its old place. */
-  | { readonly kind: "released" }
+  | { readonly kind: "released"; readonly spec?: SpecRecord }
   | Sleep;
 
 /** The facts that {@link finishPart} needs besides the outcome. */
@@ -198,7 +198,7 @@ export function finishPart(
     case "snoozed":
       return snoozed(attempt, outcome, facts);
     case "released":
-      return released(attempt, facts);
+      return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);
     case "asleep":
       return sleeps(attempt, outcome, facts);
   }

@@ -5,6 +5,7 @@
  */
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
+  del,
   type Guard,
   keyAbsent,
   keyPresent,
@@ -14,7 +15,7 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
-import { deadlineWrite } from "../../task/deadline-entries.ts";
+import { deadlineWrite, deadlineWrites } from "../../task/deadline-entries.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -27,6 +28,7 @@ import {
   type AttemptOutcome,
   type AttemptRecord,
   encodeRecord,
+  type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleeplessKeys } from "./asleep.ts";
@@ -88,6 +90,17 @@ export function retried(
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
   return waitsAgain(attempt, waits, withExpiry(attempt, facts));
+}
+
+/** The task waits as if it had not been taken, with a spec that may have more limits and times. */
+export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
+  // Kept permits would pass for those of all its limits, so it takes them again.
+  const { kept: _some, ...waits } = waiting(attempt, attempt.state.attempt - 1, facts.at);
+  const times = deadlineWrites(spec, formOf(spec, waits));
+  const old = facts.spec ? deadlineWrites(facts.spec, formOf(facts.spec, waits)) : [];
+  const stale = old.filter(({ key }) => !times.some((write) => write.key === key));
+  const also = [...times, ...stale.map(({ key }) => del(key)), ...facts.also];
+  return waitsAgain(attempt, waits, { ...facts, also, next: spec });
 }
 
 /** The start deadline applies again, and Beat may have removed its entry while the task ran. */
@@ -177,12 +190,13 @@ function waiting({ state, position }: Attempt, attempt: number, at: number): Sta
 function waitsAgain(
   attempt: Attempt,
   state: StateRecord,
-  { spec, also, leavesPermits }: Pick<FinishFacts, "spec" | "also" | "leavesPermits">,
+  { spec, also, leavesPermits, next }: FinishFacts & { readonly next?: SpecRecord },
   guards: readonly Guard[] = [],
   otherwise: readonly string[] = [taskKey(attempt.id, "cancel")],
 ): FinishPart {
   const part = movePart(indexedTask(attempt, spec), attempt.state, state, {
     guards: [attemptHolds(attempt), keyAbsent(taskKey(attempt.id, "cancel")), ...guards],
+    spec: next,
     also,
     otherwise,
     leavesPermits,

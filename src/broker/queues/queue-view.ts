@@ -4,7 +4,7 @@ import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
-import { isQueue, PRIORITY_MAX } from "../../task/keys/names.ts";
+import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
 import {
   idlePrefix,
   parseReadyKey,
@@ -101,7 +101,7 @@ export async function viewQueues(
     ...[...settings].flatMap(([queue, { record }]) =>
       Object.keys(record).length > 0 ? [queue] : [],
     ),
-    ...workers.flatMap(({ queues }) => queues),
+    ...workers.flatMap(({ queues }) => queues.filter(isQueue)),
     ...running.tasks.map(({ queue }) => queue),
   ]);
   const around = aroundOf(workers, running);
@@ -125,7 +125,7 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
 interface Around {
   readonly running: ReadonlyMap<string, number>;
   readonly runningExact: boolean;
-  readonly workers: ReadonlyMap<string, number>;
+  readonly workers: (queue: string) => number;
   readonly slots: (queue: string) => number;
 }
 
@@ -133,7 +133,7 @@ function aroundOf(workers: readonly LiveWorker[], running: RunningList): Around 
   return {
     running: countEach(running.tasks.map(({ queue }) => queue)),
     runningExact: running.complete,
-    workers: countEach(workers.flatMap(({ queues }) => [...new Set(queues)])),
+    workers: (queue) => workers.filter(({ queues }) => takesFrom(queues, queue)).length,
     slots: (queue) => slotsOf(workers, queue),
   };
 }
@@ -156,7 +156,7 @@ function viewOne(
     ...depth,
     running: around.running.get(queue) ?? 0,
     runningExact: around.runningExact,
-    workers: around.workers.get(queue) ?? 0,
+    workers: around.workers(queue),
     slots: around.slots(queue),
     paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
     settings,

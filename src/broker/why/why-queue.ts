@@ -3,10 +3,12 @@
  * once. Tasks with the same obstacle are counted together, and the one that has waited longest is
  * judged as `why` judges it, so a queue and its tasks never give different reasons.
  */
+
 import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { takesFrom } from "../../task/keys/names.ts";
 import { readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
@@ -72,7 +74,7 @@ export function createJudge(
   const known = new Map<string, Promise<QueueFacts>>();
   const factsOf = async (queue: string): Promise<QueueFacts> => ({
     settings: (await readQueueSettings(store, queue)).record,
-    workers: workers.filter(({ queues }) => queues.includes(queue)),
+    workers: workers.filter(({ queues }) => takesFrom(queues, queue)),
     running: running.tasks,
   });
   return async (task, limit) => {

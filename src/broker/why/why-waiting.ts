@@ -10,6 +10,7 @@ import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { canRun, kindOf } from "../../task/keys/canvas-names.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
+import { takesFrom } from "../../task/keys/names.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
@@ -61,7 +62,7 @@ export async function whyWaiting(
   const { record: settings } = await readQueueSettings(store, queue);
   const ahead = await tasksBefore(store, clock.now(), waitingKey(spec, state), queue);
   const { tasks: running } = await listRunning(store);
-  const workers = (await readWorkers(store)).filter(({ queues }) => queues.includes(queue));
+  const workers = (await readWorkers(store)).filter(({ queues }) => takesFrom(queues, queue));
   const text = await beforeText(store, clock, queue, ahead);
   const before = { ...ahead, text };
   const facts = { settings, workers, running };

@@ -1,10 +1,9 @@
 import { type Command, Option } from "commander";
-import { createApp } from "../../app/app.ts";
 import { aborted } from "../../base/aborted.ts";
 import type { BeatOptions } from "../../index.ts";
-import { loadApp } from "../app-module.ts";
+import type { AppFlags } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";
-import { type Cli, type GlobalOptions, storeUrlOf, storeWarningOf } from "../cli.ts";
+import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -39,7 +38,7 @@ export function addBeat(program: Command, cli: Cli): void {
     .description(
       "Runs the Beat, which starts delayed tasks, runs schedules, ends overdue tasks and removes old ones.",
     )
-    .option("--app <file>", "app module whose telemetry and middleware apply to schedules")
+    .option("--app <file>", "app module, for its store, schedules and options")
     .option(
       "--lease-ttl <duration>",
       "time until another Beat takes over after a crash (default: 5s)",
@@ -52,15 +51,12 @@ export function addBeat(program: Command, cli: Cli): void {
 }
 
 async function runBeat(cli: Cli, options: Options): Promise<void> {
-  const store = storeUrlOf(cli, options);
-  const warning = storeWarningOf(store, options);
   const beatOptions = beatOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  const module = options.app === undefined ? {} : await loadApp(options.app);
-  const { log, logger } = await startLog(cli.output, options.logLevel);
-  if (warning !== undefined) log.warn(warning);
+  const log = await startLog(cli.output, options.logLevel);
+  const flags: AppFlags = (own) => ({ ...own, beat: { ...Object(own.beat), ...beatOptions } });
   using stop = catchStopSignals(cli.clock);
-  await using app = await createApp({ store, ...module, beat: beatOptions, logger });
+  await using app = await openApp(cli, options, flags, (text) => log.warn(text));
   const beat = app.createBeat();
   beat.start();
   await using _http = await serveHttp(app, address, log);

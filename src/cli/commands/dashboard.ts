@@ -8,7 +8,7 @@ import { bearerOf } from "../../base/bearer.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { collectOption, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-import { loadTasksIn, type WithTasks } from "../load-tasks.ts";
+import type { WithTasks } from "../load-tasks.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 
 interface Options extends GlobalOptions, WithTasks {
@@ -41,7 +41,7 @@ export function addDashboard(program: Command, cli: Cli): void {
     .description("Serves the web dashboard for tasks, queues, schedules and workers.")
     .option("--host <address>", "address to listen on", "127.0.0.1")
     .option("--port <n>", "port to listen on; 0 picks a free one", PORT)
-    .option("--app <file>", "app module, to validate task inputs")
+    .option("--app <file>", "app module, for its store, tasks and options")
     .option("--label <text>", 'name of this installation, such as "production"')
     .option("--read-only", "disable all changes")
     .option("--token <text>", "access token (default: random on each start)")
@@ -67,9 +67,8 @@ async function serve(cli: Cli, options: Options): Promise<void> {
   const token = auth ? (given ?? cli.random.hex(16)) : undefined;
   const rights = options.readOnly ? (["read", "payloads"] as const) : "all";
   const hosts = ["localhost", ...options.allowHost.map((name) => name.toLowerCase())];
-  const tasks = await loadTasksIn(options);
   using stop = catchStopSignals(cli.clock);
-  await withApp(cli, { ...options, tasks }, async (app) => {
+  await withApp(cli, options, async (app) => {
     // Loaded on demand, so that other commands start faster.
     const { createServer } = await import("node:http");
     const { createDashboard } = await import("../../dashboard/index.ts");

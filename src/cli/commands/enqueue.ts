@@ -3,9 +3,9 @@ import { durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { WAIT_MS_MAX } from "../../base/wait-limit.ts";
 import type { DelayOptions, TaskHandle, WaitOptions } from "../../index.ts";
-import { loadTasks } from "../app-module.ts";
 import { atOption, durationArgument, readInput } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import { loadTasksIn } from "../load-tasks.ts";
 import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
 
 interface Options extends GlobalOptions {
@@ -59,7 +59,7 @@ async function enqueue(cli: Cli, name: string, options: Options): Promise<void> 
   const wait = waitOptionsOf(options);
   const delayOptions = delayOptionsOf(options);
   const input = await readInput(options.input, cli.stdin);
-  const tasks = options.app === undefined ? [] : await loadTasks(options.app);
+  const tasks = await loadTasksIn(options);
   await withApp(cli, { ...options, tasks }, async (app) => {
     if (options.app !== undefined) app.registry.get(name);
     const task = await app.enqueue(name, input, delayOptions);

@@ -2,9 +2,9 @@ import { type Command, Option } from "commander";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { DstOptions, Overlap, ScheduleOptions, ScheduleSettings } from "../../index.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
-import { loadTasks } from "../app-module.ts";
 import { durationArgument, readInput, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import { loadTasksIn } from "../load-tasks.ts";
 import { saySchedule, timeText } from "../schedule-text.ts";
 import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
 
@@ -116,7 +116,7 @@ function addWhen(command: Command): Command {
 async function createSchedule(cli: Cli, name: string, options: CreateArguments): Promise<void> {
   const { replace = false, task } = options;
   const input = await readInput(options.input, cli.stdin);
-  const tasks = options.app === undefined ? [] : await loadTasks(options.app);
+  const tasks = await loadTasksIn(options);
   const schedule: ScheduleOptions = {
     task,
     ...(input !== undefined && { input }),

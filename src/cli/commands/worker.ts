@@ -1,10 +1,8 @@
 import { type Command, Option } from "commander";
-import { createApp, DEFAULT_STORE } from "../../app/app.ts";
 import { WATCHED } from "../../app/app-options.ts";
 import type { WorkerOptions } from "../../index.ts";
-import { loadApp } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
-import { type Cli, type GlobalOptions, storeUrlOf, storeWarningOf } from "../cli.ts";
+import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { readEnvFile } from "../env-file.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
@@ -17,6 +15,7 @@ interface Options extends GlobalOptions {
   readonly name?: string;
   readonly concurrency?: string;
   readonly queue?: readonly string[];
+  readonly queues?: readonly string[];
   readonly leaseTtl?: string;
   readonly drain?: string;
   readonly awake?: string;
@@ -30,9 +29,8 @@ interface Options extends GlobalOptions {
 }
 
 const EXAMPLES = `
-The app module is an ES module (JavaScript or TypeScript) that exports tasks, individually (as
-named or default exports) or in arrays. It may also export schedules, which are saved to the
-store, and the telemetry and middleware options of createApp.
+The app module is an ES module (JavaScript or TypeScript) that exports its app, as in
+"export const app = createApp({ tasks })", or only its tasks. Flags override the app's options.
 
 SIGTERM, SIGINT and SIGHUP stop the worker: it takes no new tasks, waits for running ones,
 returns the rest to their queues and exits with code 0. A second signal forces an exit.
@@ -51,13 +49,14 @@ export function addWorker(program: Command, cli: Cli): void {
     .command("worker")
     .summary("run a worker")
     .description("Runs tasks from queues until it receives SIGTERM or SIGINT.")
-    .requiredOption("--app <file>", "module that exports the tasks")
+    .requiredOption("--app <file>", "module that exports the app or its tasks")
     .option("--name <name>", "display name of the worker (default: host name)")
     .option(
       "--concurrency <n>",
       "tasks to run at once: 1 to 10000, or a range like 2..16 to autoscale (default: 3)",
     )
-    .option("--queue <name...>", 'queues to take tasks from (default: "default")')
+    .option("--queue <name...>", `queues to take tasks from, or '*' for all (default: "default")`)
+    .option("--queues <name...>", "the same as --queue")
     .option(
       "--lease-ttl <duration>",
       "time until a crashed worker's tasks are requeued (default: 15s)",
@@ -86,18 +85,13 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
     return;
   }
   for (const file of envFile) await loadVariables(cli, file);
-  const store = storeUrlOf(cli, options);
-  const warning = storeWarningOf(store, options);
-  // An app that the module creates without naming a store gets the worker's default, too.
-  if (options.store === undefined && store !== DEFAULT_STORE) process.env.ETASK_STORE = store;
   const workerOptions = workerOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  const module = await loadApp(options.app);
-  const { log, logger } = await startLog(cli.output, options.logLevel);
-  if (warning !== undefined) log.warn(warning);
+  const log = await startLog(cli.output, options.logLevel);
+  const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
+  const warn = (text: string) => log.warn(text);
   using stop = catchStopSignals(cli.clock);
-  const settings = { beat: options.beat, logger, [WATCHED]: isWatched(cli) };
-  await using app = await createApp({ store, ...module, ...settings });
+  await using app = await openApp(cli, options, (own) => ({ ...own, ...flags }), warn);
   const worker = app.createWorker(workerOptions);
   await using _http = await serveHttp(app, address, log);
   await worker.run({ signal: stop.signal });
@@ -113,7 +107,8 @@ async function loadVariables({ output }: Cli, file: string): Promise<void> {
 function workerOptionsOf({
   name,
   concurrency,
-  queue,
+  queue = [],
+  queues = [],
   leaseTtl,
   drain,
   awake,
@@ -124,7 +119,7 @@ function workerOptionsOf({
     ...(on.statistics ? undefined : { statistics: false }),
     ...(concurrency !== undefined && { concurrency: concurrencyOf(concurrency) }),
     ...(on.idle ? undefined : { idle: false }),
-    ...(queue !== undefined && { queues: queue }),
+    ...(queue.length + queues.length > 0 && { queues: [...queue, ...queues] }),
     ...(leaseTtl !== undefined && { leaseTtl: durationArgument(leaseTtl) }),
     ...(drain !== undefined && { drain: durationArgument(drain) }),
     ...(awake !== undefined && { awake: durationArgument(awake) }),

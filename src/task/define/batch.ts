@@ -30,6 +30,8 @@ export interface BatchContext<Progress = unknown> {
   readonly tasks: readonly BatchedTaskContext<Progress>[];
   /** Aborts when all tasks of the batch must stop. */
   readonly signal: AbortSignal;
+  /** The app whose worker runs the tasks. */
+  readonly app: TaskContext["app"];
   /** The app's store. */
   readonly store: Store;
 }
@@ -114,6 +116,10 @@ class BatchCallContext implements BatchContext {
 
   get signal(): AbortSignal {
     return this.#stop.signal;
+  }
+
+  get app(): TaskContext["app"] {
+    return (this.tasks[0] as TaskContext).app;
   }
 
   get store(): Store {

@@ -1,6 +1,18 @@
-/** Which tasks belong to which apps. */
+/**
+ * Which tasks belong to which apps, and so where `delay()` goes. Among the apps that list a task:
+ *
+ * 1. inside a handler, to the app that runs it, and inside a test, to the test's app;
+ * 2. elsewhere, to the open app. Of several it is the one opened last, which is reported unless
+ *    they share a store;
+ * 3. if none is open, to one that has not been opened yet, which opens it.
+ *
+ * Such a call and its handle belong to the store: if their app closes, another open app of that
+ * store continues them (`app/enqueuers.ts`).
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { publish } from "../../base/events.ts";
 import { processWide } from "../../base/process-wide.ts";
+import type { HandlerApp } from "./context.ts";
 import { type Enqueuer, TaskUnboundError } from "./enqueuer.ts";
 
 /** What identifies a task. */
@@ -8,10 +20,11 @@ export interface Named {
   readonly name: string;
 }
 
-/** An open app, as tasks see it that it does not list. */
-export interface Host {
-  /** Identifies the app's store. */
-  readonly place: unknown;
+/** An open app, as tasks see it. */
+export interface Host extends Enqueuer {
+  readonly app: HandlerApp;
+  /** Number of its running handlers that have no async context; see {@link runFor}. */
+  unmarked: number;
   /**
    * Uses this definition from now on in place of the one with the same name, if there is one, and
    * returns whether there was. `isOwn`: the task belongs to this app from then on.
@@ -21,6 +34,10 @@ export interface Host {
 
 /** All open apps of this process, the newest last. */
 const HOSTS = processWide("apps", () => new Set<Host>());
+/** Returns the app of the handler or the test to which the running code belongs. */
+const HERE = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
+/** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
+const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 /** The access to apps that open when it is used first. */
 const COMING = new WeakMap<Named, Enqueuer>();
 const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
@@ -30,7 +47,7 @@ const MADE_OF = new WeakMap<Named, readonly Named[]>();
 const LEFT = new WeakSet<readonly Enqueuer[]>();
 const NONE: readonly Enqueuer[] = [];
 
-/** Connects a task to an app; the newest open app wins. Returns a function that disconnects it. */
+/** Connects a task to an app. Returns a function that disconnects it. */
 export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
   const enqueuers = ENQUEUERS.get(task) ?? [];
   ENQUEUERS.set(task, enqueuers);
@@ -61,7 +78,39 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
     for (const task of tasks) for (const other of others) other.takeOver(task, false);
   }
   HOSTS.add(host);
-  return () => void HOSTS.delete(host);
+  return () => {
+    HOSTS.delete(host);
+    if (HOSTS.size === 0 && !IS_CHEAP) HERE.disable();
+  };
+}
+
+/** The app itself while it is open; after that, another open app of its store if there is one. */
+export function hostFor(host: Host): Host {
+  return HOSTS.has(host) ? host : ([...HOSTS].find(({ place }) => place === host.place) ?? host);
+}
+
+/**
+ * Runs an attempt of an app, so that `delay()` in it goes to that app. Where an async context is
+ * expensive, the handlers of the only open app get none. If another app opens while they run, they
+ * cannot be told from code outside of handlers, so that code uses their app until they have ended.
+ */
+export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
+  if (IS_CHEAP || HOSTS.size > 1) return HERE.run(() => host, attempt);
+  const running = attempt();
+  const ended = () => (host.unmarked -= 1);
+  host.unmarked += 1;
+  running.then(ended, ended);
+  return running;
+}
+
+/** Assigns the rest of the calling function, a test, to the app that `host` returns. */
+export function enterHost(host: () => Host | undefined): void {
+  HERE.enterWith(host);
+}
+
+/** The app of the handler or the test to which the running code belongs. */
+export function hostHere(): Host | undefined {
+  return HERE.getStore()?.();
 }
 
 /** Connects a task to the apps of those from which it is made, as long as it has none itself. */
@@ -106,6 +155,10 @@ function isTakenOver(task: Named): boolean {
  */
 export function enqueuerOf(task: Named): Enqueuer {
   const enqueuers = enqueuersOf(task);
+  if (enqueuers.length > 1) {
+    const here = hostHere() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
+    if (here && enqueuers.includes(here)) return here;
+  }
   const enqueuer = enqueuers.at(-1);
   if (enqueuer && enqueuer !== USED_LAST.get(task)) {
     USED_LAST.set(task, enqueuer);

@@ -51,6 +51,10 @@ export interface AgentCalls {
   rest(): () => Promise<void>;
 }
 
+/** The `App` of a handler. `app/app.ts` adds its members, because this floor cannot import them. */
+// biome-ignore lint/suspicious/noEmptyInterface: only an interface can be augmented
+export interface HandlerApp {}
+
 /** The context of one attempt, which its handler gets. */
 export interface TaskContext<Progress = unknown> extends TaskSteps {
   readonly id: string;
@@ -88,6 +92,8 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything but text.
    */
   log(text: string): void;
+  /** The app whose worker runs the task. */
+  readonly app: HandlerApp;
   /** The app's store, for data that the task keeps there. */
   readonly store: Store;
 }

@@ -311,17 +311,27 @@ export function optionsFor(place: Place): readonly string[] {
 export const TASK_OPTIONS: readonly string[] = optionsFor("definition");
 /** The {@link DelayOptions} that a schedule can set for its tasks. */
 export const SCHEDULED_TASK_OPTIONS: readonly string[] = optionsFor("schedule");
+/** The options that a worker adds to a task which was enqueued without its definition. */
+export const LATE = [
+  "limit",
+  "when",
+  "preempt",
+  "atMostOnce",
+  "expiresIn",
+  "totalTimeout",
+] as const;
 const DELAY_OPTIONS = optionsFor("delay");
 
 /**
- * Merges a definition's options with those of one enqueue.
+ * Merges a definition's options with those of one enqueue; `undefined`: the definition is unknown.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export function resolveDelayOptions(
-  definition: TaskOptions,
+  known: TaskOptions | undefined,
   given: DelayOptions = {},
 ): ResolvedDelayOptions {
+  const definition = known ?? {};
   requireKnownKeys("delay", given, DELAY_OPTIONS);
   if (given.id !== undefined && given.idPrefix !== undefined) {
     throw new InvalidOptionsError("Set either id or idPrefix, not both.");
@@ -329,11 +339,14 @@ export function resolveDelayOptions(
   requireOneOfTwo(given, "in", "at");
   requireOneOfTwo(given, "expiresIn", "expiresAt");
   const idPrefix = given.idPrefix ?? definition.idPrefix;
+  const settings = resolveSettings(definition, given);
   return {
     id: given.id === undefined ? undefined : requireId(given.id),
     idPrefix: idPrefix === undefined ? "" : requireIdPrefix(idPrefix),
     ...resolveTimes(definition, given),
-    settings: resolveSettings(definition, given),
+    settings: known
+      ? settings
+      : { ...settings, byName: LATE.filter((of) => given[of] !== undefined) },
   };
 }
 

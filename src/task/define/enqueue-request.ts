@@ -12,21 +12,24 @@ export type RequestedTask = TaskOptions &
   Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf">;
 
 /**
- * Creates the request for one call. Without a schema this is synchronous, so that the broker gets
+ * Creates the request for one call of a task, or of a name without a definition.
+ *
+ * Without a schema this is synchronous, so that the broker gets
  * the input as it is at the call. A schema may take its time, so the input is first copied as JSON.
  * The schema then sees what the worker will see: an input that passes here passes there.
  *
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
  */
 export function requestOf(
-  task: RequestedTask,
+  known: RequestedTask | string,
   given: unknown,
   bytesMax: number,
   delay: DelayOptions = {},
   at = "",
 ): EnqueueRequest | Promise<EnqueueRequest> {
+  const task: RequestedTask = typeof known === "string" ? { name: known } : known;
   const { name } = task;
-  const options = resolveDelayOptions(task, withChanges(task, delay));
+  const options = resolveDelayOptions(task === known ? task : undefined, withChanges(task, delay));
   const requested = (input: unknown, checked: unknown): EnqueueRequest => {
     const stored = task.wrap ? task.wrap(input, delay) : input;
     const claim = resolveClaim(task, delay, checked);

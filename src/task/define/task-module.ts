@@ -11,6 +11,7 @@ import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type * as Cjs from "tsx/cjs/api";
 import type * as Esm from "tsx/esm/api";
+import { appDefinitionOf } from "./app-definition.ts";
 import { allowServerOnly, isInNextProject } from "./server-only.ts";
 import type { RegisteredTask } from "./task.ts";
 
@@ -67,13 +68,13 @@ function exportsOf(module: Record<string, unknown>): Record<string, unknown> {
   return inner?.__esModule === true ? { ...module, ...inner } : module;
 }
 
-/** The task of this name among a module's exports, directly or in a list. */
+/** The task of this name among a module's exports: by itself, in a list, or in an app. */
 export function exportedTask(
   exports: Readonly<Record<string, unknown>>,
   name: string,
 ): RegisteredTask | undefined {
   return Object.values(exports)
-    .flat()
+    .flatMap((value) => appDefinitionOf(value)?.tasks ?? value)
     .filter(isTask)
     .find((task) => task.name === name);
 }

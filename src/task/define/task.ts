@@ -206,7 +206,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     return this.#equipped(enqueuerOf(this).handle(requireId(id)));
   }
 
-  /** @internal Connects the task to an app; the newest one wins. Returns how to disconnect it. */
+  /** @internal Connects the task to an app. Returns how to disconnect it. */
   bind(enqueuer: Enqueuer): () => void {
     return bindTask(this, enqueuer);
   }

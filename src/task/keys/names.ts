@@ -120,3 +120,11 @@ export function requireLabels(option: string, labels: unknown): Readonly<Record<
   }
   return { ...labels };
 }
+
+/** The only member of a worker's `queues` if it takes from all of them. No queue has this name. */
+export const ALL_QUEUES = "*";
+
+/** Whether a worker with these `queues` takes from a queue. */
+export function takesFrom(queues: readonly string[], queue: string): boolean {
+  return queues[0] === ALL_QUEUES || queues.includes(queue);
+}

@@ -1,6 +1,7 @@
 import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { WORKERS_RANGE, workerOfKey } from "../keys/keyspace.ts";
+import { takesFrom } from "../keys/names.ts";
 import { decodeWorker } from "../records/decode-members.ts";
 import type { WorkerRecord } from "../records/member-records.ts";
 import { readOr } from "./task-reader.ts";
@@ -29,7 +30,7 @@ export function slotsOf(
   queue: string,
 ): number {
   return workers
-    .filter(({ queues }) => queues.includes(queue))
+    .filter(({ queues }) => takesFrom(queues, queue))
     .reduce((sum, { concurrency, hanging = 0 }) => sum + Math.max(0, concurrency - hanging), 0);
 }
 

@@ -66,6 +66,11 @@ export const SETTINGS = {
   limits: "limits?",
   /** 1: once it has begun, only a person starts it again. */
   atMostOnce: "number?",
+  /**
+   * Present if the producer lacked the task's definition: the options that it set itself. A worker
+   * takes the others from its definition, see `worker/run/by-name.ts`.
+   */
+  byName: "texts?",
 } as const;
 
 /** The settings of a task with defaults filled in, as its spec and a schedule store them. */

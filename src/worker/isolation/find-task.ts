@@ -1,18 +1,43 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { firstFew } from "../../base/first-few.ts";
+import { APP_OVERRIDE } from "../../task/define/app-definition.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
-import { TaskNotLoadableError } from "./isolation-errors.ts";
+import { NotInRunnerError, TaskNotLoadableError } from "./isolation-errors.ts";
 import { shownModule } from "./origin-modules.ts";
 import type { TaskPlace } from "./protocol.ts";
+
+function refuseEnqueue(): never {
+  throw new NotInRunnerError(
+    "An isolated handler cannot enqueue: its runner cannot reach the worker's in-memory store. " +
+      'Use an embedded store, or run the task with isolate: "inline".',
+  );
+}
+
+/** The options of an app in place of the store of a worker that a runner cannot reach. */
+const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };
 
 /**
  * Loads the modules that may define a task, one after the other, until one exports it.
  *
  * @throws TaskNotLoadableError (`TASK_NOT_LOADABLE`) with the reason for each module.
  */
-export async function findTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
+export async function findTask(place: TaskPlace): Promise<RegisteredTask> {
+  const { name, store, inTest } = place;
+  // The app that lists the task is the worker's, which flags may have moved to another store.
+  APP_OVERRIDE.change = (options) => {
+    if (!inTest && !options.tasks?.some((task) => task.name === name)) return options;
+    return { ...options, schedules: [], ...(store === undefined ? NO_STORE : { store }) };
+  };
+  try {
+    return await loadTask(place);
+  } finally {
+    if (!inTest) APP_OVERRIDE.change = undefined;
+  }
+}
+
+async function loadTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
   const reasons: string[] = [];
   let cause: unknown;
   for (const module of modules) {

@@ -48,10 +48,13 @@ export interface IsolatedPlace extends Disposable {
 
 /** Dependencies of an {@link Isolation}. */
 interface IsolationWorld {
+  readonly store: { readonly url: string | undefined };
   readonly world: LoopWorld;
   readonly options: ResolvedIsolationOptions;
   /** Most concurrent attempts. */
   readonly sizeMax: number;
+  /** Whether the worker is that of a test app. */
+  readonly inTest: boolean;
   readonly resultBytesMax: number;
 }
 
@@ -136,10 +139,11 @@ export class Isolation {
     if (known) return known;
     const isolate = resolveIsolate(task.isolate);
     const { memoryBytes } = this.#with.options;
+    const worker = { store: this.#with.store.url, inTest: this.#with.inTest };
     const isolated: Isolated | "inline" = isolate
       ? {
           make: { kind: isolate.kind, memoryBytes: isolate.memoryBytes ?? memoryBytes },
-          place: { name: task.name, modules: modulesOf(isolate, task.origin ?? "") },
+          place: { name: task.name, modules: modulesOf(isolate, task.origin ?? ""), ...worker },
         }
       : "inline";
     this.#known.set(task, isolated);

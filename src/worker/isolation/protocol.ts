@@ -20,6 +20,9 @@ export interface TaskPlace {
   readonly name: string;
   /** As URLs. */
   readonly modules: readonly string[];
+  /** The URL of the worker's store; `undefined` if that is in memory. */
+  readonly store?: string | undefined;
+  readonly inTest?: boolean;
 }
 
 /** The data of one attempt. */

@@ -60,16 +60,22 @@ export class RunnerContext {
   /** The context for the handler. */
   of(call: RunCall, abort: AttemptAbort): TaskContext {
     const { id, name, queue, priority, headers, attempt, fence } = call;
+    const missing = (member: string, what: string): never => {
+      throw new NotInRunnerError(
+        `ctx.${member} is not available in an isolated runner. Open ${what} in the handler of ` +
+          `${name}, or run the task with isolate: "inline".`,
+      );
+    };
     return {
       ...{ id, name, queue, priority, headers, attempt, fence },
       get signal() {
         return abort.signal;
       },
-      get store(): never {
-        throw new NotInRunnerError(
-          "ctx.store is not available in an isolated runner. Open a store in the handler of " +
-            `${name}, or run the task with isolate: "inline".`,
-        );
+      get store() {
+        return missing("store", "a store");
+      },
+      get app() {
+        return missing("app", "an app");
       },
       ...noSteps(name, this.#clock.now()),
       progress: (percent, detail) => this.#progress(percent, detail),

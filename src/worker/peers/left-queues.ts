@@ -7,7 +7,7 @@ import { publish } from "../../base/events.ts";
 import { type LoopWorld, pause } from "../../base/loop.ts";
 import type { Store } from "../../store/store.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import { DEFAULT_QUEUE, takesFrom } from "../../task/keys/names.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { readReady } from "../take/read-ready.ts";
 
@@ -35,7 +35,7 @@ export async function watchLeftQueues(
 ): Promise<void> {
   const left = new Map<string, string[]>();
   for (const { name, queue = DEFAULT_QUEUE } of tasks) {
-    if (!queues.includes(queue)) left.set(queue, [...(left.get(queue) ?? []), name]);
+    if (!takesFrom(queues, queue)) left.set(queue, [...(left.get(queue) ?? []), name]);
   }
   if (left.size === 0) return;
   await pause(world, MOMENT_MS, signal);

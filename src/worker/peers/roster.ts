@@ -7,10 +7,12 @@
  * preference is not ownership: while the views of two workers differ, both or neither may prefer a
  * shard, which costs no more than a lost race or a later steal.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { WORKERS_RANGE, workerOfKey } from "../../task/keys/keyspace.ts";
+import { ALL_QUEUES, takesFrom } from "../../task/keys/names.ts";
 import { firstShardLike } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
@@ -59,16 +61,17 @@ export class Roster implements FollowerSink {
 
   /** Whether a live worker takes from the queue. */
   isServed(queue: string): boolean {
-    return [...this.#workers.values()].some(({ record }) => record.queues.includes(queue));
+    return [...this.#workers.values()].some(({ record }) => takesFrom(record.queues, queue));
   }
 
   /** Whether no other live worker takes from any of these queues. */
   isAlone(queues: readonly string[]): boolean {
     for (const [worker, { record }] of this.#workers) {
-      const isRival = record.queues.some((queue) => queues.includes(queue));
+      const isRival = queues.some((queue) => takesFrom(record.queues, queue));
       if (isRival && worker !== this.#self) return false;
     }
-    return this.#known;
+    // A worker of all queues cannot rule out that tasks wait in one which it has not found yet.
+    return this.#known && queues[0] !== ALL_QUEUES;
   }
 
   /** Whether a worker takes workflows from the queue that orders their events by revision alone. */
@@ -163,7 +166,7 @@ export class Roster implements FollowerSink {
     const kinds = this.#workers.get(this.#self)?.kindsText;
     const alike = [this.#self];
     for (const [worker, { record, kindsText }] of this.#workers) {
-      if (worker === this.#self || !record.queues.includes(queue)) continue;
+      if (worker === this.#self || !takesFrom(record.queues, queue)) continue;
       if (!knowsEnough(record)) continue;
       if (kinds === undefined || kindsText === kinds) alike.push(worker);
     }

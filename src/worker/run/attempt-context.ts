@@ -1,6 +1,7 @@
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
+import { type Host, runFor } from "../../task/define/bindings.ts";
 import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/define/context.ts";
 import type { TaskHeaders } from "../../task/define/headers.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
@@ -11,6 +12,11 @@ import { stepMethods } from "../steps/engine/methods.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { HandlerOutput } from "./handler-output.ts";
+
+interface ContextWorld {
+  readonly store: Store;
+  readonly host: Host;
+}
 
 /**
  * The context that the handler of one attempt gets. Its members are created when they are first
@@ -25,6 +31,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   readonly attempt: number;
   readonly fence: Revision;
   readonly store: Store;
+  readonly #with: ContextWorld;
   readonly #run: AttemptRun;
   /** The names of its steps begin with this. */
   #prefix = "";
@@ -33,7 +40,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   #workflow: Workflow | undefined;
   #methods: TaskSteps | undefined;
 
-  constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, store: Store) {
+  constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, world: ContextWorld) {
     const { id, fence, state, position } = run.attempt;
     this.id = id;
     this.name = name;
@@ -42,13 +49,14 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     this.headers = headers === NO_HEADERS ? headers : { ...headers };
     this.attempt = state.attempt;
     this.fence = fence;
-    this.store = store;
+    this.store = world.store;
+    this.#with = world;
     this.#run = run;
   }
 
   /** The context for the next call of the handler in this attempt. */
   next(prefix: string): AttemptContext {
-    const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.store);
+    const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#with);
     next.headers = this.headers;
     next.#prefix = prefix;
     this.#isOver = true;
@@ -70,6 +78,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
   get #output(): HandlerOutput | undefined {
     return this.#isOver && this.#prefix === "" ? undefined : this.#run.output;
+  }
+
+  get app(): TaskContext["app"] {
+    return this.#with.host.app;
   }
 
   get worker(): string {
@@ -156,7 +168,11 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get meeting(): BatchMeeting | undefined {
-    return this.#run.batch;
+    const { batch } = this.#run;
+    const join: BatchMeeting["join"] = (call, together) =>
+      // The shared call has the async context of none of its tasks, but belongs to their app.
+      batch?.join(call, (...given) => runFor(this.#with.host, () => together(...given)));
+    return batch && { join };
   }
 
   get log(): TaskContext["log"] {

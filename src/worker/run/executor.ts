@@ -31,6 +31,7 @@ import { LinkedList } from "../../base/linked-list.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
+import { type Host, runFor } from "../../task/define/bindings.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
 import {
   type AttemptReport,
@@ -61,6 +62,7 @@ import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
+import { definedSpec, mayLackDefinition } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { resultOfLast } from "./last-step.ts";
 import { LeftBehind } from "./left-behind.ts";
@@ -76,6 +78,7 @@ interface ExecutorWorld
   extends OutcomeRecorderWorld,
     Pick<StepsWorker, "rehearsal" | "hasOlderPeer"> {
   readonly registry: Pick<Registry, "find">;
+  readonly host: Host;
   /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
   readonly resultBytesMax: number;
@@ -255,20 +258,32 @@ export class Executor {
     };
     if (!run.isCalledOff) {
       const { batch } = run;
-      const decide = () => (batch ? together(batch) : begin.call(this, run));
+      const start = () => (batch ? together(batch) : begin.call(this, run));
+      const decide = () => (mayLackDefinition(run) ? this.#defined(run, start) : start());
       const suspicion = new Suspicion(run.attempt, batch !== undefined);
       run.suspicion = suspicion;
-      return run.decided(() => suspicion.around(decide));
+      return run.decided(() => runFor(this.#with.host, () => suspicion.around(decide)));
     }
     run.handlerEnded = true;
     return run.wish ? { kind: "cancelled", cancel: cancelFacts(run.wish) } : { kind: "released" };
   }
 
+  /** Gives a task back with its definition applied, or calls `start` if that changes nothing. */
+  async #defined(run: AttemptRun, start: () => Promise<Outcome>): Promise<Outcome> {
+    try {
+      const spec = await definedSpec(run, await readSpec(run, this.#with));
+      if (spec) return { kind: "released", spec };
+    } catch (error) {
+      return unfinished(run, this.#with, error);
+    }
+    return start();
+  }
+
   /** Runs an attempt within the app's middleware. */
   async #surrounded(run: AttemptRun): Promise<Outcome> {
-    const { store, middleware } = this.#with;
+    const { middleware } = this.#with;
     try {
-      const context = new AttemptContext(run, await readSpec(run, this.#with), store);
+      const context = new AttemptContext(run, await readSpec(run, this.#with), this.#with);
       // The time limits include the middleware.
       this.#armLimits(run);
       const pass = (headers: MoreHeaders) => {
@@ -310,7 +325,7 @@ export class Executor {
       // A task that calls an agent begins there, unless its handler runs in a runner.
       if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#with);
       if (!given) this.#armLimits(run);
-      const context = given ?? new AttemptContext(run, spec, this.#with.store);
+      const context = given ?? new AttemptContext(run, spec, this.#with);
       let result = await (place
         ? place.run(input, context)
         : callHandler(run, input, context, this.#with.rehearsal));

@@ -5,11 +5,14 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
+import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
+import { findQueues } from "./find-queues.ts";
 import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { TakingSource } from "./picker.ts";
@@ -17,6 +20,9 @@ import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower } from "./shard-follower.ts";
 import type { ShardToRead } from "./shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./shares.ts";
+
+/** Most queues that a worker of all queues follows; each costs it up to nine watches. */
+const FOUND_MAX = 1_000;
 
 /** The other workers, as far as they affect this one. */
 export interface Company {
@@ -61,6 +67,8 @@ interface Followed extends ShardName {
 export class Following {
   readonly #with: FollowingWorld;
   readonly #ends: AbortSignal;
+  /** For a worker of all queues: those that it has found. */
+  readonly #queues: Set<string>;
   readonly #survey: Survey;
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
@@ -74,6 +82,7 @@ export class Following {
     const { store, queues } = world;
     this.#with = world;
     this.#ends = ends;
+    this.#queues = new Set(queues.filter((queue) => queue !== ALL_QUEUES));
     this.#survey = new Survey(store, world.world.clock, queues);
     this.#gate = new ApartGate({
       store,
@@ -96,9 +105,27 @@ export class Following {
     return this.#others;
   }
 
-  /** Looks for rare shards and lines until `ends` aborts, or until all queues have both. */
+  /** Looks for queues, rare shards and lines until `ends` aborts, or until all are found. */
   async run(): Promise<void> {
-    await this.#gate.run(this.#with.queues, this.#ends);
+    const { queues, world } = this.#with;
+    if (queues[0] !== ALL_QUEUES) return this.#gate.run(queues, this.#ends);
+    const find = (signal: AbortSignal) => findQueues(this.#with, (all) => this.#add(all), signal);
+    await runLoop("all queues", world, this.#ends, find);
+  }
+
+  #add(queues: readonly string[]): void {
+    const added = [...new Set(queues)].filter((queue) => !this.#queues.has(queue));
+    if (added.length === 0) return;
+    const fitting = added.slice(0, FOUND_MAX - this.#queues.size);
+    for (const queue of fitting) this.#queues.add(queue);
+    this.#loop("apart", this.#ends, (signal) => this.#gate.run(fitting, signal));
+    this.assign();
+    const left = added[fitting.length];
+    if (left === undefined) return;
+    throw new InvalidOptionsError(
+      `A worker follows at most ${FOUND_MAX} queues, so this one leaves out ${left}. Start ` +
+        "another worker that names this queue.",
+    );
   }
 
   /** Resolves when nothing is followed any more. */
@@ -116,7 +143,7 @@ export class Following {
 
   /** Starts and stops followers as the current workers and settings require. */
   assign(): void {
-    const { roster, settings, queues, changed } = this.#with;
+    const { roster, settings, changed } = this.#with;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#names()) {
       const name = nameOf(shard);
@@ -127,7 +154,7 @@ export class Following {
       if (share) this.#shards.set(name, this.#follow(shard, share));
       else this.#shards.delete(name);
     }
-    for (const queue of queues) {
+    for (const queue of this.#queues) {
       if (this.#gate.hasLines(queue) && !this.#lines.has(queue)) this.#followLines(queue);
     }
     const shards = Array.from(this.#shards.values(), ({ follower }) => follower);
@@ -189,7 +216,7 @@ export class Following {
   }
 
   #names(): ShardName[] {
-    return this.#with.queues.flatMap((queue) =>
+    return [...this.#queues].flatMap((queue) =>
       this.#gate.shardsOf(queue).map((shard) => ({ queue, shard })),
     );
   }
@@ -209,7 +236,7 @@ class Survey {
   #validUntil = 0;
 
   constructor(store: Store, clock: Clock, queues: readonly string[]) {
-    const ranges = queues.map(readyRange);
+    const ranges = queues.map((queue) => readyRange(queue === ALL_QUEUES ? undefined : queue));
     this.#store = store;
     this.#clock = clock;
     this.#start = ranges.map(({ start }) => start).sort()[0] ?? "";

@@ -11,7 +11,8 @@ import type { Clock } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
-import { QUEUES_RANGE, queueKey, queueOfKey } from "../../task/keys/keyspace.ts";
+import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
+import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 
@@ -30,7 +31,7 @@ const NOTHING_SET: QueueSetting = { record: {}, revision: 0 };
 
 /** The settings of a worker's queues, kept up to date. */
 export class QueueSettings implements FollowerSink, QueueSettingsView {
-  readonly #queues: ReadonlySet<string>;
+  readonly #queues: readonly string[];
   readonly #changed: () => void;
   readonly #settings = new Map<string, QueueSetting>();
   /** The revision up to which the view is complete. */
@@ -38,7 +39,7 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
 
   /** `changed` is called whenever the settings of one of `queues` may have changed. */
   constructor(queues: readonly string[], changed: () => void) {
-    this.#queues = new Set(queues);
+    this.#queues = queues;
     this.#changed = changed;
   }
 
@@ -64,8 +65,9 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
 
   reset(entries: readonly Entry[], revision: Revision): void {
     this.#seen = revision;
-    const byKey = new Map(entries.map((entry) => [entry.key, entry]));
-    for (const queue of this.#queues) this.#set(queue, byKey.get(queueKey(queue)));
+    const found = new Map(entries.map((entry) => [queueOfKey(entry.key), entry]));
+    for (const queue of [...this.#settings.keys(), ...found.keys()])
+      this.#set(queue, found.get(queue));
     this.#changed();
   }
 
@@ -83,7 +85,8 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
 
   #set(queue: string, entry: Entry | undefined): boolean {
     const before = this.of(queue);
-    if (!this.#queues.has(queue) || before.revision === (entry?.modRevision ?? 0)) return false;
+    if (!takesFrom(this.#queues, queue) || before.revision === (entry?.modRevision ?? 0))
+      return false;
     if (entry === undefined) this.#settings.delete(queue);
     else {
       const record = readOr(entry, decodeQueue) ?? {};

@@ -37,6 +37,7 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
       lines.push(...text.split("\n"));
       for (const look of looks) look();
     },
+    app: undefined as never,
     store: undefined as unknown as Store,
     ...({} as TaskSteps),
     ...facts,

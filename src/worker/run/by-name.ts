@@ -1,0 +1,62 @@
+/**
+ * Applies a definition to a task that was enqueued without it, as `byName` in its spec records.
+ *
+ * The worker that takes such a task gives it back before its handler starts. One fenced commit
+ * writes the completed spec and returns the task to its old place, now in the line of its limits;
+ * the attempt does not count. If the definition adds nothing, the task runs at once. Older versions
+ * ignore `byName` and run the task as it was enqueued.
+ */
+import { copyJson } from "../../base/json.ts";
+import { LATE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
+import { resolveLimits } from "../../task/define/limit-options.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import { checkedInput } from "./call-handler.ts";
+
+/** Whether {@link definedSpec} may change the task. A large spec has not been read yet. */
+export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {
+  // A task that a node already has cannot wait again.
+  if ((spec && !spec.byName) || attempt.accepted) return false;
+  return LATE.some((option) => task?.[option]);
+}
+
+/**
+ * The spec with the options of the definition that its producer did not set; `undefined` if that
+ * adds nothing.
+ *
+ * @throws InvalidInputError, InvalidOptionsError if the keys of its limits cannot be computed.
+ */
+export async function definedSpec(
+  run: AttemptRun,
+  stored: SpecRecord,
+): Promise<SpecRecord | undefined> {
+  const { byName: set, ...spec } = stored;
+  if (!set) return undefined;
+  const task = run.task as RegisteredTask;
+  const { settings, expiresInMs } = resolveDelayOptions(task);
+  const input = task.limit && (await checkedInput(task, spec, copyJson(spec.input)));
+  const own = resolveLimits(
+    spec.name,
+    task.limit,
+    set.includes("limit") ? false : undefined,
+    input,
+  );
+  const limits = own?.filter(({ name }) => !spec.limits?.some((has) => has.name === name)) ?? [];
+  const when = set.includes("when") ? spec.when : settings.when;
+  // A manual retry begins a new period, whose start is not recorded.
+  const { generation, at } = run.attempt.state;
+  const [createdAt, readyAt] = generation
+    ? [at, at]
+    : [spec.createdAt, spec.dueAt ?? spec.createdAt];
+  const { totalMs, preempt, atMostOnce } = settings;
+  const added = {
+    ...(limits.length > 0 && { limits: [...(spec.limits ?? []), ...limits] }),
+    ...(when && !spec.when && { when }),
+    ...(when && preempt && !set.includes("preempt") && { preempt }),
+    ...(atMostOnce && !spec.atMostOnce && { atMostOnce }),
+    ...(expiresInMs && !spec.expiresAt && { expiresAt: createdAt + expiresInMs }),
+    ...(totalMs && !spec.totalMs && { totalMs, deadlineAt: readyAt + totalMs }),
+  };
+  return Object.keys(added).length > 0 ? { ...spec, ...added } : undefined;
+}
