@@ -1,12 +1,11 @@
 /** How tasks reach the broker of their app, also of one that their first use opens. */
 
-import type { HandleFacts } from "../backend/backend-handle.ts";
 import type { Clock } from "../base/clock.ts";
 import { limitWait, waitMs } from "../base/wait-limit.ts";
 import { within } from "../base/within.ts";
 import { givenUp } from "../store/bounded-store.ts";
 import { type Host, hostFor } from "../task/define/bindings.ts";
-import type { Enqueuer } from "../task/define/enqueuer.ts";
+import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { App } from "./app.ts";
 
@@ -21,8 +20,10 @@ export class AppHost implements Host {
   readonly payloadBytesMax: number;
   readonly takeOver: Host["takeOver"];
   unmarked = 0;
-  /** The enqueues under way. */
-  readonly calls: Set<Promise<unknown>> = new Set();
+  /** Number of enqueues under way, and what to call when there is none left. */
+  #calls = 0;
+  #drained = () => {};
+  readonly #parts = () => hostFor(this).app.backend.parts;
 
   constructor(app: App, payloadBytesMax: number, takeOver: Host["takeOver"]) {
     this.app = app;
@@ -33,37 +34,48 @@ export class AppHost implements Host {
 
   /** After the app has closed: resolves when the enqueues that outlive it have ended, if any do. */
   get outliving(): Promise<unknown> | undefined {
-    const goesOn = this.calls.size > 0 && hostFor(this) !== this;
-    return goesOn ? Promise.allSettled(this.calls) : undefined;
+    if (this.#calls === 0 || hostFor(this) === this) return undefined;
+    return new Promise<void>((resolve) => {
+      this.#drained = resolve;
+    });
   }
 
-  readonly enqueue: Enqueuer["enqueue"] = (...given) =>
-    this.#call(async (app) => handleIn(app.host, await app.broker.enqueue(...given)));
+  async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
+    if (this.#now !== this) return this.#now.enqueue(request, wait);
+    const { broker, backend } = this.app;
+    return backend.handle(await this.#count(broker.enqueue(request, wait)), this.#parts);
+  }
 
-  readonly enqueueMany: Enqueuer["enqueueMany"] = (requests, wait) =>
-    this.#call(({ broker, host }) =>
-      broker.enqueueMany(requests, (of) => handleIn(host, of), wait),
-    );
+  enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
+    if (this.#now !== this) return this.#now.enqueueMany(requests, wait);
+    const { broker, backend } = this.app;
+    return this.#count(broker.enqueueMany(requests, (of) => backend.handle(of, this.#parts), wait));
+  }
 
-  readonly enqueueEach: Enqueuer["enqueueEach"] = (...given) =>
-    this.#call(({ broker }) => broker.enqueueEach(...given));
+  enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
+    if (this.#now !== this) return this.#now.enqueueEach(...given);
+    return this.#count(this.app.broker.enqueueEach(...given));
+  }
 
   handle(id: string): TaskHandle {
-    return handleIn(this.app.host, { id, revision: 0, created: false });
+    return this.app.backend.handle({ id, revision: 0, created: false }, this.#parts);
   }
 
-  #call<T>(act: (app: App) => Promise<T>): Promise<T> {
-    const { app, calls } = hostFor(this).app.host;
-    const call = act(app);
-    const ended = () => calls.delete(call);
-    calls.add(call);
-    call.then(ended, ended);
+  /** Another one during a test, and after the app has closed. */
+  get #now(): Host {
+    return hostFor(this).app.host;
+  }
+
+  #count<T>(call: Promise<T>): Promise<T> {
+    this.#calls += 1;
+    call.then(this.#ended, this.#ended);
     return call;
   }
-}
 
-function handleIn(host: Host, receipt: HandleFacts): TaskHandle {
-  return host.app.backend.handle(receipt, () => hostFor(host).app.backend);
+  readonly #ended = () => {
+    this.#calls -= 1;
+    if (this.#calls === 0) this.#drained();
+  };
 }
 
 /** The access to an app that `open` opens, or returns once it is open. */

@@ -105,12 +105,16 @@ export class BackendHandle implements TaskHandle {
   }
 
   async #settled(signal: AbortSignal | undefined): Promise<Settlement> {
-    const ended = await this.#ask(({ attendance, waiters }) => {
-      attendance.begin();
-      return waiters.wait(this.id, this.#openAt, signal);
-    });
-    if (ended === undefined) throw new TaskNotFoundError(this.id);
-    return settlementOf(ended);
+    const backend = this.#backend();
+    backend.attendance.begin();
+    try {
+      const ended = await backend.waiters.wait(this.id, this.#openAt, signal);
+      if (ended === undefined) throw new TaskNotFoundError(this.id);
+      return settlementOf(ended);
+    } catch (error) {
+      if (!this.#hasMoved(backend, error)) throw error;
+      return this.#settled(signal);
+    }
   }
 
   async state(): Promise<TaskView> {

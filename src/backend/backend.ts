@@ -199,15 +199,15 @@ export class Backend {
     yield* this.#waiters.ids;
   }
 
-  /** @internal A handle for a task. Each of its calls uses the backend that `serving` returns. */
-  handle(receipt: HandleFacts, serving = (): Backend => this): BackendHandle {
+  /** @internal A handle for a task. Each of its calls uses the backend whose `parts` it gets. */
+  handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
         "backend.handle expects the receipt that broker.enqueue returned; got " +
           `${shown(receipt)}. To get a handle by id, call app.tasks.handle(id).`,
       );
     }
-    return new BackendHandle(() => serving().parts, receipt);
+    return new BackendHandle(parts, receipt);
   }
 
   /** Fails all waits with `STORE_CLOSED`. */

@@ -25,8 +25,9 @@ export type AppTask = NonNullable<AppOptions["tasks"]>[number];
 /** What an app module defines, with the command's flags applied. */
 export interface AppModule {
   readonly options: AppOptions;
-  /** The exported app, unless other exports add to its options. */
-  readonly app?: App | Promise<App>;
+  readonly app?: App | Promise<App> | undefined;
+  /** Whether no other export adds to the options of `app`. */
+  readonly isWhole?: boolean;
 }
 
 /** Applies the flags of a command, other than `--store`, to the options of an app. */
@@ -34,6 +35,18 @@ export type AppFlags = (options: AppOptions) => AppOptions;
 
 /** The module exists but throws while it is loaded, so another argument would not help. */
 export class ModuleFailedError extends InvalidOptionsError {}
+
+/** The arguments that decide which store a command uses. */
+export interface StoreChoice {
+  readonly store?: string;
+  /** The app module. */
+  readonly app?: string;
+}
+
+/** The URL of a command's store, unless its app names one and `--store` does not. */
+export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>): string {
+  return store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
+}
 
 /**
  * Loads an app module. The flags apply to every app that it creates meanwhile, because one that it
@@ -46,14 +59,14 @@ export async function loadApp(
   file: string,
   store: string | undefined,
   flags: AppFlags = (options) => options,
+  env: NodeJS.Dict<string> = process.env,
 ): Promise<AppModule> {
   const path = resolve(file);
   await requireFile(path);
-  // Apps that name no store get that of the command, whenever they are created.
-  const usual = store ?? (process.env.ETASK_STORE || defaultStoreFor(file));
-  if (usual !== DEFAULT_STORE) process.env.ETASK_STORE = usual;
+  const usual = () => usualStore({ app: file }, env);
   // The command logs events itself, so the default logger would repeat them.
-  const change: AppFlags = (own) => flags({ logger: false, ...own, ...(store && { store }) });
+  const change: AppFlags = (own) =>
+    flags({ logger: false, ...own, store: store ?? own.store ?? usual() });
   APP_OVERRIDE.change = change;
   const exported = await loadModule(path);
   const app = appIn(exported);
@@ -77,7 +90,7 @@ export async function loadApp(
     tasks.every((task) => own.tasks?.includes(task)) &&
     schedules.every((schedule) => own.schedules?.includes(schedule)) &&
     Object.keys(surroundingsIn(exported)).every((option) => option in own);
-  return app && isWhole ? { options, app } : { options };
+  return { options, app, isWhole };
 }
 
 /** The export `app`, or else the default export, or else the only app among the exports. */

@@ -1,6 +1,6 @@
 import { readdirSync } from "node:fs";
 import { type App, type AppOptions, createApp } from "../app/app.ts";
-import { DEFAULT_STORE, defaultStoreFor, otherStoreWarning } from "../app/default-store.ts";
+import { otherStoreWarning } from "../app/default-store.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/event-log.ts";
@@ -8,7 +8,13 @@ import type { Random } from "../base/random.ts";
 import type { Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
-import { type AppFlags, type AppModule, loadApp } from "./app-module.ts";
+import {
+  type AppFlags,
+  type AppModule,
+  loadApp,
+  type StoreChoice,
+  usualStore,
+} from "./app-module.ts";
 import type { Output } from "./output.ts";
 
 /** The environment of a command. */
@@ -27,21 +33,14 @@ export interface GlobalOptions {
   readonly store?: string;
 }
 
-/** The options that decide which store a command uses. */
-export interface StoreChoice extends GlobalOptions {
-  /** The app module. */
-  readonly app?: string;
-}
-
 /**
  * The URL of the store that the command uses.
  *
  * @throws StoreUrlError (`STORE_URL`) when it is malformed.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for `memory:`, which would end with the command.
  */
-export function storeUrlOf({ env }: Cli, { store, app }: StoreChoice): string {
-  const url =
-    store ?? (env.ETASK_STORE || (app === undefined ? DEFAULT_STORE : defaultStoreFor(app)));
+export function storeUrlOf({ env }: Cli, choice: StoreChoice): string {
+  const url = usualStore(choice, env);
   if (parseStoreUrl(url).driver !== "memory") return url;
   throw new InvalidOptionsError(
     "A memory: store exists only in one process and would be lost when this command exits. " +
@@ -103,18 +102,18 @@ export async function openApp(
   flags: AppFlags,
   warn: (text: string) => void,
 ): Promise<App> {
-  const { options, app }: AppModule =
+  const { options, app, isWhole }: AppModule =
     choice.app === undefined
       ? { options: flags({ logger: false }) }
-      : await loadApp(choice.app, choice.store, flags);
-  const { store = choice.store } = options;
-  if (typeof store === "object") return app ?? createApp(options);
-  const chosen = { ...choice, ...(store !== undefined && { store }) };
-  const url = storeUrlOf(cli, chosen);
-  const warning = storeWarningOf(url, chosen);
+      : await loadApp(choice.app, choice.store, flags, cli.env);
+  const { store = usualStore(choice, cli.env) } = options;
+  const exported = isWhole ? app : undefined;
+  if (typeof store === "object") return exported ?? createApp(options);
+  const url = storeUrlOf(cli, { store });
+  const warning = storeWarningOf(url, choice);
   if (warning !== undefined) warn(warning);
   if (choice.reads && isMissing(url)) return createApp({ ...options, store: "memory:" });
-  return app ?? createApp({ ...options, store: url });
+  return exported ?? createApp({ ...options, store: url });
 }
 
 /** Opens the app of `--app`, or else one with `tasks`, calls `use`, and closes it. */
@@ -123,22 +122,24 @@ export async function withApp<T>(
   options: StoreUse & { readonly tasks?: AppOptions["tasks"] },
   use: (app: App) => Promise<T>,
 ): Promise<T> {
-  const note = (message: string, facts?: Record<string, unknown>) =>
-    cli.output.note(message, facts);
+  const note = (text: string) => cli.output.note(text);
+  const module =
+    options.app === undefined
+      ? undefined
+      : await loadApp(options.app, options.store, undefined, cli.env);
   const stopLogging = logEvents({
     warn: (message, facts) => {
       // All other events show in the command's result or error.
-      if (facts.event === "etask:task:unattended") note(message, facts);
+      if (facts.event === "etask:task:unattended") cli.output.note(message, facts);
     },
   });
   const run = async (opening: Promise<App>) => {
     await using app = await opening;
     return await use(app);
   };
-  const plain = (store: Store) => createApp({ store, tasks: options.tasks ?? [], logger: false });
-  return (
-    options.app === undefined
-      ? withStore(cli, options, (store) => run(plain(store)))
-      : run(openApp(cli, options, (own) => own, note))
-  ).finally(stopLogging);
+  if (module?.app) return run(openApp(cli, options, (own) => own, note)).finally(stopLogging);
+  // Schedules that belong to no app are stored only by workers and Beats.
+  const own = { tasks: options.tasks ?? [], ...module?.options, schedules: [] };
+  const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
+  return withStore(cli, options, onStore).finally(stopLogging);
 }

@@ -7,14 +7,13 @@ import type { WorkerLogLevel } from "./worker-log.ts";
 export const LOG_LEVELS: readonly WorkerLogLevel[] = ["debug", "info", "warn", "error", "silent"];
 
 /**
- * Creates a log that receives the events of this process from now on. Loads the logging library
- * only here, because short commands do not need it.
+ * Creates a log that receives the events of this process until it is disposed of. Loads the logging
+ * library only here, because short commands do not need it.
  */
-export async function startLog(output: Output, level: WorkerLogLevel): Promise<Pino> {
+export async function startLog(output: Output, level: WorkerLogLevel): Promise<Pino & Disposable> {
   // Work continues when the log can no longer be written, because its reader or terminal is gone.
   output.needed = false;
   const { createWorkerLog, loggerOf } = await import("./worker-log.ts");
   const log = createWorkerLog(output, level);
-  logEvents(loggerOf(log));
-  return log;
+  return Object.assign(log, { [Symbol.dispose]: logEvents(loggerOf(log)) });
 }

@@ -53,7 +53,7 @@ export function addBeat(program: Command, cli: Cli): void {
 async function runBeat(cli: Cli, options: Options): Promise<void> {
   const beatOptions = beatOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  const log = await startLog(cli.output, options.logLevel);
+  using log = await startLog(cli.output, options.logLevel);
   const flags: AppFlags = (own) => ({ ...own, beat: { ...Object(own.beat), ...beatOptions } });
   using stop = catchStopSignals(cli.clock);
   await using app = await openApp(cli, options, flags, (text) => log.warn(text));

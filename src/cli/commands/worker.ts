@@ -1,6 +1,8 @@
 import { type Command, Option } from "commander";
+import { DEFAULT_STORE } from "../../app/app.ts";
 import { WATCHED } from "../../app/app-options.ts";
 import type { WorkerOptions } from "../../index.ts";
+import { usualStore } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { readEnvFile } from "../env-file.ts";
@@ -49,7 +51,7 @@ export function addWorker(program: Command, cli: Cli): void {
     .command("worker")
     .summary("run a worker")
     .description("Runs tasks from queues until it receives SIGTERM or SIGINT.")
-    .requiredOption("--app <file>", "module that exports the app or its tasks")
+    .requiredOption("--app <file>", "module that exports the tasks")
     .option("--name <name>", "display name of the worker (default: host name)")
     .option(
       "--concurrency <n>",
@@ -85,9 +87,12 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
     return;
   }
   for (const file of envFile) await loadVariables(cli, file);
+  // Apps that handlers create later without naming a store get that of the worker's flags, too.
+  const usual = usualStore(options, cli.env);
+  if (usual !== DEFAULT_STORE) process.env.ETASK_STORE = usual;
   const workerOptions = workerOptionsOf(options);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  const log = await startLog(cli.output, options.logLevel);
+  using log = await startLog(cli.output, options.logLevel);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
   const warn = (text: string) => log.warn(text);
   using stop = catchStopSignals(cli.clock);
