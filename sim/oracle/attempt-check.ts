@@ -104,11 +104,11 @@ export class AttemptCheck {
   }
 
   /** A handler starts: at most once for each take. */
-  started({ id, fence, attempt, given }: Run): void {
+  started({ id, fence, attempt, given, byHand }: Run): void {
     if (given?.spoilt) this.#find("I6", fence, id, "its input was changed by an earlier attempt");
     const find = (what: string) => this.#find("I7", fence, id, what);
     const before = this.#takes.get(`${id}@${fence}`);
-    if (this.#undefined.has(`${id}@${fence}`)) {
+    if (!byHand && this.#undefined.has(`${id}@${fence}`)) {
       this.#find("W8", fence, id, "a handler was started without the limits of its definition");
     }
     if (before === undefined) find("a handler was started without a take");
