@@ -4,23 +4,77 @@ import type { Clock } from "../base/clock.ts";
 import { limitWait, waitMs } from "../base/wait-limit.ts";
 import { within } from "../base/within.ts";
 import { givenUp } from "../store/bounded-store.ts";
-import type { Enqueuer } from "../task/define/enqueuer.ts";
+import { type Host, hostFor } from "../task/define/bindings.ts";
+import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { App } from "./app.ts";
 
-/** The access to an open app. */
-export function enqueuerOn(
-  { store, broker, backend }: Pick<App, "store" | "broker" | "backend">,
-  payloadBytesMax: number,
-): Enqueuer {
-  return {
-    place: store.url ?? store,
-    payloadBytesMax,
-    enqueue: async (...given) => backend.handle(await broker.enqueue(...given)),
-    enqueueMany: (requests, wait) =>
-      broker.enqueueMany(requests, (receipt) => backend.handle(receipt), wait),
-    enqueueEach: (...given) => broker.enqueueEach(...given),
-    handle: (id) => backend.handle({ id, revision: 0, created: false }),
+/**
+ * The access of tasks to an open app. A task does not name its app, so the caller may have opened
+ * another one. Therefore closing the app ends nothing that began here while the store has another
+ * open app: enqueues under way finish, and later calls and handles use that app.
+ */
+export class AppHost implements Host {
+  readonly app: App;
+  readonly place: unknown;
+  readonly payloadBytesMax: number;
+  readonly takeOver: Host["takeOver"];
+  unmarked = 0;
+  /** Number of enqueues under way, and what to call when there is none left. */
+  #calls = 0;
+  #drained = () => {};
+  readonly #parts = () => hostFor(this).app.backend.parts;
+
+  constructor(app: App, payloadBytesMax: number, takeOver: Host["takeOver"]) {
+    this.app = app;
+    this.place = app.store.url ?? app.store;
+    this.payloadBytesMax = payloadBytesMax;
+    this.takeOver = takeOver;
+  }
+
+  /** After the app has closed: resolves when the enqueues that outlive it have ended, if any do. */
+  get outliving(): Promise<unknown> | undefined {
+    if (this.#calls === 0 || hostFor(this) === this) return undefined;
+    return new Promise<void>((resolve) => {
+      this.#drained = resolve;
+    });
+  }
+
+  async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
+    if (this.#now !== this) return this.#now.enqueue(request, wait);
+    const { broker, backend } = this.app;
+    return backend.handle(await this.#count(broker.enqueue(request, wait)), this.#parts);
+  }
+
+  enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
+    if (this.#now !== this) return this.#now.enqueueMany(requests, wait);
+    const { broker, backend } = this.app;
+    return this.#count(broker.enqueueMany(requests, (of) => backend.handle(of, this.#parts), wait));
+  }
+
+  enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
+    if (this.#now !== this) return this.#now.enqueueEach(...given);
+    return this.#count(this.app.broker.enqueueEach(...given));
+  }
+
+  handle(id: string): TaskHandle {
+    return this.app.backend.handle({ id, revision: 0, created: false }, this.#parts);
+  }
+
+  /** Another one during a test, and after the app has closed. */
+  get #now(): Host {
+    return hostFor(this).app.host;
+  }
+
+  #count<T>(call: Promise<T>): Promise<T> {
+    this.#calls += 1;
+    call.then(this.#ended, this.#ended);
+    return call;
+  }
+
+  readonly #ended = () => {
+    this.#calls -= 1;
+    if (this.#calls === 0) this.#drained();
   };
 }
 
@@ -34,13 +88,13 @@ export function enqueuerOnFirstUse(
     wait: WaitOptions | undefined,
     act: (enqueuer: Enqueuer, wait?: WaitOptions) => Promise<T>,
   ): Promise<T> => {
-    if (wait === undefined) return act(enqueuerOn(await open(), payloadBytesMax));
+    if (wait === undefined) return act((await open()).host);
     const ms = waitMs(wait.timeout);
     const late = () => `The app's store did not open within ${ms} ms.`;
     using limit = limitWait({ clock, ms, signal: wait.signal, late });
     const app = await within(open(), { signals: [limit.signal] });
     if (!app) throw givenUp(limit.signal);
-    return await act(enqueuerOn(app, payloadBytesMax), { signal: limit.signal });
+    return await act(app.host, { signal: limit.signal });
   };
   return {
     payloadBytesMax,
@@ -48,7 +102,7 @@ export function enqueuerOnFirstUse(
     enqueueMany: (requests, wait) => opened(wait, (app, left) => app.enqueueMany(requests, left)),
     enqueueEach: (requests, kind, wait) =>
       opened(wait, (app, left) => app.enqueueEach(requests, kind, left)),
-    handle: (id) => handleOnFirstUse(id, async () => (await open()).handle(id)),
+    handle: (id) => handleOnFirstUse(id, async () => (await open()).host.handle(id)),
   };
 }
 

@@ -21,7 +21,7 @@ import { readTask } from "../task/read/task-reader.ts";
 import { type ProgressView, type TaskView, viewOf } from "../task/read/view.ts";
 import type { ProgressRecord } from "../task/records/records.ts";
 import { Attendance, type OwnWorker } from "./attendance.ts";
-import { BackendHandle, type HandleFacts } from "./backend-handle.ts";
+import { BackendHandle, type HandleFacts, type HandleParts } from "./backend-handle.ts";
 import { followLog } from "./follow-log.ts";
 import { readTree, type WholeTree } from "./task-tree.ts";
 import { Waiters } from "./waiters.ts";
@@ -76,9 +76,9 @@ export interface ProgressUpdate {
  * @deprecated Programs use `app.tasks`, which calls this.
  */
 export class Backend {
+  /** @internal */ readonly parts: HandleParts;
   readonly #store: Store;
   readonly #world: LoopWorld;
-  readonly #control: TaskControl;
   readonly #waiters: Waiters;
   readonly #attendance: Attendance;
   readonly #watched: string[] = [];
@@ -96,9 +96,10 @@ export class Backend {
   ) {
     this.#store = store;
     this.#world = world;
-    this.#control = control;
     this.#waiters = new Waiters(store, world);
     this.#attendance = new Attendance(store, world, () => this.#awaited(), workers);
+    const waits = { waiters: this.#waiters, attendance: this.#attendance, watched: this.#watched };
+    this.parts = { store, clock: world.clock, control, ...waits };
   }
 
   /** Reports what is missing if no living worker takes a task, as if somebody waited for it. */
@@ -212,22 +213,14 @@ export class Backend {
     yield* this.#waiters.ids;
   }
 
-  /** @internal A handle for a task that was enqueued earlier or elsewhere. */
-  handle(receipt: HandleFacts): BackendHandle {
+  /** @internal A handle for a task. Each of its calls uses the backend whose `parts` it gets. */
+  handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
     if (typeof receipt?.id !== "string") {
       throw new InvalidOptionsError(
         "backend.handle expects the receipt that broker.enqueue returned; got " +
           `${shown(receipt)}. To get a handle by id, call app.tasks.handle(id).`,
       );
     }
-    const parts = {
-      store: this.#store,
-      clock: this.#world.clock,
-      waiters: this.#waiters,
-      attendance: this.#attendance,
-      watched: this.#watched,
-      control: this.#control,
-    };
     return new BackendHandle(parts, receipt);
   }
 
