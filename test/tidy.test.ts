@@ -34,6 +34,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["schedule"],
   ["canvas"],
   ["worker", "beat", "tasks"],
+  ["diagnosis"],
   ["app"],
   ["doctor", "metrics", "testing", "client"],
   ["otel", "probe"],

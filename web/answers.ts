@@ -6,7 +6,7 @@
  */
 import { effect, signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
-import type { DashboardAnswers, DashboardError } from "../src/client/index.ts";
+import { type DashboardAnswers, DashboardError } from "../src/client/index.ts";
 import { client, lost, past, readSession } from "./state.ts";
 
 const hidden = signal(document.hidden);
@@ -39,12 +39,11 @@ effect(() => {
   if (hidden.value || shown.length === 0) return undefined;
   const stop = new AbortController();
   const follow = async () => {
-    const onLost = (why: Error) => missed(why.message);
     const asked = shown.map(({ name, query }) => [name, query] as const);
-    for await (const each of from.followAll(asked, { signal: stop.signal, onLost })) {
+    for await (const each of from.followAll(asked, { signal: stop.signal, onLost: missed })) {
       const { look, answer, refused } = each;
       if (stop.signal.aborted) return;
-      if (refused && refused.status >= 500) missed(refused.message);
+      if (refused && refused.status >= 500) missed(refused);
       else {
         lost.value = undefined;
         shown[look]?.heard(answer, refused);
@@ -59,8 +58,9 @@ effect(() => {
   };
 });
 
-function missed(why: string): void {
-  lost.value ??= { since: new Date(), why };
+function missed(why: unknown): void {
+  const isStore = why instanceof DashboardError && why.code === "STORE_UNAVAILABLE";
+  lost.value = { since: lost.value?.since ?? new Date(), store: isStore ? why.message : undefined };
   // It tells a login that has ended from a server that is away.
   readSession();
 }
@@ -72,7 +72,7 @@ const AGAIN_MS = 5_000;
  * its place for a while.
  */
 function ended(error: unknown): void {
-  missed(String(error));
+  missed(error);
   setTimeout(() => {
     looks.value = [...looks.peek()];
   }, AGAIN_MS);

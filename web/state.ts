@@ -175,5 +175,7 @@ export const past: ReadonlySignal<string | undefined> = computed(
   () => route.value.query.get("at") ?? undefined,
 );
 
-/** Since when the server or its store has not answered, and why. */
-export const lost = signal<{ readonly since: Date; readonly why: string } | undefined>(undefined);
+/** Since when there is no answer. `store`: what the server says of its store, if that is why. */
+export const lost = signal<
+  { readonly since: Date; readonly store: string | undefined } | undefined
+>(undefined);

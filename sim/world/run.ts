@@ -51,7 +51,16 @@ const SILENT_MS_MAX = 40_000;
 /** The run ends after this many events, whatever is still active. */
 const EVENTS_MAX = 400_000;
 /** Keys that remain when all tasks are gone. */
-const LASTING = ["meta", "queue/", "limit/", "schedule/", "stat/", "lost/", COMPACTION_KEY];
+const LASTING = [
+  "meta",
+  "queue/",
+  "limit/",
+  "schedule/",
+  "stat/",
+  "lost/",
+  "expired/",
+  COMPACTION_KEY,
+];
 
 /** The time after the last accident until everything is back to normal. */
 const SETTLED_MS = 5_000;

@@ -11,6 +11,7 @@ import { Broker } from "../broker/broker.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
 import { Queues } from "../broker/queues.ts";
+import { logFindings } from "../diagnosis/diagnose.ts";
 import { declareSchedules } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
 import { openStore } from "../store/open-store.ts";
@@ -191,7 +192,9 @@ export class App implements AsyncDisposable {
   createBeat(): Beat {
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    const beat = new Beat(this.store, this.#world, this.#beatOptions, this.#middleware);
+    const beat = new Beat(this.store, this.#world, this.#beatOptions, this.#middleware, {
+      logFindings,
+    });
     this.#workforce.addBeat(beat);
     return beat;
   }

@@ -14,13 +14,13 @@
  */
 import type { CancelTimer } from "../base/clock.ts";
 import { isHeard, publish } from "../base/events.ts";
+import { inLanes } from "../base/lanes.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { shellWord } from "../base/shell-word.ts";
 import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
-import { canRun, kindOf } from "../task/keys/canvas-names.ts";
-import { DEFAULT_QUEUE } from "../task/keys/names.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
+import { type MissingWorker, workersFor } from "../task/read/missing-worker.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 
@@ -93,20 +93,15 @@ export class Attendance {
   }
 
   async #check(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
-    const waiting: TaskView[] = [];
-    for (const id of ids) {
-      const task = await readTask(this.#store, id);
-      const view = task && viewOf(task);
-      if (view && isReady(view, this.#world.clock.now())) waiting.push(view);
-    }
+    const now = this.#world.clock.now();
+    const tasks = await inLanes(ids, (id) => readTask(this.#store, id));
+    const waiting = tasks.flatMap((task) => (task && isReady(viewOf(task), now) ? [task] : []));
     const workers = waiting.length === 0 ? [] : await readWorkers(this.#store);
     const said = new Set<string>();
-    for (const { id, name, queue } of waiting) {
-      const able = workers.filter((each) => takes(each, name, queue));
-      const why =
-        able.length > 0
-          ? whatBlocks(able, stuck)
-          : whatIsMissing(name, queue, workers, this.#store.url);
+    for (const task of waiting) {
+      const { id, name, queue } = viewOf(task);
+      const { able, missing } = workersFor(workers, task);
+      const why = missing ? missingText(missing, this.#store.url) : whatBlocks(able, stuck);
       const subject = `${queue}/${name}`;
       if (why === undefined || said.has(subject)) continue;
       said.add(subject);
@@ -140,10 +135,6 @@ function isReady({ state, dueAt }: TaskView, now: number): boolean {
   return state === "pending";
 }
 
-function takes({ queues, kinds }: LiveWorker, name: string, queue: string): boolean {
-  return queues.includes(queue) && canRun(kinds, name);
-}
-
 function whatBlocks(
   able: readonly LiveWorker[],
   stuck: ReadonlyMap<string, string>,
@@ -157,24 +148,8 @@ function whatBlocks(
   );
 }
 
-function whatIsMissing(
-  name: string,
-  queue: string,
-  workers: readonly LiveWorker[],
-  url: string | undefined,
-): string {
-  const of = queue === DEFAULT_QUEUE ? "" : ` --queue ${queue}`;
-  const store = url && redactStoreUrl(url);
-  const on = store === undefined ? "" : ` --store ${shellWord(store)}`;
-  const start = `npx etask worker --app FILE${of}${on}`;
-  if (workers.length === 0)
-    return `no worker is running on ${store ?? "this store"}. Start one: ${start}`;
-  const taking = workers.filter(({ queues }) => queues.includes(queue));
-  if (taking.length === 0) {
-    return `no live worker serves queue "${queue}". Start one: ${start}`;
-  }
-  return (
-    `no live worker on queue "${queue}" knows the task "${kindOf(name)}". List it in ` +
-    "createApp({ tasks }), or export it from the worker's --app module"
-  );
+/** The command names the store, because the first mistake is often a worker on another one. */
+function missingText({ text, remedy }: MissingWorker, url: string | undefined): string {
+  const store = url === undefined ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;
+  return `${text}. Start a worker: npx ${remedy}${store}`;
 }

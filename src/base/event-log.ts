@@ -104,6 +104,10 @@ const SAID: {
     "a task has a retry policy without attempts, so it is never retried: set retry.attempts",
   ],
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
+  "etask:beat:finding": ({ severity, finding, resolved }) =>
+    resolved
+      ? ["info", `resolved: ${finding}`]
+      : [severity === "error" ? "error" : "warn", finding],
   "etask:beat:resigned": ["info", "this process is no longer the Beat leader"],
   "etask:beat:clock-ahead": ({ aheadMs }) => [
     "error",

@@ -134,6 +134,14 @@ export interface Events {
   "etask:task:defined-again": { name: string };
   /** A task has a retry policy without a number of attempts, so it is never retried. */
   "etask:task:never-retried": { name: string };
+  /** The leading Beat has found something that needs attention, or that it is `resolved`. */
+  "etask:beat:finding": {
+    severity: string;
+    check: string;
+    finding: string;
+    advice: string | undefined;
+    resolved: boolean;
+  };
   /** This process was elected: its Beat promotes, ticks, sweeps and compacts. */
   "etask:beat:elected": { leader: string };
   /** This process no longer leads. `lost`: its lease or its key was gone. */
@@ -293,6 +301,7 @@ const CHANNELS: ReadonlyMap<string, Channel> = new Map(
     "etask:task:defined-again": true,
     "etask:task:never-retried": true,
     "etask:beat:elected": true,
+    "etask:beat:finding": true,
     "etask:beat:resigned": true,
     "etask:beat:clock-ahead": true,
     "etask:beat:compacted": true,

@@ -39,8 +39,10 @@ import { steadyClock } from "./steady-clock.ts";
 import { runSweeper, runWorkflowSweeper } from "./sweeper.ts";
 import { runTicker } from "./ticker.ts";
 
+type Loops = Readonly<Record<string, (beat: Leadership, signal: AbortSignal) => Promise<void>>>;
+
 /** The loops of the leading Beat. */
-const LOOPS = {
+const LOOPS: Loops = {
   promoter: runPromoter,
   deadlines: runDeadlines,
   leftovers: runLeftovers,
@@ -66,6 +68,7 @@ export class Beat implements AsyncDisposable {
   readonly #world: LoopWorld;
   readonly #options: ResolvedBeatOptions;
   readonly #middleware: readonly Middleware[];
+  readonly #loops: Loops;
   readonly #ending = new AbortController();
   #running: Promise<void> | undefined;
   #leader: string | undefined;
@@ -79,11 +82,13 @@ export class Beat implements AsyncDisposable {
     world: LoopWorld,
     options?: BeatOptions,
     middleware: readonly Middleware[] = [],
+    moreLoops: Loops = {},
   ) {
     this.#store = store;
     this.#world = world;
     this.#options = resolveBeatOptions(options);
     this.#middleware = middleware;
+    this.#loops = { ...LOOPS, ...moreLoops };
   }
 
   /** Whether this Beat leads now, as far as it knows. */
@@ -156,7 +161,11 @@ export class Beat implements AsyncDisposable {
     publish("etask:beat:elected", { leader });
     const [store, options, middleware] = [this.#store, this.#options, this.#middleware];
     const clock = steadyClock(this.#world.clock, (ms) => this.#doubt(leader, ms, doubted));
-    await runLeader({ ...this.#world, clock, store, leader, options, middleware }, signal);
+    await runLeader(
+      { ...this.#world, clock, store, leader, options, middleware },
+      signal,
+      this.#loops,
+    );
     this.#leader = undefined;
     OWN_LEADERS.delete(leader);
     const lost = !this.#ending.signal.aborted && !doubted.signal.aborted;
@@ -173,8 +182,12 @@ export class Beat implements AsyncDisposable {
 }
 
 /** Runs all loops of a leading Beat until `signal` aborts. */
-export async function runLeader(beat: Leadership, signal: AbortSignal): Promise<void> {
-  const loops = Object.entries(LOOPS).map(([name, run]) =>
+export async function runLeader(
+  beat: Leadership,
+  signal: AbortSignal,
+  all: Loops = LOOPS,
+): Promise<void> {
+  const loops = Object.entries(all).map(([name, run]) =>
     runLoop(name, beat, signal, (ends) => run(beat, ends)),
   );
   await Promise.all(loops);

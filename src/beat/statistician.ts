@@ -1,6 +1,6 @@
 /**
  * Sums up the workers' statistics by the minute into hours, and removes old ones: minutes after 3
- * hours, hours after 30 days.
+ * hours, hours after 30 days. It also removes old entries of the indexes for diagnosis.
  *
  * An hour is written once, some minutes after its end, when the last workers have written theirs;
  * the guard that it must not exist yet also holds with two leaders. Minutes are kept long enough
@@ -10,6 +10,7 @@ import { pause } from "../base/loop.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
+import { troubleRange } from "../task/keys/keyspace.ts";
 import { hourStatKey, hourStatsBefore, minuteStatRange } from "../task/keys/stat-keys.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { encodeRecord } from "../task/records/records.ts";
@@ -32,6 +33,8 @@ export async function runStatistician(beat: Household, signal: AbortSignal): Pro
     }
     await clear(beat, minuteStatRange(0, now - MINUTES_KEPT_MS), signal);
     await clear(beat, hourStatsBefore(now - HOURS_KEPT_MS), signal);
+    await clear(beat, troubleRange("retry", 0, now - HOUR_MS), signal);
+    await clear(beat, troubleRange("expired", 0, now - HOUR_MS), signal);
     const next = thisHour + HOUR_MS + LATE_MS;
     await pause(beat, next - clock.now() + LATE_MS * random.next(), signal);
   }

@@ -19,7 +19,7 @@
 import type { Clock } from "../base/clock.ts";
 import type { Random } from "../base/random.ts";
 import { within } from "../base/within.ts";
-import { error, type Finding, ok, warning } from "../doctor/finding.ts";
+import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
 import type { Store } from "../index.ts";
 import {
   createNamespacedStore,

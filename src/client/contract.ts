@@ -231,6 +231,8 @@ export interface ErrorGroup {
   readonly first: string;
   readonly last: string;
   readonly queues: readonly string[];
+  /** Set if its tasks have not ended, and will be retried. `atLeast`: not all were counted. */
+  readonly retrying?: { readonly atLeast: boolean };
   /** The newest task. */
   readonly example: string;
   /**
@@ -255,6 +257,8 @@ export interface WorkDone {
   readonly retried: number;
   /**
    * Median and 95th percentile of waiting and running times in seconds; absent if nothing was done.
+   * They are right to a factor of 2.5, except that up to 0.005 they are upper bounds, and 7,200
+   * means "longer".
    */
   readonly wait: readonly [number, number] | undefined;
   readonly run: readonly [number, number] | undefined;

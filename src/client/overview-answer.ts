@@ -9,11 +9,15 @@ export interface Concern {
   /** The same in every answer while the problem lasts, however its numbers change. */
   readonly key?: string;
   readonly level: "error" | "warning";
+  /** The check of `etask doctor` that reports the same. */
+  readonly check?: string;
+  /** The first sentence says what is wrong and since when; further ones say why. */
   readonly text: string;
+  readonly since?: string | undefined;
   readonly advice: string | undefined;
   /** The part of the page with the details. */
   readonly link: string | undefined;
-  /** Why tasks wait, if that is the concern, and in which queue the first of them is. */
+  /** If it is about tasks: what `why` says of one of them, and its queue. */
   readonly reason?: Arrived<WhyReason> | undefined;
   readonly queue?: string | undefined;
 }

@@ -2,6 +2,8 @@
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { promisify } from "node:util";
+import { gzip } from "node:zlib";
 import { packageFolder } from "../base/package-folder.ts";
 
 const FOLDER = "dashboard/page/";
@@ -42,14 +44,29 @@ function policyWith(script: string): string {
   ].join("; ");
 }
 
-/** A file of the page; `undefined` if it does not exist. */
-export async function readAsset(
+/** A file of the page, compressed if the request allows it; `undefined` if it does not exist. */
+export async function assetAnswer(
   name: string,
-): Promise<{ readonly body: Uint8Array<ArrayBuffer>; readonly type: string } | undefined> {
-  const type = /^[\w-]+\.(js|css|svg)$/.exec(name)?.[1];
-  const file = fileOf(name);
-  if (type === undefined || !existsSync(file)) return undefined;
-  return { body: new Uint8Array(await readFile(file)), type: TYPES[type] as string };
+  asked: Headers,
+  more: Readonly<Record<string, string>>,
+): Promise<Response | undefined> {
+  const type = TYPES[/^[\w-]+\.(js|css|svg)$/.exec(name)?.[1] ?? ""];
+  if (type === undefined || !existsSync(fileOf(name))) return undefined;
+  const file = new Uint8Array(await readFile(fileOf(name)));
+  const tag = `"${createHash("sha256").update(file).digest("base64url")}"`;
+  const headers = { ...more, "content-type": type, vary: "accept-encoding", etag: `W/${tag}` };
+  if (asked.get("if-none-match")?.includes(tag))
+    return new Response(null, { status: 304, headers });
+  if (!acceptsGzip(asked.get("accept-encoding") ?? "")) return new Response(file, { headers });
+  const body = new Uint8Array(await promisify(gzip)(file));
+  return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
+}
+
+function acceptsGzip(header: string): boolean {
+  const codings = header.toLowerCase().replaceAll(" ", "").split(",");
+  const named = (name: string) => codings.find((coding) => coding.split(";")[0] === name);
+  const coding = named("gzip") ?? named("*");
+  return coding !== undefined && !/;q=0(\.0*)?$/.test(coding);
 }
 
 /** When run from source, the page comes from the last build. */

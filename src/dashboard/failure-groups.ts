@@ -4,6 +4,7 @@
  * Users who may see only a part of an error get groups based on that part, and keys that reveal no
  * more.
  */
+import { STATUS_CODES } from "node:http";
 import { inLanes } from "../base/lanes.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readTask } from "../task/read/task-reader.ts";
@@ -40,8 +41,14 @@ export async function groupFailures(
 
 function groupOf(last: DeadLetter, letters: readonly DeadLetter[]): FailureGroup {
   const { name, error } = last;
-  const key = JSON.stringify([name, error.code ?? error.name, commonMessage(error.message)]);
+  const key = JSON.stringify([name, error.code ?? error.name, groupMessage(error)]);
   return { key, last, letters };
+}
+
+/** The message of an error's group, with the code of its cause. */
+export function groupMessage({ message, cause }: DeadLetter["error"]): string {
+  const common = commonMessage(message);
+  return cause?.code && !common.includes(cause.code) ? `${common} (${cause.code})` : common;
 }
 
 /** Merges groups with the same key. */
@@ -76,12 +83,35 @@ async function seenLetter(
   return { ...letter, name, error };
 }
 
+/** Addresses of people, and URLs. They are taken out first, because they may contain anything. */
+const ADDRESSES: readonly RegExp[] = [
+  /[^\s@"'`<>()[\],;:]+@[\p{L}\d-]+(?:\.[\p{L}\d-]+)*/gu,
+  /\b[a-z][a-z\d+.-]*:\/\/[^\s"'`<>()]+/gi,
+];
+
+const PHRASES = Object.values(STATUS_CODES).join("|");
+
+/** What looks like a part that differs, but tells causes apart. */
+const CAUSES: readonly RegExp[] = [
+  // A number that is called a status or a code, such as an exit code.
+  /(?<=(?:status|code|errno|error|signal|sqlstate|exit(?:ed)?(?: with)?)["']?[ :=(]{1,3})-?\d[\dA-Z]{0,4}/,
+  // An HTTP status after a verb, in brackets, at the start, or before its phrase.
+  /(?<=^|[([]|(?:HTTP(?:\/[\d.]+)?|answered|responded|response|returned|received|got|failed)(?: with)?:? )[45]\d\d/,
+  new RegExp(`\\b[1-5]\\d\\d(?=:? (?:${PHRASES}))`),
+  // Codes of databases, and codes in JSON.
+  /\b(?:ORA-|E)\d{4,5}/,
+  /"(?:code|error|reason|type)": ?"[a-z_.]{3,40}"/,
+  /["']E(?:CONN|TIMED|NO|ACCES|PERM|PIPE|HOST|NET|ADDR|AI_)[a-z]*["']/,
+];
+
+/** Splitting by this puts the causes at the odd places. */
+const CAUSE = new RegExp(
+  `(${CAUSES.map(({ source }) => source).join("|")})(?![\\w-]|[.:]\\d)`,
+  "i",
+);
+
 /** What differs from one failure to the next, in the order in which it is taken out. */
 const PARTS_THAT_DIFFER: readonly RegExp[] = [
-  // Addresses of people.
-  /[^\s@"'`<>()[\],;:]+@[\p{L}\d-]+(?:\.[\p{L}\d-]+)*/gu,
-  // URLs.
-  /\b[a-z][a-z\d+.-]*:\/\/[^\s"'`<>()]+/gi,
   // Quoted parts.
   /"[^"]*"|'[^']*'|`[^`]*`/g,
   // Names of hosts: with a port, with many parts, or with an ending that files do not have.
@@ -95,9 +125,14 @@ const PARTS_THAT_DIFFER: readonly RegExp[] = [
   /\b(?=\w*\d)[\w-]{6,}\b|\d+(?:\.\d+)*/g,
 ];
 
-/** Replaces addresses, paths, numbers, ids and quoted parts with `…`. */
+/** Replaces addresses, paths, numbers, ids and quoted parts with `…`, but keeps codes. */
 export function commonMessage(message: string): string {
-  return PARTS_THAT_DIFFER.reduce((text, part) => text.replace(part, "…"), message)
+  const without = (parts: readonly RegExp[], whole: string) =>
+    parts.reduce((text, part) => text.replace(part, "…"), whole);
+  return without(ADDRESSES, message)
+    .split(CAUSE)
+    .map((text, index) => (index % 2 === 1 ? text : without(PARTS_THAT_DIFFER, text)))
+    .join("")
     .replace(/(?:…[\s,:/.-]*){2,}/g, "… ")
     .trimEnd()
     .slice(0, 200);

@@ -18,7 +18,7 @@ import type { ActionHandler } from "./acts/act.ts";
 import { OTHER_ACTION_HANDLERS } from "./acts/others.ts";
 import { readAct } from "./acts/request.ts";
 import { TASK_ACTION_HANDLERS } from "./acts/tasks.ts";
-import { readAsset, readPage } from "./assets.ts";
+import { assetAnswer, readPage } from "./assets.ts";
 import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
@@ -61,7 +61,7 @@ export class Responder {
   async #route(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     const [, folder, name = ""] = /\/(api|assets)\/([^/]+)$/.exec(pathname) ?? [];
-    if (folder === "assets") return asset(name);
+    if (folder === "assets") return asset(name, request);
     if (folder !== "api") return page();
     if (name === "act") return json(JSON.stringify(await this.#act(request, visitor)));
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
@@ -211,12 +211,12 @@ async function page(): Promise<Response> {
   });
 }
 
-async function asset(name: string): Promise<Response> {
-  const found = await readAsset(name);
-  if (!found) throw new NotFound(`There is no assets/${name}.`);
+async function asset(name: string, request: Request): Promise<Response> {
   // The names of assets contain a hash of their content.
-  const headers = { "content-type": found.type, "cache-control": "max-age=31536000, immutable" };
-  return new Response(found.body, { headers: { ...headers, ...SAFE } });
+  const headers = { "cache-control": "max-age=31536000, immutable", ...SAFE };
+  const found = await assetAnswer(name, request.headers, headers);
+  if (!found) throw new NotFound(`There is no assets/${name}.`);
+  return found;
 }
 
 function json(body: string, status = 200): Response {

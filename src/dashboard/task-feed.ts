@@ -21,7 +21,7 @@ import type { TaskView } from "../index.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
 import { isFinal } from "../task/records/state.ts";
-import { readAsset } from "./assets.ts";
+import { assetAnswer } from "./assets.ts";
 import { eventStream, shortLived, streamHeaders } from "./live.ts";
 import { type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";
 
@@ -83,7 +83,7 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
   }
   let streams = 0;
   const answerTo = async (request: Request, isWatched: boolean): Promise<Response> => {
-    if (new URL(request.url).pathname.endsWith(`/${SCRIPT}`)) return script();
+    if (new URL(request.url).pathname.endsWith(`/${SCRIPT}`)) return script(request);
     const [token = "", ...others] = bearerOf(request.headers).split(" ", TOKENS_MAX);
     const grant = grantIn(token, secret);
     const refusal = others.length === 0 && (await refusalOf(appOf, grant, clock));
@@ -227,8 +227,8 @@ function refused({ status, message }: Refusal): Response {
   return Response.json({ message }, { status, headers: { "cache-control": "no-store" } });
 }
 
-async function script(): Promise<Response> {
-  const found = await readAsset(SCRIPT);
-  if (!found) return refused({ status: 404, message: "There is no such script." });
-  return new Response(found.body, { headers: { "content-type": found.type } });
+async function script({ headers }: Request): Promise<Response> {
+  // Its name has no hash, so browsers must not keep it.
+  const found = await assetAnswer(SCRIPT, headers, { "cache-control": "no-cache" });
+  return found ?? refused({ status: 404, message: "There is no such script." });
 }

@@ -10,6 +10,7 @@
 import type { App } from "../app/app.ts";
 import { onAbort } from "../base/aborted.ts";
 import type { Clock } from "../base/clock.ts";
+import { whileAvailable } from "../diagnosis/availability.ts";
 import type { Visitor } from "./access.ts";
 import { type Redact, type Redaction, redactionFor } from "./redaction.ts";
 import type { View } from "./views/view.ts";
@@ -109,7 +110,8 @@ export class Viewer {
       (known.madeAt === 0 || askedAt - known.madeAt < ageMsMax(known));
     if (isUsable) return known;
     const stop = new AbortController();
-    const answer = this.#make(look, payloads, stop.signal);
+    const making = this.#make(look, payloads, stop.signal);
+    const answer = whileAvailable(this.#app.store, this.#clock, making);
     const kept: Kept = { answer, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
     this.#kept.delete(key);
     this.#kept.set(key, kept);

@@ -1,7 +1,8 @@
 import { firstFew } from "../base/first-few.ts";
+import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
+import { mebibytes } from "../diagnosis/space.ts";
 import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster-report.ts";
 import type { EtcdLocation } from "../store/store-url.ts";
-import { error, type Finding, ok, warning } from "./finding.ts";
 
 const QUOTA_SHARE = 0.75;
 const WORTH_DEFRAGMENTING_BYTES = 256 * 1024 ** 2;
@@ -67,7 +68,7 @@ function serverFindings(server: Answered): Finding[] {
     return [error("etcd", `${endpoint} has no leader: writes are not possible.`, advice)];
   }
   const role = leader ? "leader" : learner ? "learner" : "follower";
-  const size = `${megabytes(dbSizeBytes)} on disk, ${megabytes(dbSizeInUseBytes)} in use`;
+  const size = `${mebibytes(dbSizeBytes)} on disk, ${mebibytes(dbSizeInUseBytes)} in use`;
   const limit = quotaText(server.quota);
   const unexplained = alarms.some((alarm) => alarm !== "NONE") ? [] : errors;
   return [
@@ -81,7 +82,7 @@ function serverFindings(server: Answered): Finding[] {
 function quotaText({ bytes, source }: Answered["quota"]): string {
   if (bytes === undefined) return "no quota";
   const said = { url: " (from the store URL)", server: "", assumed: " (assumed)" }[source];
-  return `quota ${megabytes(bytes)}${said}`;
+  return `quota ${mebibytes(bytes)}${said}`;
 }
 
 function spaceFindings(server: Answered): Finding[] {
@@ -111,8 +112,8 @@ function spaceFindings(server: Answered): Finding[] {
 function nearQuota(server: Answered, quotaBytes: number): Finding {
   const { endpoint, dbSizeBytes, dbSizeInUseBytes, quota } = server;
   const message =
-    `${endpoint} uses ${megabytes(dbSizeBytes)} on disk and will reject writes at ` +
-    `${megabytes(quotaBytes)}.`;
+    `${endpoint} uses ${mebibytes(dbSizeBytes)} on disk and will reject writes at ` +
+    `${mebibytes(quotaBytes)}.`;
   const free = dbSizeInUseBytes < QUOTA_SHARE * dbSizeBytes;
   const advice = free
     ? "Much of the file is free space that etcd will reuse. Run `etcdctl defrag` to shrink it."
@@ -136,8 +137,4 @@ function hazardFindings(servers: readonly EtcdEndpointStatus[]): Finding[] {
   return [...found].map(([hazard, { advice, versions, endpoints }]) =>
     warning("etcd", `${[...versions].join(", ")} on ${firstFew(endpoints, 3)}: ${hazard}`, advice),
   );
-}
-
-function megabytes(bytes: number): string {
-  return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
 }

@@ -1,9 +1,9 @@
 import type { Clock } from "../base/clock.ts";
 import type { Random } from "../base/random.ts";
+import { type Finding, ok, warning } from "../diagnosis/finding.ts";
 import type { Store } from "../index.ts";
 import { keyAbsent, put } from "../store/part.ts";
 import { probeKey } from "../task/keys/diagnosis-keys.ts";
-import { type Finding, ok, warning } from "./finding.ts";
 
 const ROUNDS = 5;
 const LEASE_MS = 10_000;

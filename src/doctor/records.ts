@@ -3,7 +3,7 @@ import type { App } from "../app/app.ts";
 import { counted } from "../base/counted.ts";
 import type { Events } from "../base/events.ts";
 import { firstFew } from "../base/first-few.ts";
-import { type Finding, ok, warning } from "./finding.ts";
+import { type Finding, ok, warning } from "../diagnosis/finding.ts";
 
 const CHANNEL = "etask:record:malformed";
 const TASKS_MAX = 1_000;

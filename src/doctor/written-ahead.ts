@@ -1,14 +1,11 @@
 /** Names what a clock that was ahead has postponed, each with the command that corrects it. */
 import type { App } from "../app/app.ts";
 import { isFromAhead } from "../base/clock.ts";
-import { counted } from "../base/counted.ts";
 import { ageText, durationText } from "../base/duration.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
-import { type Finding, warning } from "./finding.ts";
+import { type Finding, firstFindings, warning } from "../diagnosis/finding.ts";
 
-/** Most findings of each kind. */
-const NAMED_MAX = 20;
 const LIMITS_MAX = 1_000;
 
 /** If this machine's clock is behind, the commands would make things start early. */
@@ -17,9 +14,9 @@ const IF_RIGHT = "If this machine's clock is correct,";
 /** No findings if nothing seems to come from a clock that was ahead. */
 export async function checkWrittenAhead(app: App, now: number): Promise<Finding[]> {
   return [
-    ...bounded("task", await taskFindings(app, now)),
-    ...bounded("schedule", await scheduleFindings(app, now)),
-    ...bounded("pause", await pauseFindings(app, now)),
+    ...firstFindings(await taskFindings(app, now), "task"),
+    ...firstFindings(await scheduleFindings(app, now), "schedule"),
+    ...firstFindings(await pauseFindings(app, now), "pause"),
   ];
 }
 
@@ -63,15 +60,4 @@ async function pauseFindings({ limits }: App, now: number): Promise<Finding[]> {
       );
     }),
   );
-}
-
-function bounded(noun: string, findings: readonly Finding[]): Finding[] {
-  const more = findings.length - NAMED_MAX;
-  if (more <= 0) return [...findings];
-  const rest = warning(
-    "clocks",
-    `the same applies to at least ${counted(more, `more ${noun}`)}`,
-    "Fix the ones above, then list the rest: etask doctor",
-  );
-  return [...findings.slice(0, NAMED_MAX), rest];
 }

@@ -2,7 +2,6 @@
  * Decides the next step of a schedule: a pure function of its record, the states of its last runs
  * and the time. The ticker takes steps until there is none left.
  */
-import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { nextInstant, reckonedAtOf } from "./reckoning.ts";
 import { lastTickUpTo, ticksFrom } from "./rhythm.ts";
 import { tickId, withRun } from "./run-part.ts";
@@ -12,6 +11,7 @@ import {
   claimOfRuns,
   type RunRecord,
   type ScheduleRecord,
+  type SkipReason,
 } from "./schedule-record.ts";
 
 /** Largest delay that does not count as missed; long enough for another Beat to take over. */
@@ -19,9 +19,6 @@ export const ON_TIME_MS = 10_000;
 
 /** Most missed runs that are counted in one step. */
 const MISSED_COUNTED_MAX = 1_000;
-
-/** Why an instant creates no task. */
-export type SkipReason = "missed" | "overlap" | "buffer-full" | "replaced" | ClaimKind;
 
 /** One step; `next` is the record after it. */
 export type ScheduleStep =
@@ -89,22 +86,21 @@ function caughtUpFrom({ definition }: ScheduleRecord, tick: number, now: number)
 function skipMissed(record: ScheduleRecord, tick: number, from: number): ScheduleStep {
   const skipped = ticksFrom(record.definition.rhythm, tick, from, MISSED_COUNTED_MAX);
   const after = { ...advanced(record, from - 1), reckonedAt: from - 1 };
-  const next = { ...after, skipped: record.skipped + skipped.length };
-  return { kind: "advance", next, skipped, why: "missed" };
+  return skip(after, skipped, "missed");
 }
 
 function overlapped(record: ScheduleRecord, tick: number): ScheduleStep {
   const { buffered } = record;
   switch (record.definition.overlap) {
     case "bufferOne":
-      return buffered.length === 0 ? buffer(record, [tick]) : skip(record, tick, "overlap");
+      return buffered.length === 0 ? buffer(record, [tick]) : skip(record, [tick], "overlap");
     case "bufferAll":
-      if (buffered.length >= BUFFERED_MAX) return skip(record, tick, "buffer-full");
+      if (buffered.length >= BUFFERED_MAX) return skip(record, [tick], "buffer-full");
       return buffer(record, [...buffered, tick]);
     case "cancelOther":
       return buffer(record, [tick], buffered);
     default:
-      return skip(record, tick, "overlap");
+      return skip(record, [tick], "overlap");
   }
 }
 
@@ -113,17 +109,24 @@ function buffer(
   buffered: readonly number[],
   replaced: readonly number[] = [],
 ): ScheduleStep {
-  const next = { ...record, buffered, skipped: record.skipped + replaced.length };
-  return { kind: "advance", next, skipped: replaced, why: "replaced" };
+  return skip({ ...record, buffered }, replaced, "replaced");
 }
 
-function skip(record: ScheduleRecord, tick: number, why: SkipReason): ScheduleStep {
-  return {
-    kind: "advance",
-    next: { ...record, skipped: record.skipped + 1 },
-    skipped: [tick],
-    why,
-  };
+/** Counts instants that create no task, and records why. */
+function skip(
+  record: ScheduleRecord,
+  skipped: readonly number[],
+  why: SkipReason,
+): ScheduleStep & { kind: "advance" } {
+  const { skips: before, fired } = record;
+  const [first, last] = [skipped[0], skipped.at(-1)];
+  if (first === undefined || last === undefined) {
+    return { kind: "advance", next: record, skipped, why };
+  }
+  const { since = first, count = 0 } = before?.fired === fired ? before : {};
+  const skips = { why, since, last, count: count + skipped.length, fired };
+  const next = { ...record, skips, skipped: record.skipped + skipped.length };
+  return { kind: "advance", next, skipped, why };
 }
 
 /** The step in place of a run whose claim another task has. It creates no task. */
@@ -131,9 +134,8 @@ export function leftOut(
   { runs, fired, skipped }: ScheduleRecord,
   { next, run }: ScheduleStep & { kind: "run" },
 ): ScheduleStep & { kind: "advance" } {
-  const record = { ...next, runs, fired, skipped: skipped + 1 };
   const why = claimOfRuns(next.definition)?.kind ?? "unique";
-  return { kind: "advance", next: record, skipped: [run.tick], why };
+  return skip({ ...next, runs, fired, skipped }, [run.tick], why);
 }
 
 function runOf(name: string, record: ScheduleRecord, tick: number): ScheduleStep {

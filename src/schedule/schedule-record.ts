@@ -37,7 +37,20 @@ export const OVERLAPS: readonly Overlap[] = [
   "allow",
 ];
 
+/** Why an instant creates no task. */
+export type SkipReason = "missed" | "overlap" | "buffer-full" | "replaced" | ClaimKind;
+
+/** The last instants in a row that created no task, and the schedule's `fired` at that time. */
+const SKIPS = {
+  why: "text",
+  since: "number",
+  last: "number",
+  count: "number",
+  fired: "number",
+} as const;
+
 interface ScheduleKinds extends Kinds {
+  readonly skips: RecordOf<typeof SKIPS> & { readonly why: SkipReason };
   readonly definition: DefinitionRecord;
   readonly rhythm: RhythmRecord;
   readonly overlap: Overlap;
@@ -140,6 +153,7 @@ const SCHEDULE_RECORD = {
   /** Number of instants that created a task, and of those that did not. */
   fired: "number",
   skipped: "number",
+  skips: "skips?",
   /** Instants whose runs wait for an earlier one to end, in order. */
   buffered: "ticks",
   /** The last runs, in order. */
@@ -169,6 +183,7 @@ const GUARDS: Guards<ScheduleKinds> = {
   throttle: fitting(COMMON, { key: "id", perMs: "number" }),
   debounce: fitting(COMMON, { key: "id", waitMs: "number", maxWaitMs: "number" }),
   declared: fitting(COMMON, DECLARED),
+  skips: fitting(COMMON, SKIPS),
   pause: fitting(COMMON, { at: "number" }),
   runs: (value) => isListOf(value, isRun),
   end: (value) => value === "removed" || TASK_STATES.some((state) => state === value),

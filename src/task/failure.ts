@@ -22,7 +22,7 @@ const ERRORS_MAX = 8;
 const ERRORS_STACK_LENGTH_MAX = 1_000;
 
 /** An error as one line, unless its message has several. */
-export function failureText({ name, message, code }: TaskFailure): string {
+export function failureText({ name, message, cause, code = cause?.code }: TaskFailure): string {
   return `${name}${message && `: ${message}`}${code ? ` (${code})` : ""}`;
 }
 
@@ -98,12 +98,18 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
 
 const BRIEF_LENGTH_MAX = 500;
 
-/** Shortens a failure for histories and listings: no stack, no cause, the message's beginning. */
-export function briefFailure({ name, code, message }: TaskFailure): TaskFailure {
+/**
+ * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
+ * causes, the first code remains, which is all that tells one "fetch failed" from another.
+ */
+export function briefFailure({ name, code, message, cause }: TaskFailure): TaskFailure {
+  let coded = cause;
+  while (coded && coded.code === undefined) coded = coded.cause;
   return {
     name,
     message: bounded(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
+    ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
   };
 }
 

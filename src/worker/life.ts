@@ -336,10 +336,10 @@ export class Incarnation {
   }
 
   #watchLeftQueues(signal: AbortSignal): Promise<void> {
-    const { store, world, options, registry, neglected = () => {} } = this.#with;
+    const { world, options, registry } = this.#with;
     const isServed = (queue: string) => this.#roster.isServed(queue);
     const { queues } = options;
-    const left = { store, worker: this.worker, queues, tasks: registry.tasks, isServed, neglected };
+    const left = { worker: this.worker, queues, tasks: registry.tasks, isServed };
     return watchLeftQueues(left, world, signal);
   }
 

@@ -16,7 +16,7 @@ test("waiting: whoever waits for a task that nobody takes hears what is missing"
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ id, name: "quick", queue: "mail" });
   expect(said.seen[0]?.why).toBe(
-    "no worker is running on this store. Start one: npx etask worker --app FILE --queue mail",
+    "No live worker serves queue mail. Start a worker: npx etask worker --app FILE --queue mail",
   );
   const others = await world.app([defineQuickTask("other")]);
   await others.createWorker().start();
@@ -40,8 +40,8 @@ test("waiting: a queue that no worker takes from, and a task that none knows, ar
   const waits = wanted.map((task) => task.result({ signal: ending.signal }).catch(() => "ended"));
   await world.until(() => said.seen.length === 2);
   expect(said.seen.map(({ why }) => why)).toEqual([
-    expect.stringMatching(/^no live worker serves queue "mail"\. Start one: /),
-    expect.stringMatching(/^no live worker on queue "default" knows the task "unknown"\. /),
+    expect.stringMatching(/^No live worker serves queue mail\. Start a worker: /),
+    expect.stringMatching(/^No worker on queue default knows the task unknown: /),
   ]);
   ending.abort();
   expect(await Promise.all(waits)).toEqual(["ended", "ended"]);
@@ -57,13 +57,13 @@ test("waiting: a step of a task that no worker knows is named, though no program
   const { id } = await app.enqueue("order");
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ id: `${id}/charge`, name: "charge" });
-  expect(said.seen[0]?.why).toContain('"charge". List it in createApp({ tasks })');
+  expect(said.seen[0]?.why).toContain("charge: list it in createApp({ tasks })");
 });
 
 test("worker: a queue of its tasks that nobody takes from is named, and again when one waits", async () => {
   await using world = createWorld();
   using left = noteEvents("etask:worker:queue-left");
-  using said = noteEvents(EVENT);
+  using said = noteEvents("etask:beat:finding");
   const mail = defineQuickTask("mail", { queue: "mail" });
   const [app, others] = [await world.app([mail]), await world.app([defineQuickTask("mail")])];
   const worker = app.createWorker();
@@ -78,14 +78,13 @@ test("worker: a queue of its tasks that nobody takes from is named, and again wh
   expect(said.seen).toEqual([]);
   const waits = await mail.delay({ n: 7 });
   await world.until(() => said.seen.length === 1);
-  expect(said.seen[0]).toMatchObject({ id: waits.id, queue: "mail" });
-  expect(said.seen[0]?.why).toContain("--queue mail");
+  expect(said.seen[0]?.advice).toContain("--queue mail");
   // Where somebody takes from it, there is nothing to say.
   await others.createWorker({ queues: ["mail"] }).start();
   expect(await world.drive(waits.result())).toBe(7);
   await app.createWorker().start();
   await world.clock.advance(10_000);
-  expect([left.seen.length, said.seen.length]).toEqual([1, 1]);
+  expect(left.seen).toHaveLength(1);
 });
 
 test("waiting: a watch of one task hears it, too; a task for later is waited for in peace", async () => {

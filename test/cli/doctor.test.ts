@@ -39,18 +39,14 @@ test("doctor: an error that needs somebody is code 1, each finding says what to 
   const { code, stdout } = await place.etask("doctor", "--json");
   expect(code).toBe(1);
   const findings = jsonLines(stdout);
-  expect(findings.filter(({ level }) => level !== "ok")).toEqual([
+  expect(findings.filter(({ level }) => level !== "ok")).toMatchObject([
+    {
+      ...{ level: "error", check: "queues", advice: "etask worker --app FILE --queue mail" },
+      message: expect.stringMatching(/^1 x task is waiting for a worker that serves queue mail, /),
+    },
     {
       ...{ level: "warning", check: "workers", message: "no worker is running" },
       advice: "Start one: etask worker --app FILE",
-    },
-    {
-      ...{
-        level: "error",
-        check: "queues",
-        message: "no live worker for these queues: mail (1 waiting)",
-      },
-      advice: "Start a worker with --queue for each of them.",
     },
     {
       ...{

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { systemClock } from "../../src/base/clock.ts";
 import { systemRandom } from "../../src/base/random.ts";
 import { selftest } from "../../src/cli/selftest.ts";
-import type { Finding } from "../../src/doctor/finding.ts";
+import type { Finding } from "../../src/diagnosis/finding.ts";
 import { storeCases } from "../../src/store/conformance/index.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import { put } from "../../src/store/part.ts";

@@ -51,7 +51,8 @@ test("enqueue --wait: says that nobody works on the task, and how to start a wor
   await using place = await makePlace();
   const waits = place.start("enqueue", "disk.scan", "--wait");
   const said = await waits.line("stderr", (line) => line.includes("no worker has started"));
-  expect(said).toContain(`no worker is running on ${place.store}. Start one: npx etask worker`);
+  expect(said).toMatch(/No live worker serves queue default\. Start a worker: npx etask worker/);
+  expect(said).toContain(place.store);
 });
 
 test("embedded store: Git ignores it, also one from before, but never files of the user", async () => {

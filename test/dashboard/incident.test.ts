@@ -48,13 +48,11 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   await app.enqueue("legacy", 1, { queue: "orders", id: "old" });
   await world.clock.advance(420_000);
   const { concerns } = await look<Overview>(world, app, "overview");
-  expect(concerns.map(({ level, text }) => `${level}: ${text}`)).toEqual(
-    [
-      "error: order.fulfil is late: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m",
-      "error: 1 legacy task is waiting for a worker that knows the task type, for 7m",
-    ].map((text) => `${text}.`),
-  );
-  expect(concerns[0]).toMatchObject({
+  expect(concerns.map(({ level, text }) => `${level}: ${text.split(". ")[0]}`)).toEqual([
+    "error: 1 legacy task is waiting for a worker that knows the task type, for 7m",
+    "warning: order.fulfil is late: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m",
+  ]);
+  expect(concerns[1]).toMatchObject({
     link: "limit/stripe-api",
     reason: { limit: { name: "stripe-api", more: { starts: "4/1h" } } },
   });
@@ -77,7 +75,7 @@ test("queues: of a long queue all that wait are counted, though few are read", a
   ]);
 });
 
-test("overview: without any worker there is one line, whatever waits", async () => {
+test("overview: without any worker all queues share one line", async () => {
   await using world = createWorld();
   const app = await world.app([], { beat: false });
   for (const queue of ["a", "b", "c"]) await app.enqueue("x", 1, { queue });
@@ -85,9 +83,12 @@ test("overview: without any worker there is one line, whatever waits", async () 
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns).toMatchObject([
     {
-      text: "No worker is running: 3 tasks are waiting, the oldest for 12m.",
-      advice: "etask worker --app FILE",
+      level: "error",
+      text: expect.stringMatching(/^3 x tasks are waiting for a worker, the oldest for 12m\./),
+      advice: "etask worker --app FILE --queue a b c",
     },
+    { check: "workers" },
+    { check: "beat" },
   ]);
 });
 
@@ -99,5 +100,7 @@ test("queues: idle work waits for an idle host, which more workers would not cha
   await world.clock.advance(1_800_000);
   const { rows } = await look<QueueList>(world, app, "queues");
   expect(rows[0]?.held).toMatchObject([{ count: 1, idle: true, waitFor: "an idle host" }]);
-  expect((await look<Overview>(world, app, "overview")).concerns).toEqual([]);
+  expect((await look<Overview>(world, app, "overview")).concerns).toMatchObject([
+    { text: expect.stringContaining("No worker of its queue is set to take idle tasks") },
+  ]);
 });

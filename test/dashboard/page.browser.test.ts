@@ -168,12 +168,14 @@ const stories = {
     const { page } = watched;
     await page.getByText("40 %", { exact: true }).waitFor();
     const start = await served.stop();
-    await page.getByText(/No response since/).waitFor();
+    await page.getByText(/No response from the dashboard's server since/).waitFor();
     await page.getByText("40 %", { exact: true }).waitFor();
     calls[0]?.end.resolve("erased");
     await start();
     await page.getByText("succeeded").first().waitFor();
-    await expect.poll(() => page.getByText(/No response since/).count()).toBe(0);
+    await expect
+      .poll(() => page.getByText(/No response from the dashboard's server since/).count())
+      .toBe(0);
   },
   "a task is found by its id, its log is followed, and its past is known": async (
     browser: Browser,

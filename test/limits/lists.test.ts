@@ -1,9 +1,8 @@
 import { expect, test } from "vitest";
 import { Viewer } from "../../src/dashboard/viewer.ts";
 import { VIEWS } from "../../src/dashboard/views/views.ts";
-import { checkKinds } from "../../src/doctor/work.ts";
+import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { readWorkers } from "../../src/task/read/live-workers.ts";
 import { extent } from "../support/extent.ts";
 import { holdStore } from "../support/held-store.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
@@ -91,10 +90,12 @@ test("limits: the doctor finds a kind in a line that no worker knows", async () 
   const other = await world.app([known], { beat: false });
   await world.drive(other.createWorker({ concurrency: 1, queues: ["default"] }).start());
   await app.queues.pause("default");
-  const workers = await readWorkers(app.store);
-  const findings = await checkKinds(app.store, workers, await app.queues.list());
-  expect(findings).toMatchObject([
-    { level: "error", message: expect.stringMatching(/order in default \(1\)/) },
+  const findings = await diagnose(app.store, world.clock);
+  expect(findings.filter(({ check }) => check === "kinds")).toMatchObject([
+    {
+      level: "error",
+      message: expect.stringMatching(/^1 order task is waiting for a worker that/),
+    },
   ]);
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { freePort } from "../../scripts/etcd.mjs";
-import { nodeFindings } from "../../src/doctor/nodes.ts";
+import { nodeFindings } from "../../src/diagnosis/nodes.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 

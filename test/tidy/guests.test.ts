@@ -8,7 +8,7 @@ import { importsOf, readSources } from "./sources.ts";
  */
 const HEART = [
   ...["store", "coordination", "task", "broker", "backend"],
-  ...["host", "schedule", "worker", "beat"],
+  ...["host", "schedule", "worker", "beat", "diagnosis"],
 ];
 const GUESTS = ["cli", "dashboard", "doctor", "metrics", "otel", "probe", "tasks", "testing"];
 
@@ -73,9 +73,9 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/engine/scope",
     "steps/engine/step",
     "steps/rehearsal",
-    "waiting-kinds",
   ],
   beat: ["beat-view", "written-ahead"],
+  diagnosis: ["availability", "diagnose", "finding", "retries", "space"],
 };
 
 const ADVICE =

@@ -32,7 +32,7 @@ export function ErrorsPage() {
       <Answer
         of={errors}
         isEmpty={() => standing.length === 0}
-        empty={text ? "No failure matches." : "There are no failed tasks."}
+        empty={text ? "No failure matches." : "No task has failed or is being retried."}
       >
         {({ looked, complete }) => (
           <>
@@ -124,7 +124,10 @@ function RetryGroup({
 }
 
 function Group({ of: { item: group, isGone } }: { readonly of: Standing<ErrorGroup> }) {
-  const { key, error, message, count } = group;
+  const { key, name, error, message, count, retrying } = group;
+  const tasks = retrying
+    ? linkTo("tasks", undefined, { tab: "scheduled", name })
+    : linkTo("error", key);
   return (
     <li class={isGone ? "gone" : ""}>
       <div>
@@ -132,12 +135,18 @@ function Group({ of: { item: group, isGone } }: { readonly of: Standing<ErrorGro
           <strong>{error}</strong> {message}
         </p>
         <p class="faint">
-          <Where of={group} />; <a href={linkTo("error", key)}>see its tasks</a>
+          <Where of={group} />; <a href={tasks}>see its tasks</a>
         </p>
       </div>
       <Trend of={group} />
-      <span class="count">{isGone ? "–" : count.toLocaleString("en")}</span>
-      <RetryGroup of={group} isGone={isGone} />
+      <span class="count">
+        {isGone ? "–" : `${count.toLocaleString("en")}${retrying?.atLeast ? "+" : ""}`}
+      </span>
+      {retrying ? (
+        <span class="state scheduled">will be retried</span>
+      ) : (
+        <RetryGroup of={group} isGone={isGone} />
+      )}
     </li>
   );
 }

@@ -21,7 +21,9 @@ export function KindsPage() {
       >
         {({ rows }) => (
           <>
-            <p class="faint">The last hour. Times are given as median / 95th percentile.</p>
+            <p class="faint">
+              The last hour. Times are given as median / 95th percentile, to within a factor of 2.5.
+            </p>
             <Table
               label="Task types, in the last hour"
               head={[
@@ -65,10 +67,16 @@ export function KindsPage() {
   );
 }
 
+/** The shortest and the longest times are known only as bounds. */
+function quantileText(seconds: number): string {
+  if (seconds <= 0.005) return "≤ 5 ms";
+  return `${seconds === 7_200 ? "> " : ""}${durationText(seconds * 1_000)}`;
+}
+
 /** The median and the 95th percentile. */
 function Times({ of }: { readonly of: readonly [number, number] | undefined }) {
   if (!of) return <span class="faint">–</span>;
-  const [half, most] = of.map((seconds) => durationText(seconds * 1_000));
+  const [half, most] = of.map(quantileText);
   return (
     <span title="median and 95th percentile">
       {half} <span class="faint">/ {most}</span>

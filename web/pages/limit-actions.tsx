@@ -18,7 +18,6 @@ interface Subject {
   readonly of: Detail;
   /** Only this key. */
   readonly row?: Detail["perKey"][number];
-  readonly runMs: number | undefined;
 }
 
 /** The actions on a limit, or on one of its keys. */
@@ -94,7 +93,7 @@ const LABELS = {
 };
 
 /** The number of a limit, and what a new one would mean for those that wait. */
-function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => void }) {
+function SetLimit({ of, row, close }: Subject & { readonly close: () => void }) {
   const { limit, kind } = of;
   const { count, perMs } = row ?? of;
   const key = row?.key;
@@ -119,11 +118,11 @@ function SetLimit({ of, row, runMs, close }: Subject & { readonly close: () => v
   return (
     <FieldForm fields={fields} yes="Set" save={save} cancel={close}>
       {({ [kind]: number, per }) => {
-        const next = { kind, count: Number(number), perMs: Number(per), waiting, runMs };
+        const next = { kind, count: Number(number), perMs: Number(per), waiting };
         const takes = timeText(next);
         if (!takes) return "Running tasks are not affected.";
         const whose = of.keyed && !row ? " of the busiest key" : "";
-        const now = timeText({ kind, count, perMs, waiting, runMs });
+        const now = timeText({ kind, count, perMs, waiting });
         const before =
           now === takes ? "" : `, instead of ${now} with ${allowsText({ ...of, count, perMs })}`;
         return `Starting the ${tasksText(waiting)}${whose} now waiting takes at least ${takes}${before}.`;

@@ -34,17 +34,15 @@ export function mostWaiting({ keyed, perKey, waiting }: Detail): number {
 }
 
 /**
- * How long it takes at least until all that wait have started. `undefined`: nobody waits, or it is
- * not known how long such tasks run.
+ * How long a rate limit takes at least to start all that wait; the first `count` may start at once.
+ * For other limits, that depends on how long the tasks will run, which nobody knows.
  */
 export function timeText({
   kind,
   count,
   perMs = 0,
   waiting,
-  runMs,
-}: Allowed & { readonly waiting: number; readonly runMs: number | undefined }): string | undefined {
-  const eachMs = kind === "starts" ? perMs : kind === "running" ? runMs : undefined;
-  if (waiting === 0 || eachMs === undefined || !(count > 0)) return undefined;
-  return durationText((waiting / count) * eachMs);
+}: Allowed & { readonly waiting: number }): string | undefined {
+  if (kind !== "starts" || !(count > 0 && waiting > count)) return undefined;
+  return durationText(Math.floor((waiting - 1) / count) * perMs);
 }

@@ -90,10 +90,10 @@ function PauseState({ of: { until } }: { readonly of: Pause }) {
 /** One limit: who uses it and who waits for it, for each key if there are any. */
 export function LimitPage({ name }: { readonly name: string }) {
   const answer = useAnswer("limit", { name });
-  const { limit, runMs } = answer.answer ?? {};
+  const { limit } = answer.answer ?? {};
   return (
     <>
-      <Heading aside={limit && <LimitActions of={limit} runMs={runMs} />}>Limit {name}</Heading>
+      <Heading aside={limit && <LimitActions of={limit} />}>Limit {name}</Heading>
       <Answer of={answer}>{(found) => <LimitFacts of={found} />}</Answer>
     </>
   );
@@ -102,18 +102,14 @@ export function LimitPage({ name }: { readonly name: string }) {
 /** A key that is no longer listed: nothing uses it or waits for it. */
 const IDLE = { used: 0, waiting: 0, tasks: [], paused: undefined };
 
-function LimitFacts({
-  of: { limit: of, first = [], reason, runMs },
-}: {
-  readonly of: LimitAnswer;
-}) {
+function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: LimitAnswer }) {
   const { perKey, moreKeys, waiting } = of;
   const paused = of.paused.find(({ key }) => key === undefined);
   const keys = perKey.filter(({ key }) => key !== undefined);
   const { standing } = useStill(`${of.limit} ${past.value}`, keys, ({ key = "" }) => key);
   const whole = perKey.find(({ key }) => key === undefined);
   const [oldest] = first;
-  const takes = timeText({ ...of, waiting: mostWaiting(of), runMs });
+  const takes = timeText({ ...of, waiting: mostWaiting(of) });
   return (
     <>
       <p>
@@ -161,7 +157,6 @@ function LimitFacts({
                 key={item.key}
                 of={of}
                 row={isGone && !moreKeys ? { ...item, ...IDLE } : item}
-                runMs={runMs}
               />
             ))}
           </Table>
@@ -223,15 +218,7 @@ function letsText({ kind, count, perMs = 0 }: Allowed): string {
   return texts[kind];
 }
 
-function KeyRow({
-  of,
-  row,
-  runMs,
-}: {
-  readonly of: Detail;
-  readonly row: Key;
-  readonly runMs: number | undefined;
-}) {
+function KeyRow({ of, row }: { readonly of: Detail; readonly row: Key }) {
   const { key = "", paused, used, waiting } = row;
   const isOwn = Object.hasOwn(of.keys, key);
   return (
@@ -248,7 +235,7 @@ function KeyRow({
         {paused?.reason && `: ${paused.reason}`}
       </td>
       <td>
-        <LimitActions of={of} row={row} runMs={runMs} />
+        <LimitActions of={of} row={row} />
       </td>
       <td>{used > 0 ? <Holders of={row} /> : <span class="faint">–</span>}</td>
     </tr>

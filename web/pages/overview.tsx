@@ -92,16 +92,22 @@ function keyOf({ key, text }: Concern): string {
 
 function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }) {
   const { level, text, advice, link, reason, queue = "" } = item;
+  const [what, why] = text.split(/(?<=\.) (.*)/s);
+  const [, words = advice, command] = /^(.*?)\b(etask [a-z].*)$/s.exec(advice ?? "") ?? [];
   return (
     <li class={isGone ? "outdated" : level}>
-      <strong>{link ? <a href={`#/${link}`}>{text}</a> : text}</strong>
+      <div>
+        <strong>{link ? <a href={`#/${link}`}>{what}</a> : what}</strong>
+        {why && <p class="why">{why}</p>}
+      </div>
       <span class="remedy">
-        {reason ? (
+        {reason && advice === reason.remedy ? (
           <Help of={reason} queue={queue} staysInPlace />
-        ) : advice?.startsWith("etask ") ? (
-          <Command text={advice} />
         ) : (
-          advice
+          <>
+            {words}
+            {command && <Command text={command} />}
+          </>
         )}
       </span>
       {isGone && <span class="outcome">Outdated</span>}

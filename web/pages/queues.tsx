@@ -7,7 +7,7 @@ import { Help, ReasonText } from "../parts/help.tsx";
 import { Numbers } from "../parts/numbers.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { useStill } from "../parts/still.tsx";
-import { Ago, durationText, Since } from "../parts/time.tsx";
+import { Ago, Since } from "../parts/time.tsx";
 import { linkTo, may, past } from "../state.ts";
 import { Plots } from "./overview.tsx";
 import { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
@@ -113,7 +113,6 @@ function isNews({ reason: { code } }: NonNullable<Queue["held"]>[number]): boole
   return code !== "paused" && code !== "no-worker";
 }
 
-const MINUTE_MS = 60_000;
 /** Minutes over which the pace of a queue is measured. */
 const LATELY = 15;
 
@@ -144,12 +143,11 @@ function QueueFacts({
           ["Waiting", waiting, since && <>the oldest for {<Since at={since} />}</>],
           ["Running", running, `of ${slots} ${slots === 1 ? "slot" : "slots"}`],
           ["Workers", workers],
-          ["Done per minute", rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate)],
-          ...(waiting > 0 && rate > 0
-            ? ([
-                ["Time to clear", durationText((waiting / rate) * MINUTE_MS), "at this rate"],
-              ] as const)
-            : []),
+          [
+            "Done per minute",
+            rate < 10 ? Math.round(rate * 10) / 10 : Math.round(rate),
+            `over the last ${LATELY} minutes`,
+          ],
         ]}
       />
       {paused && (
@@ -166,8 +164,9 @@ function QueueFacts({
           <Command text={`etask worker --app FILE --queue ${name}`} />
         </p>
       )}
-      {held.filter(isNews).map(({ reason, count, first, since, waitFor }) => (
+      {held.filter(isNews).map(({ reason, count, atLeast, first, since, waitFor }) => (
         <p key={waitFor} class="note warn">
+          {atLeast && "At least "}
           <a href={linkTo("task", first)}>{count.toLocaleString("en")}</a>{" "}
           {count === 1 ? "task is waiting" : "tasks are waiting"} for {waitFor},{" "}
           {count > 1 && "the oldest "}for <Since at={since} />. <ReasonText of={reason} />.{" "}

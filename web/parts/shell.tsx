@@ -79,7 +79,9 @@ export function Shell({ children }: { readonly children: ComponentChildren }) {
       <main>
         {lost.value && (
           <p class="note bad away" role="alert">
-            No response since {dateText(lost.value.since)}. The page shows the state at that time.
+            {lost.value.store && <strong>{lost.value.store} </strong>}
+            No response {lost.value.store ? "" : "from the dashboard's server "}since{" "}
+            {dateText(lost.value.since)}. The page is not being updated.
           </p>
         )}
         {past.value !== undefined && (
@@ -139,7 +141,8 @@ function Liveness() {
     return <span class="then">{durationText(Math.max(0, clock.value - aim.value))} ago</span>;
   }
   if (past.value !== undefined) return <span class="then">{momentText()}</span>;
-  return lost.value ? <span class="lost">Offline</span> : <span class="live">Live</span>;
+  if (!lost.value) return <span class="live">Live</span>;
+  return <span class="lost">{lost.value.store ? "Store unavailable" : "Offline"}</span>;
 }
 
 const THEMES = ["auto", "light", "dark"] as const;

@@ -110,7 +110,7 @@ export function Plots({
         ]}
       />
       <Chart
-        title="Wait time"
+        title="Wait time (approximate)"
         unit="s"
         times={times}
         open={open}

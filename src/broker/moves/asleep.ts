@@ -57,7 +57,7 @@ export function asleep(
   waiting: StateRecord,
   sleep: Sleep,
 ): { readonly state: StateRecord; readonly guards: readonly Guard[]; readonly also: Write[] } {
-  const { on, failures, signals, until, next, share, waitsFor, starts } = sleep;
+  const { on, failures, signals, until, next, share, failing, waitsFor, starts } = sleep;
   const { at } = waiting;
   const state: StateRecord = {
     ...waiting,
@@ -72,6 +72,7 @@ export function asleep(
       ...(until === undefined ? undefined : { until }),
       ...(next === undefined ? undefined : { next }),
       ...(share === undefined ? undefined : { share }),
+      ...(failing && { failing }),
       task: briefTask(spec),
     },
   };

@@ -1,3 +1,4 @@
+import { groupBy } from "../../base/group-by.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -216,17 +217,6 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
   }
   await inLanes(long, async (queue) => depths.set(queue, await readDepth(store, queue, mayStart)));
   return depths;
-}
-
-/** Like `Map.groupBy`, which Node has from version 21 on. */
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group) group.push(item);
-    else groups.set(keyOf(item), [item]);
-  }
-  return groups;
 }
 
 async function depthOf(waiting: readonly WaitingEntry[], mayStart: MayStart): Promise<Depth> {

@@ -56,6 +56,8 @@ export interface WhyReason {
   readonly remedy: string | undefined;
   /** The limit that keeps it. */
   readonly limit?: WhyLimit;
+  /** What it waits for makes no progress: a deadlock, or slots that have not changed hands. */
+  readonly stalled?: true;
 }
 
 /** A limit that keeps a task from starting. */
@@ -74,6 +76,8 @@ export interface HeldTasks {
   /** Completes "They wait for …". */
   readonly waitFor: string;
   readonly count: number;
+  /** Not all tasks were read, so `count` is a lower bound. */
+  readonly atLeast?: boolean;
   /** The names of those that were read. */
   readonly names: readonly string[];
   /** Whether they wait for an idle host, as they were meant to. */
@@ -111,4 +115,9 @@ export type See = (task: TaskView) => TaskView;
 /** Creates a reason. */
 export function because(code: WhyCode, text: string, remedy?: string, limit?: WhyLimit): WhyReason {
   return { code, text, remedy, ...(limit && { limit }) };
+}
+
+/** Adds to a reason that nothing makes progress, with the evidence. */
+export function stalled(reason: WhyReason, evidence: string): WhyReason {
+  return { ...reason, text: `${reason.text}. ${evidence}`, stalled: true };
 }

@@ -1,4 +1,3 @@
-import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { type Acceptance, listAcceptances } from "../../task/acceptances.ts";
@@ -14,7 +13,7 @@ import { because, type WhyReason } from "./reason.ts";
  */
 export async function whyAtNode(
   store: Store,
-  clock: Clock,
+  now: number,
   task: StoredTask,
   seen: TaskView,
 ): Promise<readonly WhyReason[]> {
@@ -27,7 +26,7 @@ export async function whyAtNode(
   const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;
   if (call && (isRunning || !call.record.end)) {
     const permits = !isRunning && task.spec.limits ? "; the task keeps its permits meanwhile" : "";
-    return [because("at-node", `${await textOf(store, clock, call, name)}${permits}`, REMEDY)];
+    return [because("at-node", `${await textOf(store, now, call, name)}${permits}`, REMEDY)];
   }
   if (seen.lateResult) {
     const text = `Its method returned on ${name} after the task had ended`;
@@ -41,14 +40,14 @@ export async function whyAtNode(
 
 const REMEDY = "etask agents list";
 
-async function textOf(store: Store, clock: Clock, call: Acceptance, name: string): Promise<string> {
+async function textOf(store: Store, now: number, call: Acceptance, name: string): Promise<string> {
   const { agent, id, record } = call;
   if (record.end)
     return `Its method has finished on ${name}, but no worker has recorded the outcome yet`;
   const restart = await readRestart(store, agent, id);
   if (restart?.edition !== record.edition) {
-    return `Its method has been running on ${name} for ${ageText(clock.now() - record.at)}`;
+    return `Its method has been running on ${name} for ${ageText(now - record.at)}`;
   }
-  const left = ageText(Math.max(0, restart.by - clock.now()));
+  const left = ageText(Math.max(0, restart.by - now));
   return `Its method stopped ${name}, which must be back within ${left}`;
 }

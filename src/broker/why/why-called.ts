@@ -1,5 +1,4 @@
 import { byWhom } from "../../base/by-whom.ts";
-import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { type AgentChoice, restartKey } from "../../task/keys/call-keys.ts";
@@ -22,7 +21,7 @@ const REMEDY = "etask agents list";
 /** Why a task waits for an agent. */
 export async function whyCalled(
   store: Store,
-  clock: Clock,
+  now: number,
   calls: AgentChoice,
   seen: TaskView,
 ): Promise<WhyReason> {
@@ -62,13 +61,12 @@ export async function whyCalled(
   ]);
   const since = away && readOr(away, decodeAway)?.since;
   const { by } = (restart && readOr(restart, decodeRestart)) ?? {};
-  const until =
-    by === undefined ? "" : `; the task stopped it, and fails in ${leftText(by, clock)}`;
+  const until = by === undefined ? "" : `; the task stopped it, and fails in ${leftText(by, now)}`;
   const where =
     since === undefined
       ? "which is offline and has not been seen recently"
       : `which has been offline since ${new Date(since).toISOString()} ` +
-        `(${ageText(clock.now() - since)})`;
+        `(${ageText(now - since)})`;
   return because("agent-away", `It is waiting for ${name}, ${where}${until}`, REMEDY);
 }
 
@@ -81,6 +79,6 @@ function busyText({ leaving, free, room }: AgentRecord, { when }: TaskView): str
   return "has free capacity: the task continues within seconds";
 }
 
-function leftText(by: number, clock: Clock): string {
-  return ageText(Math.max(0, by - clock.now()));
+function leftText(by: number, now: number): string {
+  return ageText(Math.max(0, by - now));
 }

@@ -1,5 +1,4 @@
 import { byWhom } from "../../base/by-whom.ts";
-import type { Clock } from "../../base/clock.ts";
 import { counted } from "../../base/counted.ts";
 import { ageText } from "../../base/duration.ts";
 import { failureText } from "../../task/failure.ts";
@@ -19,9 +18,9 @@ const FAILED: Record<FailReason, string> = {
 };
 
 /** How a task ended, and how to run it again. Texts of users are taken from `seen`. */
-export function whyEnded(clock: Clock, { id, spec, state }: StoredTask, seen: TaskView): WhyReason {
+export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: TaskView): WhyReason {
   const end = currentState(spec, state);
-  const ago = `${ageText(clock.now() - end.at)} ago`;
+  const ago = `${ageText(now - end.at)} ago`;
   const again = `etask tasks retry ${id}`;
   switch (end.state) {
     case "succeeded":

@@ -38,7 +38,7 @@ export async function whyGone(
       : "manually, or to make room for other tasks";
   return because(
     "removed",
-    `${whyEnded(clock, task, see(viewOf(task))).text}. It was removed ${how}`,
+    `${whyEnded(clock.now(), task, see(viewOf(task))).text}. It was removed ${how}`,
   );
 }
 

@@ -6,11 +6,13 @@ import type { Store } from "../../store/store.ts";
 import { LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/limit-record.ts";
+import type { RunningTask } from "../../task/read/running-view.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, type WhyLimit, type WhyReason } from "./reason.ts";
+import { because, stalled, type WhyLimit, type WhyReason } from "./reason.ts";
+import { behind } from "./rules.ts";
 import { CircleSearch } from "./why-circle.ts";
 
 /** A waiting task, and the number of tasks `before` it in its line. */
@@ -18,13 +20,18 @@ interface Limited {
   readonly id: string;
   readonly limits: readonly LimitRecord[];
   readonly before: number;
+  readonly running: readonly RunningTask[];
 }
+
+const DEADLOCK =
+  "Deadlock: the tasks holding this limit are waiting for this task. Raise the limit or cancel " +
+  "one of them, and give steps a different limit than their parent tasks";
 
 /** The limits that keep a task from starting, with a remedy for each. */
 export async function whyLimited(
   store: Store,
   now: number,
-  { id, limits, before }: Limited,
+  { id, limits, before, running }: Limited,
 ): Promise<readonly WhyReason[]> {
   const circle = new CircleSearch(store, now);
   const reasons = await Promise.all(
@@ -36,9 +43,14 @@ export async function whyLimited(
       const lack = book.obstacle([limit], now);
       if (!lack) return undefined;
       const holders = await holdersOf(store, limit);
-      const isCircle = limit.kind === "unfinished" && (await circle.closes(id, holders));
-      const facts = { before, leftMs: lack.until - now, isCircle };
-      return fullReason(book.inForce(limit), book.numberOf(limit), holders, facts);
+      const facts = { before, leftMs: lack.until - now };
+      const full = fullReason(book.inForce(limit), book.numberOf(limit), holders, facts);
+      if (limit.kind === "starts") return full;
+      if (limit.kind === "unfinished" && (await circle.closes(id, holders))) {
+        return stalled(full, DEADLOCK);
+      }
+      const holding = running.filter((task) => holders.includes(task.id));
+      return holding.length === holders.length ? behind(full, holding, now) : full;
     }),
   );
   const found = reasons.filter((reason) => reason !== undefined);
@@ -68,15 +80,13 @@ function pauseReason(
 interface FullFacts {
   readonly before: number;
   readonly leftMs: number;
-  /** All holders of the permits wait for this task. */
-  readonly isCircle: boolean;
 }
 
 function fullReason(
   { name, key, kind }: LimitRecord,
   number: LimitNumber,
   holders: readonly string[],
-  { before, leftMs, isCircle }: FullFacts,
+  { before, leftMs }: FullFacts,
 ): WhyReason {
   const { count, perMs = 0 } = number;
   const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` for ${keyText(key)}`}`;
@@ -93,17 +103,13 @@ function fullReason(
     ready: "per turn",
   }[kind];
   const line = before === 0 ? "" : `; ${before} ${before === 1 ? "is" : "are"} ahead of it in line`;
-  const circle = isCircle
-    ? ". Deadlock: the tasks holding this limit are waiting for this task. Raise the limit " +
-      "or cancel one of them, and give steps a different limit than their parent tasks"
-    : "";
   const more = kind === "starts" ? count * 2 : count + 1;
   const given = numberText({ ...number, count: Math.min(more, LIMIT_COUNT_MAX) });
   const remedy = `etask limits set ${name}${keyOption(key)} --${kind} ${given}`;
   const isMost = count >= LIMIT_COUNT_MAX;
   return because(
     "limit",
-    `Limit ${name} allows ${tasks} ${lets}${line}${circle}`,
+    `Limit ${name} allows ${tasks} ${lets}${line}`,
     isMost ? undefined : remedy,
     { ...aboutOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
   );

@@ -7,22 +7,25 @@ import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { canRun } from "../../task/keys/canvas-names.ts";
 import { readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { type QueueView, type WaitingEntry, waitingOf } from "../queues/queue-view.ts";
-import type { WorkView } from "../queues/work-view.ts";
+import { viewWork, type WorkView } from "../queues/work-view.ts";
 import type { HeldTasks, WhyReason } from "./reason.ts";
-import { obstaclesTo, type QueueFacts } from "./why-waiting.ts";
+import { RULES } from "./rules.ts";
+import { NEXT, obstaclesTo, type QueueFacts } from "./why-waiting.ts";
 
-/** A task that has been ready for less long is just about to start. */
+/** A task that has been ready for less long is just about to start, if a worker knows it. */
 const HELD_MS = 10_000;
 /** Most tasks of a queue that are all read, and of each shard if there are more. */
 const WHOLE = 100;
-const HEADS = 10;
+const HEADS = 25;
 /** Most groups of tasks that are judged, those that have waited longest. */
 const GROUPS_MAX = 12;
 
@@ -32,29 +35,60 @@ interface Seen extends WaitingEntry {
   readonly count: number;
 }
 
-/** What holds back the tasks of a queue; what holds most of them for longest comes first. */
-export async function whyQueue(
+/** A queue with what holds back its tasks; what holds most of them for longest comes first. */
+export type HeldQueue = QueueView & { readonly held: readonly HeldTasks[] };
+
+/** The queues, workers and running tasks. */
+export interface HeldWork extends WorkView {
+  readonly queues: readonly HeldQueue[];
+}
+
+/** Reads them with what holds back the waiting tasks. */
+export async function viewHeldWork(store: Store, now: number): Promise<HeldWork> {
+  const work = await viewWork(store, now);
+  const queues = await inLanes(work.queues, async (queue) => ({
+    ...queue,
+    held: queue.waiting === 0 ? [] : await heldIn(store, now, queue, work),
+  }));
+  return { ...work, queues };
+}
+
+async function heldIn(
   store: Store,
   now: number,
   view: QueueView,
-  work: Pick<WorkView, "workers" | "running">,
+  work: WorkView,
 ): Promise<readonly HeldTasks[]> {
-  const { waiting, oldestAt } = view;
-  if (waiting === 0 || (oldestAt && now - oldestAt.getTime() < HELD_MS)) return [];
   const judge = createJudge(store, now, work);
-  const groups = (await groupsIn(store, now, view))
-    .filter(({ first }) => now - first.readyAt >= HELD_MS)
+  const workers = workersOf(work.workers, view.queue);
+  const isKnown = ({ name }: Seen) => workers.some(({ kinds }) => canRun(kinds, name));
+  const all = await groupsIn(store, now, view);
+  const groups = all
+    .filter(({ first }) => !isKnown(first) || now - first.readyAt >= HELD_MS)
     .toSorted((a, b) => a.first.readyAt - b.first.readyAt)
     .slice(0, GROUPS_MAX);
-  const held = await inLanes(groups, async ({ first, limit, ...group }) => {
+  const found = await inLanes(groups, async ({ first, limit, ...group }) => {
     const task = await readTask(store, first.id);
-    const judged = task && (await judge(task, limit));
-    if (!judged) return [];
-    const since = new Date(first.readyAt);
-    const count = Math.round(group.count);
-    return [{ ...group, ...judged, count, idle: first.idle === true, first: first.id, since }];
+    if (!task) return [];
+    const worst = (await judge(task, limit))?.reason ?? NEXT;
+    // A pause must not hide that no worker could run the tasks afterwards.
+    const { missing = worst } = workersFor(workers, task);
+    const facts = { idle: first.idle === true, first: first.id, since: new Date(first.readyAt) };
+    const reasons = missing.code === worst.code ? [worst] : [worst, missing];
+    return reasons.map((reason) => ({ ...group, ...facts, ...judged(reason, view.queue) }));
   });
-  return mergeHeld(held.flat(), now);
+  const unread = view.waiting - all.reduce((sum, { count }) => sum + count, 0);
+  const held = mergeHeld(found.flat(), now).map((each) => {
+    const { count, reason } = each;
+    if (unread < 1) return { ...each, count: Math.round(count) };
+    if (!RULES[reason.code]?.isOfQueue) return { ...each, count: Math.round(count), atLeast: true };
+    return { ...each, count: Math.round(count + unread) };
+  });
+  return mergeHeld(held, now);
+}
+
+function judged(reason: WhyReason, queue: string): Judged {
+  return { reason, waitFor: RULES[reason.code]?.waitFor?.(queue, reason) ?? "" };
 }
 
 /** Why a waiting task does not start. */
@@ -72,7 +106,7 @@ export function createJudge(
   const known = new Map<string, Promise<QueueFacts>>();
   const factsOf = async (queue: string): Promise<QueueFacts> => ({
     settings: (await readQueueSettings(store, queue)).record,
-    workers: workers.filter(({ queues }) => queues.includes(queue)),
+    workers,
     running: running.tasks,
   });
   return async (task, limit) => {
@@ -84,13 +118,13 @@ export function createJudge(
     if (!worst) return undefined;
     const shared = limit ?? reasons.find((each) => each.limit && !each.limit.key)?.limit?.name;
     const reason = (worst.limit && reasons.find((each) => each.limit?.name === shared)) ?? worst;
-    return { reason, waitFor: waitsFor(reason, queue) };
+    return judged(reason, queue);
   };
 }
 
 /** Counts tasks that wait for the same together, also those of several queues. */
-export function mergeHeld(held: readonly HeldTasks[], now: number): readonly HeldTasks[] {
-  const merged = new Map<string, HeldTasks>();
+export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: number): Held[] {
+  const merged = new Map<string, Held>();
   for (const each of held) {
     const subject = `${each.waitFor} ${each.idle}`;
     const known = merged.get(subject);
@@ -98,6 +132,7 @@ export function mergeHeld(held: readonly HeldTasks[], now: number): readonly Hel
     merged.set(subject, {
       ...first,
       count: first.count + (other?.count ?? 0),
+      ...(other?.atLeast && { atLeast: true }),
       names: [...new Set([...first.names, ...(other?.names ?? [])])],
     });
   }
@@ -117,9 +152,9 @@ interface Group extends Pick<HeldTasks, "count" | "names"> {
 async function groupsIn(
   store: Store,
   now: number,
-  { queue, waiting }: Pick<QueueView, "queue" | "waiting">,
+  { queue }: QueueView,
 ): Promise<readonly Group[]> {
-  const seen = await seenIn(store, queue, waiting);
+  const seen = await seenIn(store, queue);
   const book = await bookOf(
     store,
     seen.flatMap(({ limits }) => limits),
@@ -142,9 +177,9 @@ async function groupsIn(
 }
 
 /** All tasks of a short queue; of a long one the first of each shard and line. */
-async function seenIn(store: Store, queue: string, waiting: number): Promise<readonly Seen[]> {
+async function seenIn(store: Store, queue: string): Promise<readonly Seen[]> {
   const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-  if (!whole.more) return seenOf(whole.entries, whole.entries.length);
+  if (!whole.more) return seenOf(whole.entries);
   const shards = await inLanes(shardsOf(queue), ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
@@ -152,47 +187,18 @@ async function seenIn(store: Store, queue: string, waiting: number): Promise<rea
   const counts = await inLanes(lines, async ({ range, heads, long }) =>
     long ? countIn(store, range) : heads.length,
   );
-  const lined = counts.reduce((sum, count) => sum + count, 0);
   return [
-    ...seenOf(
-      shards.flatMap(({ entries }) => entries),
-      waiting - lined,
-    ),
+    ...shards.flatMap(({ entries }) => seenOf(entries)),
     ...lines.flatMap(({ heads }, index) => seenOf(heads, counts[index] ?? 0)),
   ];
 }
 
-/** Each stands for as many others that were not read. */
-function seenOf(entries: readonly Entry[], count: number): Seen[] {
+/** The tasks of a line have the same limits, so those that were read stand for all `count`. */
+function seenOf(entries: readonly Entry[], count = entries.length): Seen[] {
   const each = Math.max(1, count / entries.length);
   return entries.flatMap((entry) => {
     const task = waitingOf(entry);
     if (!task?.id || task.readyAt === undefined) return [];
     return [{ ...task, readyAt: task.readyAt, count: each }];
   });
-}
-
-function waitsFor({ code, limit }: WhyReason, queue: string): string {
-  switch (code) {
-    case "paused":
-      return `queue ${queue}, which is paused`;
-    case "no-worker":
-      return `a worker that serves queue ${queue}`;
-    case "unknown-kind":
-      return "a worker that knows the task type";
-    case "workers-outdated":
-      return "a worker with a newer etask version";
-    case "limit-paused":
-      return `the limit ${limit?.name}, which is paused`;
-    case "limit":
-      return limit ? `the limit ${limit.name}` : "other tasks with the same key";
-    case "no-idle-host":
-      return "an idle host";
-    case "places-taken":
-      return `a free slot for queue ${queue}`;
-    case "queue-limit":
-      return `the concurrency limit of queue ${queue}`;
-    default:
-      return "a worker that is allowed to start them";
-  }
 }

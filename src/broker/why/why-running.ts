@@ -1,5 +1,4 @@
 import { byWhom } from "../../base/by-whom.ts";
-import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
@@ -12,13 +11,12 @@ import { whyAtNode } from "./why-at-node.ts";
 /** Which worker runs a task, whether it was told to stop, and what happens without its worker. */
 export async function whyRunning(
   store: Store,
-  clock: Clock,
+  now: number,
   task: StoredTask,
   seen: TaskView,
 ): Promise<readonly WhyReason[]> {
   const { id, state, cancel } = task;
-  const now = clock.now();
-  const atNode = await whyAtNode(store, clock, task, seen);
+  const atNode = await whyAtNode(store, now, task, seen);
   const workers = await readWorkers(store);
   const worker = workers.find((each) => each.id === state?.worker);
   const reasons: WhyReason[] = [];

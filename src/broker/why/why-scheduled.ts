@@ -1,4 +1,3 @@
-import type { Clock } from "../../base/clock.ts";
 import { ageText } from "../../base/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { failureText } from "../../task/failure.ts";
@@ -19,7 +18,7 @@ type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
 /** Why a task is scheduled, and whether there is a Beat that will make it ready. */
 export async function whyScheduled(
   store: Store,
-  clock: Clock,
+  now: number,
   task: StoredTask,
   seen: TaskView,
   whyStep: WhyStep,
@@ -28,14 +27,19 @@ export async function whyScheduled(
   const leader = await store.get(LEADER_KEY);
   const untimed = whyUntimed(task, leader);
   if (asleep) {
-    const itself = await whyAsleep(store, clock, task, asleep, whyStep);
-    return [itself, ...(asleep.until === undefined ? [] : untimed)];
+    const itself = await whyAsleep(store, now, task, asleep, whyStep);
+    const failed =
+      asleep.failing && seen.error && `. Its last try failed: ${failureText(seen.error)}`;
+    return [
+      { ...itself, text: `${itself.text}${failed ?? ""}` },
+      ...(asleep.until === undefined ? [] : untimed),
+    ];
   }
-  if (calls !== undefined) return [await whyCalled(store, clock, calls, seen), ...untimed];
-  const leftMs = dueAt - clock.now();
+  if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
+  const leftMs = dueAt - now;
   if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
-  return [because("due", `It was due ${ageText(-leftMs)} ago, and will be queued within seconds`)];
+  return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
 
 /** Why no Beat will make the task ready, if that is so. */
@@ -57,7 +61,7 @@ const IN_PROGRESS = "It is in progress and ";
 /** What a workflow waits for between two of its steps. */
 async function whyAsleep(
   store: Store,
-  clock: Clock,
+  now: number,
   { id, state }: StoredTask,
   { on, signals = [], next = [], until }: AsleepRecord,
   whyStep: WhyStep,
@@ -74,7 +78,7 @@ async function whyAsleep(
   const wakes = [
     ...(first === undefined ? [] : [`the end of ${first}, which is ${itsState}`]),
     ...(signal === undefined ? [] : [`signal ${signal}`]),
-    ...(until === undefined ? [] : [`a timer in ${ageText(until - clock.now())}`]),
+    ...(until === undefined ? [] : [`a timer in ${ageText(until - now)}`]),
   ];
   const remedy =
     signal === undefined

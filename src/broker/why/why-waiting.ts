@@ -1,5 +1,4 @@
 import { byWhom } from "../../base/by-whom.ts";
-import type { Clock } from "../../base/clock.ts";
 import { counted } from "../../base/counted.ts";
 import { ageText } from "../../base/duration.ts";
 import { firstFew } from "../../base/first-few.ts";
@@ -7,68 +6,62 @@ import { inLanes } from "../../base/lanes.ts";
 import { inRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
-import { canRun, kindOf } from "../../task/keys/canvas-names.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
-import { readMinutes } from "../../task/read/read-statistics.ts";
+import { workersFor } from "../../task/read/missing-worker.ts";
 import { listRunning, type RunningTask } from "../../task/read/running-view.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits, waitingKey } from "../../task/records/index-entries.ts";
-import { mayTouch } from "../../task/records/may-touch.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { because, stalled, type WhyReason } from "./reason.ts";
+import { behind, STALL_MS } from "./rules.ts";
 import { whyLimited } from "./why-limited.ts";
 
-/** Period over which the throughput of a queue is measured. */
-const PACE_MS = 300_000;
 /** Most lines in which the tasks before a task are counted. */
 const LINES_MAX = 128;
 
 /** What decides about all tasks of a queue. */
 export interface QueueFacts {
   readonly settings: QueueRecord;
-  /** Those that take from the queue. */
   readonly workers: readonly LiveWorker[];
   readonly running: readonly RunningTask[];
 }
 
-/** The tasks that are taken before a given one. */
-interface Before extends Pick<Ahead, "inLine" | "first"> {
-  /** Says how many there are. */
-  readonly text: string;
-}
+/** The reason of a task that nothing keeps from starting. */
+export const NEXT: WhyReason = because("next", "It is waiting for a worker");
 
-const FIRST: Before = { inLine: 0, first: undefined, text: "" };
+const FIRST: Ahead = { count: 0, complete: true, inLine: 0, first: undefined };
 
 /** Why a waiting task is not taken: all obstacles, the most serious first. */
 export async function whyWaiting(
   store: Store,
-  clock: Clock,
+  now: number,
   task: StoredTask,
 ): Promise<readonly WhyReason[]> {
   const { spec, state } = task;
   const { queue } = positionOf(spec, state);
   const { record: settings } = await readQueueSettings(store, queue);
-  const ahead = await tasksBefore(store, clock.now(), waitingKey(spec, state), queue);
+  const ahead = await tasksBefore(store, now, waitingKey(spec, state), queue);
   const { tasks: running } = await listRunning(store);
-  const workers = (await readWorkers(store)).filter(({ queues }) => queues.includes(queue));
-  const text = await beforeText(store, clock, queue, ahead);
-  const before = { ...ahead, text };
-  const facts = { settings, workers, running };
-  const reasons = await obstaclesTo(store, clock.now(), task, facts, before);
+  const facts = { settings, workers: await readWorkers(store), running };
+  const reasons = await obstaclesTo(store, now, task, facts, ahead);
   if (reasons.length > 0) return reasons;
-  const soon = ahead.count === 0 ? " and should start within a second" : "";
-  return [because("next", `It is waiting for a worker${soon}${text}`)];
+  return [{ ...NEXT, text: `${NEXT.text}${aheadText(ahead)}` }];
+}
+
+function aheadText({ count, complete }: Ahead): string {
+  if (count === 0) return "";
+  return `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}`;
 }
 
 /** What keeps a waiting task from being taken; without `before`, it is taken as the first. */
@@ -77,33 +70,26 @@ export async function obstaclesTo(
   now: number,
   { spec, state }: StoredTask,
   { settings, workers, running }: QueueFacts,
-  before: Before = FIRST,
+  before: Ahead = FIRST,
 ): Promise<readonly WhyReason[]> {
   const at = positionOf(spec, state);
   const { queue } = at;
   const limits = openLimits(spec, state);
   const like = limitOnceMore({ name: spec.name, limits });
   const others = limits.filter((limit) => limit !== like);
-  const waits = { id: spec.id, limits: others, before: before.inLine };
+  const waits = { id: spec.id, limits: others, before: before.inLine, running };
   const limited = [
     ...(like ? await whyOnceMore(store, now, spec.id, like) : []),
     ...(await whyLimited(store, now, waits)),
   ];
-  const knowing = workers.filter(({ kinds }) => canRun(kinds, spec.name));
-  const able = knowing.filter((worker) => mayTouch(worker, spec, state));
+  const { able, missing } = workersFor(workers, { spec, state });
   const ready = able.filter(({ room }) => !at.idle || room?.idle);
   return [
     settings.paused && pausedReason(queue, settings.paused, now),
-    workers.length === 0 && noWorkerReason(queue),
-    workers.length > 0 &&
-      knowing.length === 0 &&
-      unknownReason(queue, kindOf(spec.name) ?? spec.name, workers.length),
-    knowing.length > 0 &&
-      able.length === 0 &&
-      outdatedReason(queue, knowing, spec.limits !== undefined),
+    missing,
     ...limited,
-    able.length > 0 && ready.length === 0 && noIdleHostReason(able),
-    ready.length > 0 && busyReason(queue, ready, running, settings, before.text),
+    able.length > 0 && ready.length === 0 && noIdleHostReason(able, now),
+    ready.length > 0 && busyReason(queue, ready, running, settings, before, now),
     settings.order === "strict" && before.first !== undefined && strictReason(queue, before.first),
     heldBackReason(ready, running, at.idle === true),
   ].filter((reason) => typeof reason === "object");
@@ -114,40 +100,12 @@ function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>,
   return because("paused", `${since}${byWhom(paused)}`, `etask queues resume ${queue}`);
 }
 
-function noWorkerReason(queue: string): WhyReason {
-  const remedy = `etask worker --app FILE --queue ${queue}`;
-  return because("no-worker", `No live worker serves queue ${queue}`, remedy);
-}
-
-function unknownReason(queue: string, name: string, workers: number): WhyReason {
-  const whose = workers === 1 ? "The worker" : `None of the ${workers} workers`;
-  const knows = workers === 1 ? "does not know" : "knows";
-  return because(
-    "unknown-kind",
-    `${whose} on queue ${queue} ${knows} the task ${name}: no app module there exports it`,
-    `etask worker --app FILE --queue ${queue}`,
-  );
-}
-
-function outdatedReason(
-  queue: string,
-  workers: readonly LiveWorker[],
-  isLimited: boolean,
-): WhyReason {
-  const [has, lacks] = isLimited ? ["has limits", "limits"] : ["has steps or is a step", "steps"];
-  const versions = [...new Set(workers.map(({ version }) => version))].join(", ");
-  return because(
-    "workers-outdated",
-    `It ${has}, but all workers on queue ${queue} that know it run an etask version ` +
-      `without support for ${lacks} (version ${versions})`,
-    `etask worker --app FILE --queue ${queue}`,
-  );
-}
-
-function noIdleHostReason(workers: readonly LiveWorker[]): WhyReason {
+function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReason {
   const why = [...new Set(workers.flatMap(({ room }) => room?.why ?? []))].join(", ");
   const text = `It is waiting for an idle host, and no worker has spare capacity${why && `: ${why}`}`;
-  return because("no-idle-host", text, "etask workers list");
+  const reason = because("no-idle-host", text, "etask workers list");
+  const isNever = workers.every(({ room, startedAt }) => !room && now - startedAt >= STALL_MS);
+  return isNever ? stalled(reason, "No worker of its queue is set to take idle tasks") : reason;
 }
 
 /** The reason if no worker has a free slot for a task of the queue. */
@@ -156,23 +114,25 @@ function busyReason(
   workers: readonly LiveWorker[],
   running: readonly RunningTask[],
   { concurrency: limit = Number.POSITIVE_INFINITY }: QueueRecord,
-  before: string,
+  ahead: Ahead,
+  now: number,
 ): WhyReason | undefined {
-  const runs = (worker: string, of?: string) =>
-    running.filter((task) => task.worker === worker && (of ?? task.queue) === task.queue).length;
+  const before = aheadText(ahead);
+  const theirs = running.filter((task) => workers.some(({ id }) => id === task.worker));
+  const ofQueue = theirs.filter((task) => task.queue === queue);
+  const runs = (id: string) => ofQueue.filter(({ worker }) => worker === id).length;
   const free = withPlace(workers, running);
-  if (free.some(({ id }) => runs(id, queue) < limit)) return undefined;
+  if (free.some(({ id }) => runs(id) < limit)) return undefined;
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
-    return because("queue-limit", text, `etask queues set ${queue} --concurrency ${limit + 1}`);
+    const remedy = `etask queues set ${queue} --concurrency ${limit + 1}`;
+    return behind(because("queue-limit", text, remedy), ofQueue, now);
   }
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
-  return because(
-    "places-taken",
-    `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`,
-    `etask worker --app FILE --queue ${queue}`,
-  );
+  const text = `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`;
+  const reason = because("places-taken", text, `etask worker --app FILE --queue ${queue}`);
+  return behind(reason, theirs, now);
 }
 
 function withPlace(
@@ -216,24 +176,7 @@ function strictReason(queue: string, first: string): WhyReason {
   return because("strict-order", text, `etask tasks why ${first}`);
 }
 
-/** How many tasks come before this one, and how long they take at the present throughput. */
-async function beforeText(
-  store: Store,
-  clock: Clock,
-  queue: string,
-  { count, complete }: Ahead,
-): Promise<string> {
-  if (count === 0) return "";
-  const text = `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}`;
-  const { kinds, minutes } = await readMinutes(store, clock.now() - PACE_MS, clock.now());
-  const ended = kinds
-    .filter((kind) => kind.queue === queue)
-    .flatMap((kind) => kind.ran.counts)
-    .reduce((sum, each) => sum + each, 0);
-  if (ended === 0) return text;
-  return `${text}, about ${ageText((count * minutes * 60_000) / ended)} of work at the current rate`;
-}
-
+/** The tasks that are taken before a given one. */
 interface Ahead {
   readonly count: number;
   /** False if there are more, in lines that were not read. */
@@ -285,7 +228,7 @@ async function whyOnceMore(
   id: string,
   limit: LimitRecord,
 ): Promise<readonly WhyReason[]> {
-  const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0 });
+  const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0, running: [] });
   if (reasons.every(({ code }) => code !== "limit")) return reasons;
   const [first] = await holdersOf(store, limit);
   const whose = first === undefined ? "the current run" : first;

@@ -37,7 +37,7 @@ export async function whyOf(
   for (let look = 1; ; look += 1) {
     const task = await readTask(store, id);
     const reasons = task
-      ? [...(await reasonsOf(store, clock, task, see)), ...(await whyPassed(store, task))]
+      ? [...(await reasonsOf(store, clock.now(), task, see)), ...(await whyPassed(store, task))]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);
     if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
@@ -47,9 +47,10 @@ export async function whyOf(
   }
 }
 
-async function reasonsOf(
+/** Explains the state of a task that has been read, the most important reason first. */
+export async function reasonsOf(
   store: Store,
-  clock: Clock,
+  now: number,
   task: StoredTask,
   see: See,
   depth = 0,
@@ -61,17 +62,17 @@ async function reasonsOf(
   if (over.length > 0) return over;
   switch (state) {
     case "pending":
-      return whyWaiting(store, clock, task);
+      return whyWaiting(store, now, task);
     case "scheduled":
-      return whyScheduled(store, clock, task, seen, async (step) => {
+      return whyScheduled(store, now, task, seen, async (step) => {
         if (depth === BELOW_MAX) return undefined;
-        const [first] = await reasonsOf(store, clock, step, see, depth + 1);
+        const [first] = await reasonsOf(store, now, step, see, depth + 1);
         return first;
       });
     case "running":
-      return whyRunning(store, clock, task, seen);
+      return whyRunning(store, now, task, seen);
     default:
-      return [whyEnded(clock, task, seen), ...(await whyAtNode(store, clock, task, seen))];
+      return [whyEnded(now, task, seen), ...(await whyAtNode(store, now, task, seen))];
   }
 }
 

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
 import { printable } from "../../base/printable.ts";
+import { error, type Finding, warning } from "../../diagnosis/finding.ts";
+import { checkSpace } from "../../diagnosis/space.ts";
 import { checkEtcd } from "../../doctor/etcd.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";
-import { error, type Finding, warning } from "../../doctor/finding.ts";
 import { probeStore } from "../../doctor/probe.ts";
-import { checkSpace } from "../../doctor/space.ts";
 import type { Store } from "../../index.ts";
 import { openStore } from "../../store/open-store.ts";
 import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
@@ -121,5 +121,5 @@ function say({ output }: Cli, finding: Finding): void {
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
   if (advice !== undefined)
-    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", advice)}`);
+    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", printable(advice))}`);
 }

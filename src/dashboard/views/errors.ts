@@ -1,11 +1,12 @@
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
+import { type Retrying, readRetrying } from "../../diagnosis/retries.ts";
 import type { DeadLetter } from "../../index.ts";
 import {
-  commonMessage,
   type FailureGroup,
   GROUPS_SHOWN_MAX,
   groupFailures,
+  groupMessage,
 } from "../failure-groups.ts";
 import { momentOf, type View } from "./view.ts";
 
@@ -19,21 +20,37 @@ export const ERRORS: View = {
     const { letters, complete } = await readFailures(world.store);
     const text = world.query.get("text")?.toLowerCase() ?? "";
     const fits = ({ name, error }: DeadLetter) =>
-      `${name} ${error.name} ${error.code ?? ""} ${error.message}`.toLowerCase().includes(text);
-    const fitting = letters.filter(fits);
-    // A search must not find what was redacted.
-    const groups = (await groupFailures(world.store, fitting, world)).filter(({ last }) =>
-      fits(last),
-    );
-    const placeOf = placesIn(fitting);
+      `${name} ${error.name} ${error.code ?? ""} ${error.message} ${error.cause?.code ?? ""}`
+        .toLowerCase()
+        .includes(text);
+    const retried = await readRetrying(world.store);
+    const [failed, retrying] = [letters.filter(fits), retried.tasks.flatMap(letterOf).filter(fits)];
+    const placeOf = placesIn([...failed, ...retrying]);
+    const groupsOf = async (alike: readonly DeadLetter[]) =>
+      (await groupFailures(world.store, alike, world))
+        // A search must not find what was redacted.
+        .filter(({ last }) => fits(last))
+        .slice(0, GROUPS_SHOWN_MAX)
+        .map((group) => answerOf(group, placeOf));
+    const again = (await groupsOf(retrying)).map((group) => ({
+      ...group,
+      key: `retrying ${group.key}`,
+      retrying: { atLeast: retried.more },
+    }));
     return {
-      groups: groups.slice(0, GROUPS_SHOWN_MAX).map((group) => answerOf(group, placeOf)),
+      groups: [...again, ...(await groupsOf(failed))],
       looked: letters.length,
       complete,
       ...momentOf(world),
     } satisfies ErrorList;
   },
 };
+
+function letterOf({ view: { id, name, queue, attempt, error }, at }: Retrying): DeadLetter[] {
+  return error
+    ? [{ id, name, queue, attempt, error, reason: "error", failedAt: new Date(at) }]
+    : [];
+}
 
 /**
  * Returns in which twelfth of the time between the first and the last failure something happened.
@@ -58,7 +75,7 @@ function answerOf({ key, last, letters }: FailureGroup, placeOf: (at: Date) => n
     key,
     name: last.name,
     error: last.error.code ?? last.error.name,
-    message: commonMessage(last.error.message),
+    message: groupMessage(last.error),
     count: letters.length,
     first: first.toISOString(),
     last: last.failedAt.toISOString(),

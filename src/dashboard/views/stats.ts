@@ -7,6 +7,7 @@ import { readEachMinute, readMinutes } from "../../task/read/read-statistics.ts"
 import {
   type KindStatistics,
   TIME_BUCKETS_S,
+  TimeCounter,
   type TimeCounts,
 } from "../../task/records/statistics.ts";
 import { momentOf, type View, type ViewWorld } from "./view.ts";
@@ -78,26 +79,27 @@ function sumOf(kinds: readonly KindStatistics[]): WorkDone {
   };
 }
 
-/** Median and 95th percentile in seconds, as exactly as buckets permit. */
+/** Median and 95th percentile in seconds. */
 function quantiles(times: readonly TimeCounts[]): readonly [number, number] | undefined {
-  const counts = TIME_BUCKETS_S.map((_, bucket) =>
-    times.reduce((sum, each) => sum + (each.counts[bucket] ?? 0), 0),
-  );
-  const beyond = times.reduce((sum, each) => sum + (each.counts[TIME_BUCKETS_S.length] ?? 0), 0);
-  const total = counts.reduce((sum, count) => sum + count, beyond);
-  if (total === 0) return undefined;
-  return [quantileOf(counts, total * 0.5), quantileOf(counts, total * 0.95)];
+  const all = new TimeCounter();
+  for (const each of times) all.add(each);
+  const total = all.counts.reduce((sum, count) => sum + count, 0);
+  return total === 0 ? undefined : [quantileOf(all, total * 0.5), quantileOf(all, total * 0.95)];
 }
 
-/** Assumes that times are spread evenly within a bucket, as Prometheus does. */
-function quantileOf(counts: readonly number[], rank: number): number {
+/**
+ * The geometric mean of the bucket's bounds, of which the upper one is at most the longest time.
+ * No bucket spans more than a factor of 6, so this is wrong by less than 2.5. The first and the
+ * last bucket have one bound only, which is returned.
+ */
+function quantileOf({ counts, maxMs }: TimeCounter, rank: number): number {
   let before = 0;
-  for (const [bucket, count] of counts.entries()) {
-    const [from, to] = [TIME_BUCKETS_S[bucket - 1] ?? 0, TIME_BUCKETS_S[bucket] as number];
-    if (before + count >= rank && count > 0) {
-      return Math.round((from + ((to - from) * (rank - before)) / count) * 1_000) / 1_000;
-    }
+  const bucket = counts.findIndex((count) => {
     before += count;
-  }
-  return TIME_BUCKETS_S.at(-1) as number;
+    return before >= rank;
+  });
+  const [from, bound] = [TIME_BUCKETS_S[bucket - 1], TIME_BUCKETS_S[bucket]];
+  if (bound === undefined) return from ?? 0;
+  const to = Math.min(bound, maxMs / 1_000);
+  return Math.round(Math.sqrt((from ?? to) * to) * 1_000) / 1_000;
 }

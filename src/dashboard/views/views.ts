@@ -1,9 +1,10 @@
 import { INSTANT_MS_MAX } from "../../base/date.ts";
 import { systemRandom } from "../../base/random.ts";
+import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
 import type { FailedCount, NameList, Overview } from "../../client/overview-answer.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";
-import type { Finding } from "../../doctor/finding.ts";
 import type { QueueView } from "../../index.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
@@ -11,7 +12,7 @@ import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
 import { HISTORY } from "./history.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
-import { QUEUES, viewHeldWork } from "./queues.ts";
+import { QUEUES } from "./queues.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { KINDS, STATS } from "./stats.ts";
 import { LOG, PAYLOAD, TASK } from "./task.ts";
@@ -26,7 +27,7 @@ const OVERVIEW: View = {
   fresh: 2_000,
   read: async (world) => {
     const { store } = world;
-    const work = await viewHeldWork(world);
+    const work = await viewHeldWork(store, world.now);
     const { workers, queues } = work;
     const sum = (of: (queue: QueueView) => number) =>
       queues.reduce((all, queue) => all + of(queue), 0);
@@ -71,12 +72,12 @@ const NAMES: View = {
 const HEALTH: View = {
   right: "read",
   fresh: 15_000,
-  read: async ({ app, clock }) => {
+  read: async ({ app, clock, redact: see }) => {
     const findings: Finding[] = [];
     const world = { clock, random: systemRandom };
     const url = app.store.url ?? "memory:";
     for await (const finding of examineStore(app.store, url, world)) findings.push(finding);
-    for await (const finding of examineWork(app, url, clock)) findings.push(finding);
+    for await (const finding of examineWork(app, url, clock, { see })) findings.push(finding);
     return { findings } satisfies HealthAnswer;
   },
 };

@@ -50,6 +50,9 @@ export function expectedRange(agent: string): KeyRange {
   return prefixRange(`expected/${agent}/`);
 }
 
+/** All tasks that wait for an agent. */
+export const CALLS_RANGE: KeyRange = prefixRange("call/");
+
 /** All tasks that wait for an agent by its labels. */
 export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`call/${LABELS_MARK}`);
 

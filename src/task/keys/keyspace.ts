@@ -122,6 +122,28 @@ export function deadlineKeyAt(at: number, key: string): string {
   return deadlineKey(at, key.split("/").slice(3).join("/"));
 }
 
+/**
+ * Indexes for diagnosis: `retry/…` by the time of a task's next attempt after a failed one, and
+ * `expired/…` by the time of its end. Older versions and the sweeper leave entries behind, which
+ * the Beat removes after an hour.
+ */
+export type TroubleIndex = "retry" | "expired";
+
+/** `{index}/{minute}/{milliseconds}/{id}` */
+export function troubleKey(index: TroubleIndex, at: number, id: string): string {
+  return timedKey(index, at, id);
+}
+
+/** The entries after `from`, up to `until`. */
+export function troubleRange(index: TroubleIndex, from: number, until: number): KeyRange {
+  return { start: timedRange(index, from).end, end: timedRange(index, until).end };
+}
+
+/** The time and the id in such a key; `undefined` for other keys. */
+export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
+  return parseTimedKey("retry", key) ?? parseTimedKey("expired", key);
+}
+
 /** Whether an entry ordered by time may be one of a task with steps, or with mail. */
 export function mayHaveSteps(key: string): boolean {
   return MARKED.test(key);

@@ -156,7 +156,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     agent: agentOf(progress, current),
     result: current.result,
     ...(progress?.late && { lateResult: progress.late }),
-    error: current.error,
+    error: current.asleep?.failing?.error ?? current.error,
     reason: current.reason,
     cancel: cancelView(current.cancel ?? cancel),
     parent: spec.parent?.id,

@@ -4,12 +4,14 @@
  * | state | entries |
  * |---|---|
  * | pending | `ready/`, so that a worker finds it; `expected/` if its agent is known |
- * | scheduled | `due/`, so that the promoter finds it; `call/` when it waits for an agent |
+ * | scheduled | `due/`, for the promoter; `call/` for an agent; `retry/` after an error |
  * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
- * | succeeded, cancelled, expired | `expire/`, so that the sweeper finds it |
+ * | succeeded, cancelled | `expire/`, so that the sweeper finds it |
+ * | expired | `expire/`, and `expired/` for diagnosis |
  * | failed | `expire/` and `failed/`, its dead letter |
  *
- * A step that has ended has no entry, because it is found through its parent.
+ * A step that has ended has no `expire/` or `failed/` entry, because it is found through its
+ * parent.
  *
  * A `unique` task also holds its key from its creation to its end. `broker/moves/move.ts` writes
  * entries and state together. Throttle and debounce keys do not follow from the state, and
@@ -19,7 +21,7 @@
 import { briefFailure, type TaskFailure } from "../failure.ts";
 import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
-import { failedKey } from "../keys/keyspace.ts";
+import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf } from "../keys/limit-keys.ts";
 import type { LimitRecord } from "../limit-record.ts";
 import { type Form, formOf } from "./form.ts";
@@ -83,8 +85,12 @@ export function entriesOf(
     case "scheduled": {
       const value = () => dueValue(task, positionOf(task, state).priority, form);
       const due = { key: form.dueKey(state.dueAt ?? 0, id), value };
+      if (isRetry(state)) entries.push(troubleEntry("retry", state.dueAt ?? 0, task));
       return [...entries, due, ...callEntry(task, state)];
     }
+    case "expired":
+      entries.push(troubleEntry("expired", state.at, task));
+      break;
     case "failed":
       if (!parent) entries.push(failedEntry(task, state));
   }
@@ -92,6 +98,15 @@ export function entriesOf(
   if (state.expireAt === undefined || parent) return entries;
   const value = () => form.encode(expireRecord(task, state, attempts));
   return [...entries, { key: form.expireKey(state.expireAt, id), value }];
+}
+
+/** Whether a scheduled task waits for another attempt, or try of a step, after an error. */
+function isRetry({ error, asleep, calls }: StateRecord): boolean {
+  return asleep ? asleep.failing !== undefined : error !== undefined && calls === undefined;
+}
+
+function troubleEntry(index: TroubleIndex, at: number, { id, name }: IndexedTask): IndexEntry {
+  return { key: troubleKey(index, at, id), value: () => encodeRecord({ id, name }) };
 }
 
 function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {

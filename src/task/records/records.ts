@@ -1,3 +1,4 @@
+import type { TaskFailure } from "../failure.ts";
 import type { AgentChoice } from "../keys/call-keys.ts";
 import type { LimitRecord } from "../limit-record.ts";
 import type { CancelFacts } from "./entry-records.ts";
@@ -330,7 +331,16 @@ export const ASLEEP = {
 } as const;
 
 /** How a task that sleeps between two of its steps is woken. */
-export interface AsleepRecord extends RecordOf<typeof ASLEEP, TaskKinds> {}
+export interface AsleepRecord extends RecordOf<typeof ASLEEP, TaskKinds> {
+  readonly failing?: FailingStep;
+}
+
+/** A step that waits for another try: how many have failed, and when and why the last one did. */
+export interface FailingStep {
+  readonly tries: number;
+  readonly at: number;
+  readonly error: TaskFailure;
+}
 
 /** The checked members of {@link NextStep}. */
 export const NEXT_STEP = {

@@ -39,6 +39,8 @@ interface StatisticKinds extends Kinds {
 
 const TIMES = {
   sumMs: "number",
+  /** The longest time; absent in records of older versions. */
+  maxMs: "number?",
   /** The count in each of the {@link TIME_BUCKETS_S}. */
   counts: "numbers",
 } as const;
@@ -95,17 +97,21 @@ export const decodeStatistics: Decoder<StatisticsRecord> = decoder(GUARDS, STATI
 /** Counts times in the {@link TIME_BUCKETS_S}. */
 export class TimeCounter implements TimeCounts {
   sumMs = 0;
+  maxMs = 0;
   readonly counts: number[] = new Array(TIME_BUCKETS_S.length + 1).fill(0);
 
   note(ms: number): void {
     this.sumMs += ms;
+    if (ms > this.maxMs) this.maxMs = ms;
     let bucket = 0;
     while (ms > (TIME_BUCKETS_S[bucket] ?? Number.POSITIVE_INFINITY) * 1_000) bucket += 1;
     this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
   }
 
-  add({ sumMs, counts }: TimeCounts): void {
+  /** Without a recorded longest time, the sum is its upper bound. */
+  add({ sumMs, maxMs = sumMs, counts }: TimeCounts): void {
     this.sumMs += sumMs;
+    this.maxMs = Math.max(this.maxMs, maxMs);
     for (const [bucket, count] of counts.entries()) {
       if (bucket < this.counts.length) this.counts[bucket] = (this.counts[bucket] ?? 0) + count;
     }

@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
 import { expect, test } from "vitest";
-import { queueFindings } from "../../../src/doctor/work.ts";
+import { workerFinding } from "../../../src/diagnosis/workers.ts";
 import { FinalError, snooze } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -41,7 +41,8 @@ test("why: the workers of the queue do not know this kind of task", async () => 
   await app.createWorker().start();
   await app.enqueue("resize", 1, { id: "r" });
   expect(await whyUntil(world, "r", "unknown-kind")).toEqual([
-    "The worker on queue default does not know the task resize: no app module there exports it " +
+    "No worker on queue default knows the task resize: list it in createApp({ tasks }), or " +
+      "export it from the worker's app module " +
       "→ etask worker --app FILE --queue default",
   ]);
 });
@@ -60,7 +61,7 @@ test("why: all places are taken, and others go first", async () => {
   ]);
 });
 
-test("why: how long the work before it takes at the present pace", async () => {
+test("why: it counts the tasks before it, and does not guess how long they take", async () => {
   await using world = createWorld();
   const task = defineTask({ name: "t", run: () => world.clock.sleep(1_000) });
   const app = await world.app([task]);
@@ -68,9 +69,7 @@ test("why: how long the work before it takes at the present pace", async () => {
   await task.delayMany(Array.from({ length: 400 }, () => undefined));
   await task.delay(undefined, { id: "last" });
   await world.clock.advance(160_000);
-  expect((await whyUntil(world, "last", "places-taken"))[0]).toMatch(
-    /it is behind 2\d\d tasks, about [345]m of work at the current rate → /,
-  );
+  expect((await whyUntil(world, "last", "places-taken"))[0]).toMatch(/it is behind 2\d\d tasks → /);
 });
 
 test("why: each worker runs as many of the queue as it may", async () => {
@@ -280,7 +279,7 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   );
   expect(await world.drive(app.workers.list())).toMatchObject({ items: [{ hanging: 1 }] });
   const workers = await readWorkers(world.store);
-  expect(queueFindings(workers, [])[0]).toMatchObject({
+  expect(workerFinding(workers)).toMatchObject({
     level: "warning",
     advice: "Restart these workers.",
   });

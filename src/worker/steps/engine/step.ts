@@ -2,12 +2,14 @@
  * A step that a handler has requested, and its states. `next-action.ts` decides from these states
  * what happens next, and `loop.ts` does it. The rules are in `docs/guides/workflow-rules.md`.
  */
+
 import { createDeferred } from "../../../base/deferred.ts";
 import { copyJson } from "../../../base/json.ts";
 import type { Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
+import type { FailingStep } from "../../../task/records/records.ts";
 import type { Position, Remembered, StepKind } from "../../../task/step-record.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { Engine } from "./host.ts";
@@ -35,7 +37,12 @@ export type StepState =
   /** It can start. */
   | { readonly is: "ready" }
   /** It can start again at that time, once all known events have been delivered. */
-  | { readonly is: "paused"; readonly until: number; readonly reason?: string }
+  | {
+      readonly is: "paused";
+      readonly until: number;
+      readonly reason?: string;
+      readonly failing?: FailingStep | undefined;
+    }
   /** Only another attempt can start it. */
   | { readonly is: "deferred" }
   /** Its function runs, or it is starting its tasks. */

@@ -5,7 +5,7 @@ import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
-import type { NextStep } from "../../../task/records/records.ts";
+import type { FailingStep, NextStep } from "../../../task/records/records.ts";
 import type { Step } from "./step.ts";
 
 /** Most tasks whose ends are heard. With more, the steps are also read periodically. */
@@ -38,6 +38,7 @@ export class Waits {
   readonly #groups = new Map<object, Set<Step>>();
   readonly #next = new Map<string, NextStep>();
   readonly #before = new Map<string, Revision>();
+  #failing: FailingStep | undefined;
   #until = Number.POSITIVE_INFINITY;
 
   /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
@@ -114,6 +115,7 @@ export class Waits {
       ...(this.signals.size > 0 && { signals: [...this.signals] }),
       ...(Number.isFinite(until) && { until }),
       ...(this.#next.size > 0 && { next: [...this.#next.values()] }),
+      ...(this.#failing && { failing: this.#failing }),
       guards: [...new Map([...on, ...this.#before])].flatMap(([id, revision]) =>
         revision === undefined ? [] : [keyUnchanged(taskKey(id, "state"), revision)],
       ),
@@ -127,6 +129,7 @@ export class Waits {
     const isDeaf = step.kind === "signal" && step.interest !== "awaited";
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
+    if (state.is === "paused") this.#failing ??= state.failing;
     step.work.waitsOn?.(this, wakes);
   }
 }

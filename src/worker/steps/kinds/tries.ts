@@ -80,7 +80,8 @@ export class Tries {
     this.count = record.tries ?? 0;
     if (record.failure || (this.count > 0 && record.until === undefined)) this.failed = "earlier";
     const isPaused = this.failed || record.until !== undefined;
-    return isPaused ? { is: "paused", until: record.until ?? 0 } : { is: "ready" };
+    const failing = record.failure && { tries: this.count, at: record.at, error: record.failure };
+    return isPaused ? { is: "paused", until: record.until ?? 0, failing } : { is: "ready" };
   }
 
   /** Whether the task's limits allow the next try in this attempt. */
@@ -120,12 +121,13 @@ export class Tries {
       return undefined;
     }
     const { delayMs, error } = outcome;
-    const until = host.world.clock.now() + delayMs;
-    await this.#step.save({ ...facts(), tries: this.count, until, failure: briefFailure(error) });
+    const failing = { tries: this.count, at: host.world.clock.now(), error: briefFailure(error) };
+    const until = failing.at + delayMs;
+    await this.#step.save({ ...facts(), tries: this.count, until, failure: failing.error });
     const about = { id: host.attempt.id, name: host.spec.name, step: this.#step.name };
     publish("etask:task:step-retry", { ...about, attempt: this.count, delayMs, failure: error });
     this.failed = "in this call";
-    this.#step.state = { is: "paused", until };
+    this.#step.state = { is: "paused", until, failing };
     return undefined;
   }
 

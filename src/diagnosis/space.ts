@@ -1,5 +1,6 @@
-import { type CompactionView, viewCompaction } from "../beat/beat-view.ts";
-import type { Store, StoreUsage } from "../index.ts";
+import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
+import type { Store } from "../store/store.ts";
+import type { StoreUsage } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
@@ -18,20 +19,20 @@ export async function checkSpace(store: Store, now: number): Promise<Finding[]> 
   const closed = await store.get(ADMISSION_KEY);
   const usage = await store.upkeep?.usage();
   const hurried = usage !== undefined && usage.usedBytes > WATCHFUL_SHARE * usage.quotaBytes;
-  const compaction = await viewCompaction(store, { now, hurried });
-  return [
-    ...spaceFindings(usage, closed !== undefined),
-    ...(compaction ? [compactionFinding(compaction, now)] : []),
-  ];
+  const space = spaceFindings(usage, closed !== undefined);
+  const denied = await readDenied(store);
+  if (!denied) return space;
+  const neglected = denied.kept && (denied.by !== "others" || isOverdue(denied, { now, hurried }));
+  return [...space, compactionFinding(neglected, denied.at, now)];
 }
 
-function compactionFinding({ since, neglected }: CompactionView, now: number): Finding {
+function compactionFinding(neglected: boolean, since: number, now: number): Finding {
   if (!neglected)
     return ok(
       "history",
       "the Beat's user lacks permission to compact the store, but something else compacts it",
     );
-  const age = Math.max(0, now - since.getTime());
+  const age = Math.max(0, now - since);
   return warning(
     "history",
     "the Beat's user lacks permission to compact the store, and nothing has compacted it for " +
@@ -55,6 +56,7 @@ export function spaceFindings(usage: StoreUsage | undefined, closed: boolean): F
   return [warning("space", used, advice)];
 }
 
-function mebibytes(bytes: number): string {
+/** A size of a store, as in "1.5 MiB". */
+export function mebibytes(bytes: number): string {
   return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
 }

@@ -1,6 +1,6 @@
 import { counted } from "../base/counted.ts";
 import { firstFew } from "../base/first-few.ts";
-import type { NodeView } from "../index.ts";
+import type { NodeView } from "../broker/nodes.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
 /** Reports nodes that get no calls, or do not record them. Nothing if there are no nodes. */

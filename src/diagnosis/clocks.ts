@@ -83,6 +83,7 @@ function orderFindings(workers: readonly LiveWorker[]): Finding[] {
   );
 }
 
-function seconds(ms: number): string {
+/** A difference between clocks, as in "1.5 s". */
+export function seconds(ms: number): string {
   return `${(ms / 1_000).toFixed(1)} s`;
 }

@@ -1,0 +1,139 @@
+/**
+ * When a reason of `why` needs attention. Each way in which work can fail to get done is a reason,
+ * so the compiler asks for a row here whenever one is added. `diagnosis/` applies the table.
+ */
+import { ageText } from "../../base/duration.ts";
+import type { RunningTask } from "../../task/read/running-view.ts";
+import { stalled, type WhyCode, type WhyReason } from "./reason.ts";
+
+/** How long something that nobody wants may last, because a deploy or a retry may end it. */
+export const GRACE_MS = 30_000;
+/** How long tasks may wait behind others that make progress. */
+const BACKLOG_MS = 300_000;
+/** How long tasks may wait that are meant to wait for spare capacity. */
+export const IDLE_MS = 3_600_000;
+/** Slots that have not changed hands for this long count as stalled. */
+export const STALL_MS = 45_000;
+
+/** When and how tasks with the same reason are reported. */
+export interface Rule {
+  /** The check of `etask doctor` that reports them. */
+  readonly check: string;
+  /** They never start unless somebody adds a worker. */
+  readonly isError?: true;
+  /** How long they may be like this, unless the reason is stalled. */
+  readonly afterMs: number;
+  /** Completes "They are waiting for …", given their queue or agent. Absent if they have ended. */
+  readonly waitFor?: (subject: string, reason: WhyReason) => string;
+  /** It applies to all tasks of a queue, also to those that were not read. */
+  readonly isOfQueue?: true;
+  /** What helps, before the command of the reason. */
+  readonly advice?: string;
+}
+
+const MISSING = { isError: true, afterMs: 0 } as const;
+const QUEUE = { check: "queues", afterMs: BACKLOG_MS };
+const AGENT = { check: "agents", afterMs: GRACE_MS, waitFor: (agent: string) => agent };
+const OVERDUE = { check: "beat", afterMs: GRACE_MS, waitFor: () => "the Beat to queue them" };
+const HELD_BACK = { ...QUEUE, waitFor: () => "a worker that is allowed to start them" };
+
+/** `undefined`: it is intended, passes by itself, or is reported under another reason. */
+export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
+  "no-worker": {
+    ...MISSING,
+    check: "queues",
+    isOfQueue: true,
+    waitFor: (queue) => `a worker that serves queue ${queue}`,
+  },
+  "unknown-kind": {
+    ...MISSING,
+    check: "kinds",
+    waitFor: () => "a worker that knows the task type",
+  },
+  "workers-outdated": {
+    ...MISSING,
+    check: "kinds",
+    waitFor: () => "a worker with a newer etask version",
+  },
+  paused: {
+    check: "queues",
+    afterMs: GRACE_MS,
+    isOfQueue: true,
+    waitFor: (queue) => `queue ${queue}, which is paused`,
+  },
+  "places-taken": {
+    ...QUEUE,
+    isOfQueue: true,
+    waitFor: (queue) => `a free slot for queue ${queue}`,
+  },
+  "queue-limit": {
+    ...QUEUE,
+    isOfQueue: true,
+    waitFor: (queue) => `the concurrency limit of queue ${queue}`,
+  },
+  "no-idle-host": { ...QUEUE, waitFor: () => "an idle host" },
+  "strict-order": HELD_BACK,
+  "held-back": HELD_BACK,
+  next: {
+    ...QUEUE,
+    isOfQueue: true,
+    waitFor: (queue) => `their turn in queue ${queue}`,
+    advice: "Add workers, or look for one that takes nothing: etask workers list",
+  },
+  "limit-paused": {
+    check: "limits",
+    afterMs: GRACE_MS,
+    waitFor: (_, { limit }) => `the limit ${limit?.name}, which is paused`,
+  },
+  limit: {
+    check: "limits",
+    afterMs: BACKLOG_MS,
+    waitFor: (_, { limit }) =>
+      limit ? `the limit ${limit.name}` : "other tasks with the same key",
+  },
+  "agent-away": AGENT,
+  "agent-drained": AGENT,
+  "agent-unreachable": AGENT,
+  "agent-busy": { ...AGENT, afterMs: BACKLOG_MS },
+  "retry-later": {
+    check: "retries",
+    afterMs: GRACE_MS,
+    waitFor: () => "a retry",
+    advice: "Fix the cause, and the retries succeed. For the stack, run:",
+  },
+  due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },
+  "no-beat": OVERDUE,
+  "beat-outdated": OVERDUE,
+  "worker-gone": { check: "running", afterMs: 0, waitFor: () => "a worker to take them over" },
+  failed: { check: "failures", afterMs: 0, advice: "Fix the cause, then retry them, as in:" },
+  expired: {
+    check: "failures",
+    afterMs: 0,
+    advice: "Free or add slots, or raise expiresIn. Then retry them, as in:",
+  },
+  // A workflow is reported through the step that it waits for.
+  steps: undefined,
+  "steps-passed-by": undefined,
+  "parent-ended": undefined,
+  "due-later": undefined,
+  "put-off": undefined,
+  debounced: undefined,
+  // A task that hangs is reported through the tasks that wait for its slot or permit.
+  running: undefined,
+  "at-node": undefined,
+  "told-to-stop": undefined,
+  succeeded: undefined,
+  cancelled: undefined,
+  "late-result": undefined,
+  removed: undefined,
+  unknown: undefined,
+};
+
+/** Marks a reason as stalled if all the tasks that are in the way have run for long. */
+export function behind(reason: WhyReason, tasks: readonly RunningTask[], now: number): WhyReason {
+  const ages = tasks.map(({ takenAt }) => now - (takenAt?.getTime() ?? now));
+  const leastMs = Math.min(...ages);
+  if (!tasks[0] || leastMs < STALL_MS) return reason;
+  const others = tasks.length === 1 ? "has" : `and ${tasks.length - 1} more have`;
+  return stalled(reason, `Task ${tasks[0].id} ${others} been running for ${ageText(leastMs)}`);
+}

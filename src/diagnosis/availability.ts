@@ -1,0 +1,34 @@
+import type { Clock } from "../base/clock.ts";
+import { isEtaskError } from "../base/errors.ts";
+import { within } from "../base/within.ts";
+import type { Store } from "../store/store.ts";
+import { StoreUnavailableError } from "../store/store-errors.ts";
+import { redactStoreUrl } from "../store/store-url.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+
+/** After this time the store is asked whether it is there, and has as long to answer. */
+const ANSWER_MS = 3_000;
+
+/**
+ * Resolves like `reading`, however long that takes, as long as the store answers.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) with its address, without credentials.
+ */
+export async function whileAvailable<T extends object>(
+  store: Store,
+  clock: Clock,
+  reading: Promise<T>,
+): Promise<T> {
+  const bounds = { ms: ANSWER_MS, clock };
+  const what = `The store${store.url ? ` at ${redactStoreUrl(store.url)}` : ""} is unavailable`;
+  try {
+    do {
+      const result = await within(reading, bounds);
+      if (result) return result;
+    } while ((await within(Promise.race([reading, currentRevision(store)]), bounds)) !== undefined);
+  } catch (error) {
+    if (!isEtaskError(error) || error.code !== "STORE_UNAVAILABLE") throw error;
+    throw new StoreUnavailableError(`${what}. ${error.message}`, "no", error);
+  }
+  throw new StoreUnavailableError(`${what}. It did not answer within ${ANSWER_MS} ms.`, "no");
+}

@@ -1,0 +1,64 @@
+import { ageText } from "../base/duration.ts";
+import { beatFields } from "../beat/beat-view.ts";
+import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
+import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
+import { seconds } from "./clocks.ts";
+import { type Finding, ok, warning } from "./finding.ts";
+
+/** How late a heartbeat may be seen: a busy store, a pause of the leader. */
+const LATE_MS_MAX = 10_000;
+
+/**
+ * Checks that a Beat leads and is alive, and reports one that does not trust its clock. `now` is
+ * asked after the reads.
+ */
+export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
+  const leader = await store.get(LEADER_KEY);
+  const { at, leader: of } = beatFields(await store.get(heartbeatKey("task/")));
+  // What an earlier leader wrote says nothing of this one.
+  const isOwn = typeof at === "number" && of === beatFields(leader).id;
+  const leads = leaderFinding(leader, isOwn ? now() - at : 0);
+  const doubted = await store.get(DOUBT_KEY);
+  if (!doubted) return [leads];
+  const doubt = warning(
+    "beat",
+    `the Beat on ${nameOf(doubted)} is not the leader: its clock seems to be ahead by ` +
+      ageText(Number(beatFields(doubted).aheadMs)),
+    "Sync all hosts with NTP. If that clock is correct, the Beat can lead again within a minute.",
+  );
+  return [leads, doubt];
+}
+
+/** An old heartbeat may be that of a clock that is behind, or of a leader that is stuck. */
+function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
+  if (!leader) {
+    return warning(
+      "beat",
+      "no Beat is running: delayed tasks, schedules and retries will not start",
+      "Start a worker, or run: etask beat",
+    );
+  }
+  const who = nameOf(leader);
+  if (shownMs < -1_000) {
+    return warning(
+      "beat",
+      `${who} is the leader, but its clock is ahead of this machine's by at least ${seconds(-shownMs)}`,
+      "Sync all hosts with NTP: the leader's clock decides when delayed tasks start.",
+    );
+  }
+  if (shownMs > HEARTBEAT_MS + LATE_MS_MAX) {
+    return warning(
+      "beat",
+      `${who} is the leader, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
+      "Its clock is behind, or the process is stuck. Compare the clocks, then restart it.",
+    );
+  }
+  return ok("beat", `${who} is the leader`);
+}
+
+function nameOf(entry: Entry): string {
+  const { host = "an unknown host", pid = "unknown" } = beatFields(entry);
+  return `${host} (process ${pid})`;
+}

@@ -1,0 +1,59 @@
+import { counted } from "../base/counted.ts";
+import type { See, WhyReason } from "../broker/why/reason.ts";
+import type { Store } from "../store/store.ts";
+
+/** The result of one check. */
+export interface Finding {
+  /** `error`: somebody has to act; `warning`: somebody should know. */
+  readonly level: "ok" | "warning" | "error";
+  /** What was checked, in one word. */
+  readonly check: string;
+  /** The first sentence says what is wrong and since when; further ones say why. */
+  readonly message: string;
+  /** What to do about it. */
+  readonly advice?: string;
+  /** The same while the problem lasts, however its numbers change. */
+  readonly key?: string;
+  /** When the problem began, if that is recorded. */
+  readonly since?: Date;
+  /** One of the affected tasks, its queue, and what `why` says of it. */
+  readonly task?: string;
+  readonly queue?: string;
+  readonly reason?: WhyReason;
+}
+
+/** What is diagnosed: a store at one moment, as far as the reader may see its tasks. */
+export interface Scene {
+  readonly store: Store;
+  readonly now: number;
+  readonly see: See;
+}
+
+/** How long something that has happened stays a finding. */
+export const LATELY_MS = 900_000;
+/** Most findings of one kind. */
+const NAMED_MAX = 20;
+
+/** Everything is fine. */
+export function ok(check: string, message: string): Finding {
+  return { level: "ok", check, message };
+}
+
+/** Worth knowing. */
+export function warning(check: string, message: string, advice: string): Finding {
+  return { level: "warning", check, message, advice };
+}
+
+/** Somebody has to act. */
+export function error(check: string, message: string, advice: string): Finding {
+  return { level: "error", check, message, advice };
+}
+
+/** The first findings of a long list, and one that counts the others. */
+export function firstFindings(findings: readonly Finding[], noun: string): Finding[] {
+  const [next, ...others] = findings.slice(NAMED_MAX);
+  if (!next) return [...findings];
+  const message = `the same applies to at least ${counted(others.length + 1, `more ${noun}`)}`;
+  const advice = "Fix the ones above, then list the rest: etask doctor";
+  return [...findings.slice(0, NAMED_MAX), warning(next.check, message, advice)];
+}

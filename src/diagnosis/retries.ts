@@ -1,0 +1,45 @@
+/** Finds tasks whose attempts fail and will be retried. */
+import { INSTANT_MS_MAX } from "../base/date.ts";
+import { inLanes } from "../base/lanes.ts";
+import { PageReader } from "../store/page-reader.ts";
+import type { Store } from "../store/store.ts";
+import { parseTroubleKey, troubleRange } from "../task/keys/keyspace.ts";
+import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
+import { isFinal } from "../task/records/state.ts";
+
+const READS_MAX = 300;
+
+/** A task that is being retried. */
+export interface Retrying {
+  /** With the error of its last failed attempt. */
+  readonly view: TaskView;
+  /** Failed attempts, or tries of a step, and the times of the first known and the last one. */
+  readonly failures: number;
+  readonly since: number;
+  readonly at: number;
+}
+
+/** The tasks whose retries are due first, and those among `others` that are being retried. */
+export async function readRetrying(
+  store: Store,
+  others: readonly string[] = [],
+): Promise<{ readonly tasks: readonly Retrying[]; readonly more: boolean }> {
+  const range = troubleRange("retry", 0, INSTANT_MS_MAX);
+  const { entries, more } = await new PageReader(store).range(range, { limit: READS_MAX });
+  const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
+  const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
+  const tasks = await inLanes([...ids], (id) => readTask(store, id));
+  return { tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []), more };
+}
+
+function retryingOf(task: StoredTask): Retrying | undefined {
+  const view = viewOf(task);
+  const { tries, at } = task.state?.asleep?.failing ?? {};
+  if (tries !== undefined && at !== undefined) return { view, failures: tries, since: at, at };
+  const failed = task.attempts.filter(({ error }) => error);
+  const [first, last] = [failed[0], failed.at(-1)];
+  if (!first || !last || isFinal(view.state)) return undefined;
+  const times = { since: first.endedAt, at: last.endedAt };
+  return { view: { ...view, error: last.error }, failures: failed.length, ...times };
+}

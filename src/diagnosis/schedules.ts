@@ -1,0 +1,73 @@
+/** Finds schedules whose runs do not take place, or should not. */
+import { byWhom } from "../base/by-whom.ts";
+import { counted } from "../base/counted.ts";
+import { ageText } from "../base/duration.ts";
+import { GRACE_MS } from "../broker/why/rules.ts";
+import { isScheduleName } from "../schedule/resolve-schedule.ts";
+import {
+  decodeSchedule,
+  type ScheduleRecord,
+  type SkipReason,
+} from "../schedule/schedule-record.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { SCHEDULES_RANGE, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { type Finding, LATELY_MS, type Scene, warning } from "./finding.ts";
+
+const SCHEDULES_MAX = 1_000;
+
+const OVERLAP = "Its previous run had not ended";
+
+/** Why runs were skipped; `undefined` where the task's definition asks for that. */
+const SKIPPED: Readonly<Record<SkipReason, string | undefined>> = {
+  missed: "No Beat was running when they were due",
+  overlap: OVERLAP,
+  "buffer-full": OVERLAP,
+  replaced: OVERLAP,
+  unique: "Another task held its unique key",
+  throttle: undefined,
+  debounce: undefined,
+};
+
+/** At most one finding for each of the first 1,000 schedules. */
+export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
+  const { entries } = await new PageReader(store).range(SCHEDULES_RANGE, { limit: SCHEDULES_MAX });
+  return entries.flatMap((entry) => {
+    const name = scheduleOfKey(entry.key);
+    const record = isScheduleName(name) && readOr(entry, decodeSchedule);
+    const problem = record && problemOf(name, record, now);
+    if (!problem) return [];
+    const [since, message, advice] = problem;
+    const finding = warning("schedules", `schedule ${name} ${message}`, advice);
+    return [{ ...finding, key: `schedule ${name}`, since: new Date(since) }];
+  });
+}
+
+function problemOf(
+  name: string,
+  { paused, nextTick, skips, fired, runs, declared }: ScheduleRecord,
+  now: number,
+): readonly [since: number, message: string, advice: string] | undefined {
+  if (nextTick !== undefined && now - nextTick >= GRACE_MS) {
+    const late = `has not started the run that was due ${ageText(now - nextTick)} ago`;
+    if (!paused) return [nextTick, `${late}. No Beat has handled it`, "etask beat"];
+    return [nextTick, `${late}. It is paused${byWhom(paused)}`, `etask schedules resume ${name}`];
+  }
+  if (paused) return undefined;
+  const why = skips && SKIPPED[skips.why];
+  const isMissed = skips?.why === "missed";
+  // Missed runs are usually followed by one that catches up, so they stay visible for a while.
+  if (why && (skips.fired === fired || (isMissed && now - skips.last < LATELY_MS))) {
+    const what = `has skipped ${counted(skips.count, "run")}, the first ${ageText(now - skips.since)} ago`;
+    const advice = isMissed
+      ? "Keep a worker or a Beat running, or set catchUp."
+      : `Shorten its runs, or change its overlap option. For the last run: etask tasks why ${runs.at(-1)?.id ?? "ID"}`;
+    return [skips.since, `${what}. ${why}`, advice];
+  }
+  if (nextTick === undefined || declared?.droppedAt === undefined) return undefined;
+  return [
+    declared.droppedAt,
+    "was removed from the code but is still running",
+    `If you renamed or removed it on purpose, run: etask schedules remove ${name}`,
+  ];
+}

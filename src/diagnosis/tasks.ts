@@ -1,0 +1,275 @@
+/**
+ * Finds work that does not get done. Each source reads the beginning of one index, and groups the
+ * tasks that it finds. One task of a group is explained as `why` explains it, and the rule of that
+ * reason (`broker/why/rules.ts`) decides whether the group is a finding.
+ */
+import { INSTANT_MS_MAX } from "../base/date.ts";
+import { ageText } from "../base/duration.ts";
+import { firstFew } from "../base/first-few.ts";
+import { groupBy } from "../base/group-by.ts";
+import { inLanes } from "../base/lanes.ts";
+import { because, type HeldTasks } from "../broker/why/reason.ts";
+import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
+import { reasonsOf } from "../broker/why/why.ts";
+import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { countIn, prefixRange } from "../store/range.ts";
+import type { Entry } from "../store/store.ts";
+import { tasksAbove } from "../task/above.ts";
+import { failureText } from "../task/failure.ts";
+import { CALLS_RANGE, callRange, parseCallKey, restartKey } from "../task/keys/call-keys.ts";
+import {
+  dueRange,
+  dueTime,
+  failedKey,
+  failedRange,
+  idOfDueKey,
+  parseFailedKey,
+  parseTroubleKey,
+  troubleRange,
+} from "../task/keys/keyspace.ts";
+import { readMinutes } from "../task/read/read-statistics.ts";
+import { readOr, readTask } from "../task/read/task-reader.ts";
+import { viewOf } from "../task/read/view.ts";
+import { decodeDue, decodeFailed } from "../task/records/decode.ts";
+import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
+import { readRetrying } from "./retries.ts";
+
+/** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
+const GROUPS_MAX = 50;
+/** Most ended tasks that are read of one index or queue. */
+const ENDED_MAX = 1_000;
+/** The statistics of this period tell occasional errors from an outage. */
+const RECENT_MS = 180_000;
+
+/** Tasks with the same reason. */
+interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
+  /** Their queue, their agent, or what else tells them from others with this reason. */
+  readonly subject: string;
+  /** Absent if it is not recorded. */
+  readonly since?: Date;
+  readonly waitFor?: string;
+  readonly idle?: boolean;
+  readonly isError?: boolean;
+}
+
+type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
+
+/** The findings about tasks. Their cost does not grow with the number of tasks. */
+export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[]> {
+  const sources: readonly Source[] = [queued, called, overdue, orphaned, retried, ended];
+  const groups = await inLanes(sources, (source) => source(scene, work));
+  return (await inLanes(groups.flat(), (group) => findingOf(scene, group))).flat();
+}
+
+async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]> {
+  const { reason, first, since, subject } = group;
+  const rule = RULES[reason.code];
+  if (!rule) return [];
+  const afterMs = group.idle && rule.afterMs > 0 ? IDLE_MS : rule.afterMs;
+  const isStalled = reason.stalled && (!group.idle || reason.code === "no-idle-host");
+  if (afterMs > 0 && since && now - since.getTime() < afterMs && !isStalled) return [];
+  const waitFor = group.waitFor ?? rule.waitFor?.(subject, reason);
+  const task = await readTask(store, first);
+  const [top] = task && waitFor ? tasksAbove(task.spec) : [];
+  const workflow = top === undefined ? undefined : await readTask(store, top);
+  const late = workflow ? `${workflow.spec.name} is late: ` : "";
+  const why = reason.text.replace(/^It /, () => `Task ${first} `);
+  const advice = [rule.advice, reason.remedy].filter(Boolean).join(" ");
+  return [
+    {
+      level: rule.isError || group.isError ? "error" : "warning",
+      check: rule.check,
+      message: `${late}${groupText(group, waitFor, now)}. ${why}`,
+      ...(advice && { advice }),
+      // With the key of a paused limit, because that is what "Resume" acts on.
+      key: JSON.stringify([
+        waitFor ?? reason.code,
+        rule.check === "retries" || !waitFor ? subject : group.idle,
+        reason.code === "limit-paused" && reason.limit?.key,
+      ]),
+      ...{ reason, task: first },
+      ...(since && { since }),
+      ...(task && { queue: viewOf(task).queue }),
+    },
+  ];
+}
+
+function groupText(group: Group, waitFor: string | undefined, now: number): string {
+  const { count, atLeast, names, since, reason } = group;
+  const type = names.length === 1 ? `${names[0]} ` : "";
+  const number = `${atLeast ? "at least " : ""}${count.toLocaleString("en")} ${type}`;
+  const age = since && ageText(now - since.getTime());
+  if (waitFor === undefined) {
+    const tasks = count === 1 ? `task ${reason.code}` : `tasks ${reason.code}, the first`;
+    return `${number}${tasks} ${age} ago`;
+  }
+  const [tasks, oldest] = count === 1 ? ["task is", ""] : ["tasks are", "the oldest "];
+  return `${number}${tasks} waiting for ${waitFor}${age ? `, ${oldest}for ${age}` : ""}`;
+}
+
+/** A group with the reason of its first task; none if that is gone. */
+async function explained(
+  { store, now, see }: Scene,
+  group: Omit<Group, "reason">,
+): Promise<Group[]> {
+  const task = await readTask(store, group.first);
+  const [reason] = task ? await reasonsOf(store, now, task, see) : [];
+  return reason ? [{ ...group, reason }] : [];
+}
+
+/** The first entry under each prefix of two segments, such as `call/node-7/`. */
+async function firstOfEach({ store }: Scene, { start, end }: typeof CALLS_RANGE): Promise<Entry[]> {
+  const reader = new PageReader(store);
+  const found: Entry[] = [];
+  for (let from = start; found.length < GROUPS_MAX && from < end; ) {
+    const [entry] = (await reader.range({ start: from, end }, { limit: 1 })).entries;
+    if (!entry) break;
+    found.push(entry);
+    from = prefixRange(`${entry.key.split("/", 2).join("/")}/`).end;
+    if (from <= entry.key) break;
+  }
+  return found;
+}
+
+/** Tasks that are ready. Those of several queues that wait for the same are one group. */
+async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
+  const all = queues.flatMap(({ queue, held }) =>
+    held.map((each) => ({ ...each, subject: queue })),
+  );
+  const left = all.filter(({ reason }) => reason.code === "no-worker");
+  if (left.length < 2) return mergeHeld(all, now);
+  const names = left.map(({ subject }) => subject);
+  const text = `No live worker serves these queues: ${firstFew(names, 5)}`;
+  const reason = because("no-worker", text, `etask worker --app FILE --queue ${names.join(" ")}`);
+  const together = (each: (typeof all)[number]) =>
+    left.includes(each) ? { ...each, reason, waitFor: "a worker" } : each;
+  return mergeHeld(all.map(together), now);
+}
+
+/** Tasks that wait for an agent. */
+async function called(scene: Scene): Promise<Group[]> {
+  const { store, see } = scene;
+  const groups = await inLanes(await firstOfEach(scene, CALLS_RANGE), async ({ key }) => {
+    const call = parseCallKey(key);
+    const task = call && (await readTask(store, call.id));
+    if (!task?.state?.calls) return [];
+    const { calls, at } = task.state;
+    const count = await countIn(store, callRange(call?.callee ?? "", true));
+    const isNamed = typeof calls === "string";
+    // A task that reboots its node is meant to wait for it.
+    if (count === 1 && isNamed && (await store.get(restartKey(calls, task.id)))) return [];
+    const { waitsFor, when } = see(viewOf(task));
+    const subject = isNamed && waitsFor !== undefined ? `agent ${calls}` : "an agent";
+    const facts = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
+    return explained(scene, { ...facts, subject });
+  });
+  return groups.flat();
+}
+
+/** Tasks whose time has come, and that no Beat has queued. */
+async function overdue(scene: Scene): Promise<Group[]> {
+  const range = dueRange(scene.now - GRACE_MS);
+  const { entries, count = 1 } = await scene.store.range(range, { limit: 1, count: true });
+  const key = entries[0]?.key ?? "";
+  const first = idOfDueKey(key);
+  if (first === undefined) return [];
+  const since = new Date(dueTime(key) ?? 0);
+  const groups = await explained(scene, { count, names: [], first, since, subject: "" });
+  // Other reasons, such as a retry, have a source of their own.
+  return groups.filter(({ reason }) => RULES[reason.code]?.check === "beat");
+}
+
+/** Running tasks whose workers are gone. The workers were read after the tasks. */
+async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
+  const live = new Set(workers.map(({ id }) => id));
+  const left = running.tasks.filter(({ worker }) => !live.has(worker));
+  const [first] = left;
+  if (!first) return [];
+  const task = await readTask(scene.store, first.id);
+  const reasons = task ? await reasonsOf(scene.store, scene.now, task, scene.see) : [];
+  const reason = reasons.find(({ code }) => code === "worker-gone");
+  if (!reason) return [];
+  return [
+    {
+      ...{ count: left.length, atLeast: !running.complete, names: [], subject: "", reason },
+      first: first.id,
+      isError: workers.every(({ concurrency }) => concurrency === 0),
+    },
+  ];
+}
+
+/** Tasks whose attempts fail, by type. A few first failures among many successes are normal. */
+async function retried({ store, now, see }: Scene, { running }: HeldWork): Promise<Group[]> {
+  // Tasks that are retried without a pause are never scheduled.
+  const again = running.tasks
+    .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
+    .map(({ id }) => id);
+  const { tasks, more } = await readRetrying(store, again);
+  if (tasks.length === 0) return [];
+  const { kinds } = await readMinutes(store, now - RECENT_MS, now);
+  return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, own]) => {
+    const ends = kinds.filter((kind) => kind.name === name).map((kind) => kind.ended);
+    const successes = ends.reduce((sum, { succeeded = 0 }) => sum + succeeded, 0);
+    const failures = ends.reduce((sum, { retry = 0, timeout = 0 }) => sum + retry + timeout, 0);
+    // Steps are not in the statistics, and record only their last failure.
+    const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
+    const isOutage = isStepOutage || (failures >= 10 && failures > successes);
+    const isRare = 10 * own.length < successes && own.every((task) => task.failures < 3);
+    const [oldest] = own.toSorted((a, b) => a.since - b.since);
+    if (!oldest || (isRare && !isOutage)) return [];
+    const { id, error } = see(oldest.view);
+    const times = oldest.failures === 1 ? "once" : `${oldest.failures} times`;
+    const text = `It has failed ${times}${error ? `: ${failureText(error)}` : ""}`;
+    const reason = because("retry-later", text, `etask tasks get ${id}`);
+    return {
+      ...{ count: own.length, atLeast: more, names: [name], subject: name, first: id },
+      ...{
+        since: new Date(oldest.since),
+        reason: isOutage ? { ...reason, stalled: true } : reason,
+      },
+    };
+  });
+}
+
+/** Tasks that have failed or expired lately, by type and kind of end. */
+async function ended(scene: Scene): Promise<Group[]> {
+  const { store, now, see } = scene;
+  const from = now - LATELY_MS;
+  const failed = (await firstOfEach(scene, failedRange())).flatMap(({ key }) => {
+    const { queue } = parseFailedKey(key) ?? {};
+    return queue ? [{ start: failedKey(queue, from, ""), end: failedRange(queue).end }] : [];
+  });
+  const ranges = [troubleRange("expired", from, INSTANT_MS_MAX), ...failed];
+  const pages = await inLanes(ranges, (range) => store.range(range, { limit: ENDED_MAX }));
+  const ends = pages.flatMap(({ entries, more }) =>
+    entries.flatMap((entry) => endOf(entry, more) ?? []),
+  );
+  const alike = [...groupBy(ends, ({ subject }) => subject).values()]
+    .toSorted((a, b) => b.length - a.length)
+    .slice(0, GROUPS_MAX);
+  const groups = await inLanes(alike, async (own): Promise<Group[]> => {
+    const inOrder = own.toSorted((a, b) => a.at - b.at);
+    const [oldest, newest] = [inOrder[0], inOrder.at(-1)];
+    if (!oldest || !newest) return [];
+    const task = await readTask(store, newest.id);
+    const [reason = because(newest.code, "It has been removed since")] = task
+      ? await reasonsOf(store, now, task, see)
+      : [];
+    const { id: first, name, subject } = newest;
+    const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
+    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at), reason };
+    return reason.code === newest.code ? [group] : [];
+  });
+  return groups.flat();
+}
+
+function endOf(entry: Entry, more: boolean) {
+  const failed = parseFailedKey(entry.key);
+  const letter = failed && readOr(entry, decodeFailed);
+  const { name } = (failed ? letter : readOr(entry, decodeDue)) ?? {};
+  const place = failed ?? parseTroubleKey(entry.key);
+  if (!place || name === undefined) return undefined;
+  const code = failed ? ("failed" as const) : ("expired" as const);
+  return { ...place, name, code, more, subject: `${name} ${letter?.reason ?? code}` };
+}

@@ -1,0 +1,48 @@
+import { counted } from "../base/counted.ts";
+import { ageText } from "../base/duration.ts";
+import { firstFew } from "../base/first-few.ts";
+import type { QueueView } from "../broker/queues/queue-view.ts";
+import { listLostWorkers } from "../broker/queues/worker-view.ts";
+import { placeText } from "../task/keys/worker-name.ts";
+import type { LiveWorker } from "../task/read/live-workers.ts";
+import { type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
+
+const PAUSE_MS_LONG = 86_400_000;
+
+/** Counts the workers, and reports those whose handlers do not stop. */
+export function workerFinding(workers: readonly LiveWorker[]): Finding {
+  const working = workers.filter(({ concurrency }) => concurrency > 0);
+  if (working.length === 0) {
+    return warning("workers", "no worker is running", "Start one: etask worker --app FILE");
+  }
+  const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(placeText);
+  if (stuck.length > 0) {
+    const text = "handlers are still running after their attempts ended, and hold worker slots on";
+    return warning("workers", `${text} ${firstFew(stuck, 5)}`, "Restart these workers.");
+  }
+  const hosts = new Set(working.map(({ host }) => host)).size;
+  return ok("workers", `${counted(working.length, "live worker")} on ${counted(hosts, "host")}`);
+}
+
+/** Their tasks continue elsewhere, but somebody should know why they died. */
+export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]> {
+  const lost = (await listLostWorkers(store)).filter(({ at }) => now - at.getTime() < LATELY_MS);
+  const [last] = lost;
+  if (!last) return [];
+  const count = lost.reduce((sum, each) => sum + each.count, 0);
+  const [tasks, ago] = [counted(count, "task"), ageText(now - last.at.getTime())];
+  const message =
+    lost.length === 1
+      ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
+      : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
+  const advice = `Check its log and its host's memory. For its tasks, run: etask tasks why ${last.tasks[0] ?? "ID"}`;
+  return [{ ...warning("workers", message, advice), key: "lost", since: (lost.at(-1) ?? last).at }];
+}
+
+/** A pause that keeps no task yet, but has lasted so long that nobody may remember it. */
+export function forgottenPause({ queue, paused, waiting }: QueueView, now: number): Finding[] {
+  if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
+  const message = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
+  const finding = warning("queues", message, `etask queues resume ${queue}`);
+  return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];
+}

@@ -1,0 +1,52 @@
+/** Whether any live worker could ever take a task. `why`, the findings and the log ask here. */
+import { canRun, kindOf } from "../keys/canvas-names.ts";
+import { mayTouch } from "../records/may-touch.ts";
+import { positionOf } from "../records/position.ts";
+import type { LiveWorker } from "./live-workers.ts";
+import type { StoredTask } from "./task-reader.ts";
+
+/** The worker that a task lacks. */
+export interface MissingWorker {
+  readonly code: "no-worker" | "unknown-kind" | "workers-outdated";
+  readonly text: string;
+  readonly remedy: string;
+}
+
+/** The workers that take tasks from a queue. */
+export function workersOf(workers: readonly LiveWorker[], queue: string): LiveWorker[] {
+  return workers.filter(({ queues }) => queues.includes(queue));
+}
+
+/** The workers that can run a task; if there are none, also what is missing. */
+export function workersFor(
+  workers: readonly LiveWorker[],
+  { spec, state }: Pick<StoredTask, "spec" | "state">,
+): { readonly able: readonly LiveWorker[]; readonly missing?: MissingWorker } {
+  const { queue } = positionOf(spec, state);
+  const serving = workersOf(workers, queue);
+  const knowing = serving.filter(({ kinds }) => canRun(kinds, spec.name));
+  const able = knowing.filter((worker) => mayTouch(worker, spec, state));
+  if (able.length > 0) return { able };
+  const remedy = `etask worker --app FILE --queue ${queue}`;
+  const lacks = (code: MissingWorker["code"], text: string) => ({
+    able,
+    missing: { code, text, remedy },
+  });
+  if (serving.length === 0) return lacks("no-worker", `No live worker serves queue ${queue}`);
+  if (knowing.length === 0) {
+    return lacks(
+      "unknown-kind",
+      `No worker on queue ${queue} knows the task ${kindOf(spec.name) ?? spec.name}: list it ` +
+        "in createApp({ tasks }), or export it from the worker's app module",
+    );
+  }
+  const [has, feature] = spec.limits
+    ? ["has limits", "limits"]
+    : ["has steps or is a step", "steps"];
+  const versions = [...new Set(knowing.map(({ version }) => version))].join(", ");
+  return lacks(
+    "workers-outdated",
+    `It ${has}, but all workers on queue ${queue} that know it run an etask version ` +
+      `without support for ${feature} (version ${versions})`,
+  );
+}
