@@ -4,11 +4,12 @@
  * reason (`broker/why/rules.ts`) decides whether the group is a finding.
  */
 import { INSTANT_MS_MAX } from "../base/date.ts";
+import { digestOf } from "../base/digest.ts";
 import { ageText } from "../base/duration.ts";
 import { firstFew } from "../base/first-few.ts";
 import { groupBy } from "../base/group-by.ts";
 import { inLanes } from "../base/lanes.ts";
-import { because, type HeldTasks } from "../broker/why/reason.ts";
+import { because, type HeldTasks, type WhyReason } from "../broker/why/reason.ts";
 import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
@@ -44,10 +45,11 @@ const RECENT_MS = 180_000;
 
 /** Tasks with the same reason. */
 interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
-  /** Their queue, their agent, or what else tells them from others with this reason. */
+  /** What tells them from others that wait for the same. */
   readonly subject: string;
   /** Absent if it is not recorded. */
   readonly since?: Date;
+  /** Replaces the words of the rule. */
   readonly waitFor?: string;
   readonly idle?: boolean;
   readonly isError?: boolean;
@@ -69,7 +71,7 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
   const afterMs = group.idle && rule.afterMs > 0 ? IDLE_MS : rule.afterMs;
   const isStalled = reason.stalled && (!group.idle || reason.code === "no-idle-host");
   if (afterMs > 0 && since && now - since.getTime() < afterMs && !isStalled) return [];
-  const waitFor = group.waitFor ?? rule.waitFor?.(subject, reason);
+  const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const task = await readTask(store, first);
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : await readTask(store, top);
@@ -85,7 +87,7 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
       // With the key of a paused limit, because that is what "Resume" acts on.
       key: JSON.stringify([
         waitFor ?? reason.code,
-        rule.check === "retries" || !waitFor ? subject : group.idle,
+        subject,
         reason.code === "limit-paused" && reason.limit?.key,
       ]),
       ...{ reason, task: first },
@@ -108,13 +110,16 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
   return `${number}${tasks} waiting for ${waitFor}${age ? `, ${oldest}for ${age}` : ""}`;
 }
 
-/** A group with the reason of its first task; none if that is gone. */
+/** A group with the reason of its first task that belongs to a check; none if it has none now. */
 async function explained(
   { store, now, see }: Scene,
+  check: string,
   group: Omit<Group, "reason">,
+  ifRemoved?: WhyReason,
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
-  const [reason] = task ? await reasonsOf(store, now, task, see) : [];
+  const reasons = task && (await reasonsOf(store, now, task, see));
+  const reason = reasons ? reasons.find(({ code }) => RULES[code]?.check === check) : ifRemoved;
   return reason ? [{ ...group, reason }] : [];
 }
 
@@ -135,11 +140,11 @@ async function firstOfEach({ store }: Scene, { start, end }: typeof CALLS_RANGE)
 /** Tasks that are ready. Those of several queues that wait for the same are one group. */
 async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
   const all = queues.flatMap(({ queue, held }) =>
-    held.map((each) => ({ ...each, subject: queue })),
+    held.map((each) => ({ ...each, queue, subject: `${each.idle}` })),
   );
   const left = all.filter(({ reason }) => reason.code === "no-worker");
   if (left.length < 2) return mergeHeld(all, now);
-  const names = left.map(({ subject }) => subject);
+  const names = left.map(({ queue }) => queue);
   const text = `No live worker serves these queues: ${firstFew(names, 5)}`;
   const reason = because("no-worker", text, `etask worker --app FILE --queue ${names.join(" ")}`);
   const together = (each: (typeof all)[number]) =>
@@ -151,18 +156,21 @@ async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
 async function called(scene: Scene): Promise<Group[]> {
   const { store, see } = scene;
   const groups = await inLanes(await firstOfEach(scene, CALLS_RANGE), async ({ key }) => {
-    const call = parseCallKey(key);
-    const task = call && (await readTask(store, call.id));
+    const { id, callee = "" } = parseCallKey(key) ?? {};
+    const task = id === undefined ? undefined : await readTask(store, id);
     if (!task?.state?.calls) return [];
-    const { calls, at } = task.state;
-    const count = await countIn(store, callRange(call?.callee ?? "", true));
+    const { calls, generation } = task.state;
+    // Its state is written again whenever it looks for an agent.
+    const readyAt = generation ? task.state.at : (task.spec.dueAt ?? task.spec.createdAt);
+    const at = task.attempts.at(-1)?.endedAt ?? readyAt;
+    const count = await countIn(store, callRange(callee, true));
     const isNamed = typeof calls === "string";
     // A task that reboots its node is meant to wait for it.
     if (count === 1 && isNamed && (await store.get(restartKey(calls, task.id)))) return [];
     const { waitsFor, when } = see(viewOf(task));
-    const subject = isNamed && waitsFor !== undefined ? `agent ${calls}` : "an agent";
+    const named = isNamed && waitsFor !== undefined && { waitFor: `agent ${calls}` };
     const facts = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
-    return explained(scene, { ...facts, subject });
+    return explained(scene, "agents", { ...facts, ...named, subject: digestOf(callee) });
   });
   return groups.flat();
 }
@@ -175,28 +183,23 @@ async function overdue(scene: Scene): Promise<Group[]> {
   const first = idOfDueKey(key);
   if (first === undefined) return [];
   const since = new Date(dueTime(key) ?? 0);
-  const groups = await explained(scene, { count, names: [], first, since, subject: "" });
-  // Other reasons, such as a retry, have a source of their own.
-  return groups.filter(({ reason }) => RULES[reason.code]?.check === "beat");
+  return explained(scene, "beat", { count, names: [], first, since, subject: "" });
 }
 
 /** Running tasks whose workers are gone. The workers were read after the tasks. */
 async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<Group[]> {
   const live = new Set(workers.map(({ id }) => id));
   const left = running.tasks.filter(({ worker }) => !live.has(worker));
-  const [first] = left;
-  if (!first) return [];
-  const task = await readTask(scene.store, first.id);
-  const reasons = task ? await reasonsOf(scene.store, scene.now, task, scene.see) : [];
-  const reason = reasons.find(({ code }) => code === "worker-gone");
-  if (!reason) return [];
-  return [
-    {
-      ...{ count: left.length, atLeast: !running.complete, names: [], subject: "", reason },
-      first: first.id,
-      isError: workers.every(({ concurrency }) => concurrency === 0),
-    },
-  ];
+  if (!left[0]) return [];
+  const isError = workers.every(({ concurrency }) => concurrency === 0);
+  const counts = { count: left.length, atLeast: !running.complete };
+  return explained(scene, "running", {
+    ...counts,
+    names: [],
+    subject: "",
+    first: left[0].id,
+    isError,
+  });
 }
 
 /** Tasks whose attempts fail, by type. A few first failures among many successes are normal. */
@@ -234,7 +237,7 @@ async function retried({ store, now, see }: Scene, { running }: HeldWork): Promi
 
 /** Tasks that have failed or expired lately, by type and kind of end. */
 async function ended(scene: Scene): Promise<Group[]> {
-  const { store, now, see } = scene;
+  const { store, now } = scene;
   const from = now - LATELY_MS;
   const failed = (await firstOfEach(scene, failedRange())).flatMap(({ key }) => {
     const { queue } = parseFailedKey(key) ?? {};
@@ -252,14 +255,10 @@ async function ended(scene: Scene): Promise<Group[]> {
     const inOrder = own.toSorted((a, b) => a.at - b.at);
     const [oldest, newest] = [inOrder[0], inOrder.at(-1)];
     if (!oldest || !newest) return [];
-    const task = await readTask(store, newest.id);
-    const [reason = because(newest.code, "It has been removed since")] = task
-      ? await reasonsOf(store, now, task, see)
-      : [];
     const { id: first, name, subject } = newest;
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
-    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at), reason };
-    return reason.code === newest.code ? [group] : [];
+    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
+    return explained(scene, "failures", group, because(newest.code, "It has been removed since"));
   });
   return groups.flat();
 }

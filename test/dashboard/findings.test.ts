@@ -175,8 +175,10 @@ const INCIDENTS: readonly Incident[] = [
     says: /^2 render tasks failed, the first \d+s ago.*its last attempt timed out/,
     why: "failed",
     stage: async (world) => {
-      const run = (_: number) => world.clock.sleep(2_000);
-      const task = defineTask({ name: "render", queue: "gpu", timeout: "1s", run });
+      const task = defineTask({
+        ...{ name: "render", queue: "gpu", timeout: "1s" },
+        run: (_: number, { signal }) => world.clock.sleep(60_000, signal),
+      });
       const app = await working(world, [task]);
       const worker = app.createWorker({ queues: ["gpu"] });
       await worker.start();
@@ -206,6 +208,18 @@ const INCIDENTS: readonly Incident[] = [
       const task = rpcTask<number, void>({ name: "wipe", agent: () => "node-9", method: "wipe" });
       const app = await working(world, [task]);
       const handles = await task.delayMany(many(3));
+      return () => Promise.all(handles.map(({ id }) => app.tasks.cancel(id)));
+    },
+  },
+  {
+    name: "no node has the labels that tasks ask for",
+    says: /^2 tasks are waiting for an agent, the oldest for \d+s.*labels role=gpu/,
+    why: "agent-away",
+    stage: async (world) => {
+      const agent = () => ({ labels: { role: "gpu" } });
+      const task = rpcTask<number, void>({ name: "train", agent, method: "train" });
+      const app = await working(world, [task]);
+      const handles = await task.delayMany(many(2));
       return () => Promise.all(handles.map(({ id }) => app.tasks.cancel(id)));
     },
   },

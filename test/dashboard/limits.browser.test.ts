@@ -46,8 +46,9 @@ describe("limits", () => {
       .getByRole("alert")
       .getByText(/^Must be a whole number from 1/)
       .waitFor();
+    await dialog.getByText(/takes at least 1h\./).waitFor();
     await count.fill("6");
-    await dialog.getByText(/takes at least 20m, instead of 2h with 1 in/).waitFor();
+    await dialog.getByText("Running tasks are not affected.").waitFor();
     await dialog.getByRole("button", { name: "Set" }).click();
     await dialog.waitFor({ state: "hidden" });
     for (const handle of orders) await handle.settle();

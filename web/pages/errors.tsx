@@ -32,7 +32,7 @@ export function ErrorsPage() {
       <Answer
         of={errors}
         isEmpty={() => standing.length === 0}
-        empty={text ? "No failure matches." : "No task has failed or is being retried."}
+        empty={text ? "No failure matches." : "There are no failed tasks."}
       >
         {({ looked, complete }) => (
           <>

@@ -98,7 +98,7 @@ function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }
     <li class={isGone ? "outdated" : level}>
       <div>
         <strong>{link ? <a href={`#/${link}`}>{what}</a> : what}</strong>
-        {why && <p class="why">{why}</p>}
+        {why && <p class="cause">{why}</p>}
       </div>
       <span class="remedy">
         {reason && advice === reason.remedy ? (

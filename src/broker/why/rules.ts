@@ -23,8 +23,8 @@ export interface Rule {
   readonly isError?: true;
   /** How long they may be like this, unless the reason is stalled. */
   readonly afterMs: number;
-  /** Completes "They are waiting for …", given their queue or agent. Absent if they have ended. */
-  readonly waitFor?: (subject: string, reason: WhyReason) => string;
+  /** Completes "They are waiting for …", given their queue. Absent if they have ended. */
+  readonly waitFor?: (queue: string, reason: WhyReason) => string;
   /** It applies to all tasks of a queue, also to those that were not read. */
   readonly isOfQueue?: true;
   /** What helps, before the command of the reason. */
@@ -33,7 +33,7 @@ export interface Rule {
 
 const MISSING = { isError: true, afterMs: 0 } as const;
 const QUEUE = { check: "queues", afterMs: BACKLOG_MS };
-const AGENT = { check: "agents", afterMs: GRACE_MS, waitFor: (agent: string) => agent };
+const AGENT = { check: "agents", afterMs: GRACE_MS, waitFor: () => "an agent" };
 const OVERDUE = { check: "beat", afterMs: GRACE_MS, waitFor: () => "the Beat to queue them" };
 const HELD_BACK = { ...QUEUE, waitFor: () => "a worker that is allowed to start them" };
 

@@ -34,7 +34,8 @@ function concernOf(finding: Finding): Concern {
   const start = / is late: /.test(message) ? message.charAt(0) : message.charAt(0).toUpperCase();
   const text = `${start}${message.slice(1).replace(/\.$/, "")}.`;
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
-  const link = PAGES[check] ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
+  const page = reason?.code === "expired" ? "tasks?tab=all&state=expired" : PAGES[check];
+  const link = page ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
   return {
     ...{ key, level: level === "error" ? "error" : "warning", check, text, advice, link },
     ...{ since: since?.toISOString(), reason, queue },

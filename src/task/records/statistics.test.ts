@@ -21,8 +21,16 @@ test("statistics: attempts are counted by their end, their times in buckets", ()
   statistics.note(attempt({ ranMs: 7_200_001, waitedMs: 5 }), "succeeded");
   const [kind] = statistics.kinds;
   expect(kind?.ended).toEqual({ succeeded: 2, retry: 1 });
-  expect(kind?.ran).toEqual({ sumMs: 7_200_036, counts: [0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1] });
-  expect(kind?.waited).toEqual({ sumMs: 5, counts: [2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0] });
+  expect(kind?.ran).toEqual({
+    sumMs: 7_200_036,
+    maxMs: 7_200_001,
+    counts: [0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
+  });
+  expect(kind?.waited).toEqual({
+    sumMs: 5,
+    maxMs: 5,
+    counts: [2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
+  });
   expect(kind?.ran.counts).toHaveLength(TIME_BUCKETS_S.length + 1);
 });
 
