@@ -231,8 +231,6 @@ export interface ErrorGroup {
   readonly first: string;
   readonly last: string;
   readonly queues: readonly string[];
-  /** Set if its tasks have not ended, and will be retried. `atLeast`: not all were counted. */
-  readonly retrying?: { readonly atLeast: boolean };
   /** The newest task. */
   readonly example: string;
   /**
@@ -244,6 +242,8 @@ export interface ErrorGroup {
 /** Failures grouped by similarity. */
 export interface ErrorList extends ShownMoment {
   readonly groups: readonly ErrorGroup[];
+  /** The last errors of tasks that will be retried, and whether all of these were read. */
+  readonly retrying?: { readonly groups: readonly ErrorGroup[]; readonly complete: boolean };
   /** Number of failed tasks that were read, and whether these were all. */
   readonly looked: number;
   readonly complete: boolean;

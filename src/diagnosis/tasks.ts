@@ -37,7 +37,7 @@ import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
 import { readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
-const GROUPS_MAX = 50;
+const GROUPS_MAX = 200;
 /** Most ended tasks that are read of one index or queue. */
 const ENDED_MAX = 1_000;
 /** The statistics of this period tell occasional errors from an outage. */

@@ -330,13 +330,11 @@ test("errors: attempts that will be retried are grouped by cause, and hidden wit
   const app = await working(world, [task]);
   await task.delayMany(["ECONNREFUSED", "ETIMEDOUT", "ETIMEDOUT", "EBAD"]);
   await world.clock.advance(40_000);
-  const { groups } = await look<ErrorList>(world, app, "errors");
-  expect(
-    groups.map(({ message, count, retrying }) => [message, count, !!retrying]).toSorted(),
-  ).toEqual([
-    ["secret (EBAD)", 1, false],
-    ["secret (ECONNREFUSED)", 1, true],
-    ["secret (ETIMEDOUT)", 2, true],
+  const { groups, retrying } = await look<ErrorList>(world, app, "errors");
+  expect(groups).toMatchObject([{ message: "secret (EBAD)", count: 1 }]);
+  expect(retrying?.groups.map(({ message, count }) => [message, count]).toSorted()).toEqual([
+    ["secret (ECONNREFUSED)", 1],
+    ["secret (ETIMEDOUT)", 2],
   ]);
   const { concerns } = await look<Overview>(world, app, "overview", false);
   expect(concerns.map(({ check }) => check)).toEqual(["retries", "failures"]);

@@ -40,13 +40,13 @@ describe("limits", () => {
     const count = dialog.getByLabel("Task starts");
     expect(await count.inputValue()).toBe("1");
     expect(await dialog.getByLabel("in", { exact: true }).inputValue()).toBe("1h");
+    await dialog.getByText(/takes at least 1h\./).waitFor();
     await count.fill("0");
     await dialog.getByRole("button", { name: "Set" }).click();
     await dialog
       .getByRole("alert")
       .getByText(/^Must be a whole number from 1/)
       .waitFor();
-    await dialog.getByText(/takes at least 1h\./).waitFor();
     await count.fill("6");
     await dialog.getByText("Running tasks are not affected.").waitFor();
     await dialog.getByRole("button", { name: "Set" }).click();

@@ -151,7 +151,7 @@ const stories = {
     await using _served = served;
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
-    await page.getByText("2 tasks have failed in the last 15 minutes.").click();
+    await page.getByText(/^2 .*tasks failed, the first/).click();
     await page.getByText(/Disk … .* has bad sectors/).waitFor();
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByText("Retry 2 failed tasks?").waitFor();

@@ -178,6 +178,6 @@ test("why: a Beat of an etask without limits keeps no time for a task with some"
       "task will not become due → etask beat",
   ]);
   expect(await whyOf(world, app, "plain")).toEqual([
-    expect.stringMatching(/^due: It was due .* ago, and will be queued within seconds/),
+    expect.stringMatching(/^due: It was due .* ago, and the Beat has not queued it yet/),
   ]);
 });

@@ -127,7 +127,7 @@ test("canvas parts: one waits until a worker knows it, and why says so", async (
   const part = `${task.id}/2.call`;
   await world.until(async () => (await app.tasks.get(part)) !== undefined);
   const [reason] = (await app.tasks.why(part)).reasons;
-  expect(reason?.text).toMatch(/does not know the task call/);
+  expect(reason?.text).toMatch(/No worker on queue default knows the task call/);
   // Every worker knows a canvas.
   await app.queues.pause("default");
   const waiting = await chain(inc, inc).delay(1);

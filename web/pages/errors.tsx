@@ -8,11 +8,23 @@ import { Ago } from "../parts/time.tsx";
 import { linkTo, may, past, route, setQuery } from "../state.ts";
 import { Tasks } from "./tasks.tsx";
 
+/** `retrying`: its tasks have not ended. */
+type Shown = ErrorGroup & { readonly retrying?: { readonly atLeast: boolean } };
+
 /** Failures, grouped by similarity. */
 export function ErrorsPage() {
   const text = route.value.query.get("text") ?? "";
   const errors = useAnswer("errors", { text });
-  const groups = errors.answer?.groups ?? [];
+  const { groups: failed = [], retrying } = errors.answer ?? {};
+  const atLeast = retrying?.complete === false;
+  const groups: readonly Shown[] = [
+    ...(retrying?.groups ?? []).map((each) => ({
+      ...each,
+      key: `retrying ${each.key}`,
+      retrying: { atLeast },
+    })),
+    ...failed,
+  ];
   const subject = `${text} ${past.value}`;
   const { standing, added, renew } = useStill(subject, groups, ({ key }) => key);
   return (
@@ -123,7 +135,7 @@ function RetryGroup({
   );
 }
 
-function Group({ of: { item: group, isGone } }: { readonly of: Standing<ErrorGroup> }) {
+function Group({ of: { item: group, isGone } }: { readonly of: Standing<Shown> }) {
   const { key, name, error, message, count, retrying } = group;
   const tasks = retrying
     ? linkTo("tasks", undefined, { tab: "scheduled", name })

@@ -94,7 +94,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,
-  "agent-busy": { ...AGENT, afterMs: BACKLOG_MS },
+  "agent-busy": { ...AGENT, afterMs: BACKLOG_MS, advice: "Raise the agent's concurrency." },
   "retry-later": {
     check: "retries",
     afterMs: GRACE_MS,
@@ -104,7 +104,12 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },
   "no-beat": OVERDUE,
   "beat-outdated": OVERDUE,
-  "worker-gone": { check: "running", afterMs: 0, waitFor: () => "a worker to take them over" },
+  "worker-gone": {
+    check: "running",
+    afterMs: 0,
+    waitFor: () => "a worker to take them over",
+    advice: "Any live worker takes them over.",
+  },
   failed: { check: "failures", afterMs: 0, advice: "Fix the cause, then retry them, as in:" },
   expired: {
     check: "failures",

@@ -32,13 +32,9 @@ export const ERRORS: View = {
         .filter(({ last }) => fits(last))
         .slice(0, GROUPS_SHOWN_MAX)
         .map((group) => answerOf(group, placeOf));
-    const again = (await groupsOf(retrying)).map((group) => ({
-      ...group,
-      key: `retrying ${group.key}`,
-      retrying: { atLeast: retried.more },
-    }));
     return {
-      groups: [...again, ...(await groupsOf(failed))],
+      groups: await groupsOf(failed),
+      retrying: { groups: await groupsOf(retrying), complete: !retried.more },
       looked: letters.length,
       complete,
       ...momentOf(world),
