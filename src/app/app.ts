@@ -10,6 +10,7 @@ import { Broker } from "../broker/broker.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
 import { Queues } from "../broker/queues.ts";
+import { logFindings } from "../diagnosis/diagnose.ts";
 import { declareSchedules } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
 import { openStore } from "../store/open-store.ts";
@@ -210,7 +211,8 @@ export class App implements AsyncDisposable {
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    const beat = new Beat(this.store, this.#world, this.#plan.beat, this.#plan.middleware);
+    const { beat: options, middleware } = this.#plan;
+    const beat = new Beat(this.store, this.#world, options, middleware, { logFindings });
     this.#workforce.addBeat(beat);
     return beat;
   }

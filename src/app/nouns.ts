@@ -140,7 +140,7 @@ export class Tasks {
       throw new InvalidOptionsError(`items must be a list of { input }; got ${shown(items)}.`);
     }
     const { registry, enqueuer } = this.#app;
-    const task = registry.find(requireTaskName(name)) ?? { name };
+    const task = registry.find(requireTaskName(name)) ?? name;
     const { payloadBytesMax } = enqueuer();
     function* requests() {
       for (const [index, { input, ...own }] of items.entries()) {

@@ -1,5 +1,5 @@
 import { readdirSync } from "node:fs";
-import { type App, type AppOptions, createApp } from "../app/app.ts";
+import { type App, createApp } from "../app/app.ts";
 import { otherStoreWarning } from "../app/default-store.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -29,8 +29,18 @@ export interface Cli {
 }
 
 /** The options of every command. */
-export interface GlobalOptions {
-  readonly store?: string;
+export type GlobalOptions = StoreChoice;
+
+/**
+ * The options of a command that needs only the store of `--app`. Opening the app would store its
+ * schedules and limits, which a look must not do.
+ */
+export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
+  const { app: file, ...rest } = given;
+  if (file === undefined) return given;
+  const bare: AppFlags = (options) => ({ ...options, tasks: [], schedules: [] });
+  const { store } = (await loadApp(file, given.store, bare, cli.env)).options;
+  return { ...rest, store: typeof store === "object" ? store.url : store } as T;
 }
 
 /**
@@ -116,10 +126,10 @@ export async function openApp(
   return exported ?? createApp({ ...options, store: url });
 }
 
-/** Opens the app of `--app`, or else one with `tasks`, calls `use`, and closes it. */
+/** Opens the app of `--app`, or else one without tasks, calls `use`, and closes it. */
 export async function withApp<T>(
   cli: Cli,
-  options: StoreUse & { readonly tasks?: AppOptions["tasks"] },
+  options: StoreUse,
   use: (app: App) => Promise<T>,
 ): Promise<T> {
   const note = (text: string) => cli.output.note(text);
@@ -139,7 +149,7 @@ export async function withApp<T>(
   };
   if (module?.app) return run(openApp(cli, options, (own) => own, note)).finally(stopLogging);
   // Schedules that belong to no app are stored only by workers and Beats.
-  const own = { tasks: options.tasks ?? [], ...module?.options, schedules: [] };
+  const own = { ...module?.options, schedules: [] };
   const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
   return withStore(cli, options, onStore).finally(stopLogging);
 }

@@ -56,7 +56,6 @@ export function changeCommand(
     const readBulk = addFlags(command, BULK);
     const readOwn = addFlags(command, own, shown.flags);
     const readSeen = addFlags(command, SEEN);
-    if (own.input) command.option("--app <file>", "app module, to validate the new input");
     command.action(async (ids: readonly string[]) => {
       const given = command.optsWithGlobals();
       const [options, seen] = [await readOwn(given, cli), await readSeen(given, cli)];

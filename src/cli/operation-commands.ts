@@ -13,9 +13,8 @@ import {
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
 import type { Page } from "../index.ts";
-import { type Cli, withApp } from "./cli.ts";
+import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
-import { loadTasksIn } from "./load-tasks.ts";
 
 /** A run of a command, with the open app. */
 export interface CommandRun {
@@ -92,12 +91,9 @@ export async function runWithApp(
   name: string,
   use: (run: CommandRun) => Promise<void>,
 ): Promise<void> {
-  const options = {
-    ...given,
-    reads: onlyReads(operationOf(name)),
-    tasks: await loadTasksIn(given),
-  };
-  await withApp(cli, options, (app) => use({ cli, app, given, input }));
+  const reads = onlyReads(operationOf(name));
+  const chosen = reads ? await storeAlone(cli, given) : given;
+  await withApp(cli, { ...chosen, reads }, (app) => use({ cli, app, given: chosen, input }));
 }
 
 /** Prints a result. */

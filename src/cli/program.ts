@@ -90,8 +90,9 @@ export function createProgram(cli: Cli): Command {
     .option(
       "--store <url>",
       "embedded:DIRECTORY or etcd://HOST:PORT/NAMESPACE " +
-        "(default: ETASK_STORE, else .etask in the project)",
+        "(default: that of --app, else ETASK_STORE, else .etask in the project)",
     )
+    .option("--app <file>", "module that exports the app, for its store, tasks and options")
     .option("--json", "print everything as JSON, one value per line")
     .helpOption("-h, --help", "show this help")
     .helpCommand("help [command...]", "show help for a command")

@@ -225,6 +225,8 @@ export interface ErrorGroup {
 /** Failures grouped by similarity. */
 export interface ErrorList extends ShownMoment {
   readonly groups: readonly ErrorGroup[];
+  /** The last errors of tasks that will be retried, and whether all of these were read. */
+  readonly retrying?: { readonly groups: readonly ErrorGroup[]; readonly complete: boolean };
   /** Number of failed tasks that were read, and whether these were all. */
   readonly looked: number;
   readonly complete: boolean;
@@ -238,6 +240,8 @@ export interface WorkDone {
   readonly retried: number;
   /**
    * Median and 95th percentile of waiting and running times in seconds; absent if nothing was done.
+   * They are right to a factor of 2.5, except that up to 0.005 they are upper bounds, and 7,200
+   * means "longer".
    */
   readonly wait: readonly [number, number] | undefined;
   readonly run: readonly [number, number] | undefined;

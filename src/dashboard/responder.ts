@@ -17,7 +17,7 @@ import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
 import { actIn, performAct } from "./acts/act.ts";
-import { readAsset, readPage } from "./assets.ts";
+import { assetAnswer, readPage } from "./assets.ts";
 import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
 import { openApiDocument } from "./openapi.ts";
 import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
@@ -64,7 +64,7 @@ export class Responder {
   async #route(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     const [, folder, name = ""] = /\/(api|assets)\/([^/]+)$/.exec(pathname) ?? [];
-    if (folder === "assets") return asset(name);
+    if (folder === "assets") return asset(name, request);
     if (folder !== "api") return page();
     if (name === "act") return json(JSON.stringify(await this.#act(request, visitor)));
     if (name === "openapi.json") return json(JSON.stringify(openApiDocument()));
@@ -238,12 +238,12 @@ async function page(): Promise<Response> {
   });
 }
 
-async function asset(name: string): Promise<Response> {
-  const found = await readAsset(name);
-  if (!found) throw new NotFound(`There is no assets/${name}.`);
+async function asset(name: string, request: Request): Promise<Response> {
   // The names of assets contain a hash of their content.
-  const headers = { "content-type": found.type, "cache-control": "max-age=31536000, immutable" };
-  return new Response(found.body, { headers: { ...headers, ...SAFE } });
+  const headers = { "cache-control": "max-age=31536000, immutable", ...SAFE };
+  const found = await assetAnswer(name, request.headers, headers);
+  if (!found) throw new NotFound(`There is no assets/${name}.`);
+  return found;
 }
 
 function json(body: string, status = 200): Response {

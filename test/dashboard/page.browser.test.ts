@@ -151,7 +151,7 @@ const stories = {
     await using _served = served;
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
-    await page.getByText("2 tasks have failed in the last 15 minutes.").click();
+    await page.getByText(/^2 .*tasks failed, the first/).click();
     await page.getByText(/Disk … .* has bad sectors/).waitFor();
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByText("Retry 2 failed tasks?").waitFor();
@@ -168,12 +168,14 @@ const stories = {
     const { page } = watched;
     await page.getByText("40 %", { exact: true }).waitFor();
     const start = await served.stop();
-    await page.getByText(/No response since/).waitFor();
+    await page.getByText(/No response from the dashboard's server since/).waitFor();
     await page.getByText("40 %", { exact: true }).waitFor();
     calls[0]?.end.resolve("erased");
     await start();
     await page.getByText("succeeded").first().waitFor();
-    await expect.poll(() => page.getByText(/No response since/).count()).toBe(0);
+    await expect
+      .poll(() => page.getByText(/No response from the dashboard's server since/).count())
+      .toBe(0);
   },
   "a task is found by its id, its log is followed, and its past is known": async (
     browser: Browser,

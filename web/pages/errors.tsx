@@ -8,11 +8,23 @@ import { Ago } from "../parts/time.tsx";
 import { linkTo, may, past, route, setQuery } from "../state.ts";
 import { Tasks } from "./tasks.tsx";
 
+/** `retrying`: its tasks have not ended. */
+type Shown = ErrorGroup & { readonly retrying?: { readonly atLeast: boolean } };
+
 /** Failures, grouped by similarity. */
 export function ErrorsPage() {
   const text = route.value.query.get("text") ?? "";
   const errors = useAnswer("errors", { text });
-  const groups = errors.answer?.groups ?? [];
+  const { groups: failed = [], retrying } = errors.answer ?? {};
+  const atLeast = retrying?.complete === false;
+  const groups: readonly Shown[] = [
+    ...(retrying?.groups ?? []).map((each) => ({
+      ...each,
+      key: `retrying ${each.key}`,
+      retrying: { atLeast },
+    })),
+    ...failed,
+  ];
   const subject = `${text} ${past.value}`;
   const { standing, added, renew } = useStill(subject, groups, ({ key }) => key);
   return (
@@ -123,8 +135,11 @@ function RetryGroup({
   );
 }
 
-function Group({ of: { item: group, isGone } }: { readonly of: Standing<ErrorGroup> }) {
-  const { key, error, message, count } = group;
+function Group({ of: { item: group, isGone } }: { readonly of: Standing<Shown> }) {
+  const { key, name, error, message, count, retrying } = group;
+  const tasks = retrying
+    ? linkTo("tasks", undefined, { tab: "scheduled", name })
+    : linkTo("error", key);
   return (
     <li class={isGone ? "gone" : ""}>
       <div>
@@ -132,12 +147,18 @@ function Group({ of: { item: group, isGone } }: { readonly of: Standing<ErrorGro
           <strong>{error}</strong> {message}
         </p>
         <p class="faint">
-          <Where of={group} />; <a href={linkTo("error", key)}>see its tasks</a>
+          <Where of={group} />; <a href={tasks}>see its tasks</a>
         </p>
       </div>
       <Trend of={group} />
-      <span class="count">{isGone ? "–" : count.toLocaleString("en")}</span>
-      <RetryGroup of={group} isGone={isGone} />
+      <span class="count">
+        {isGone ? "–" : `${count.toLocaleString("en")}${retrying?.atLeast ? "+" : ""}`}
+      </span>
+      {retrying ? (
+        <span class="state scheduled">will be retried</span>
+      ) : (
+        <RetryGroup of={group} isGone={isGone} />
+      )}
     </li>
   );
 }

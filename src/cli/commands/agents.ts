@@ -6,7 +6,7 @@ import { shown } from "../../base/options.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../tasks/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
-import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
+import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
@@ -76,7 +76,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   const labels = labelsOf(options.label ?? []);
   const [{ items: agents }, { items: nodes }] = await withApp(
     cli,
-    { ...options, reads: true },
+    { ...(await storeAlone(cli, options)), reads: true },
     (app) => Promise.all([app.agents.list(tlsOf(options)), app.agents.nodes({ labels })]),
   );
   const withOff = options.all === true || options.label !== undefined;

@@ -38,7 +38,6 @@ export function addBeat(program: Command, cli: Cli): void {
     .description(
       "Runs the Beat, which starts delayed tasks, runs schedules, ends overdue tasks and removes old ones.",
     )
-    .option("--app <file>", "app module, for its store, schedules and options")
     .option(
       "--lease-ttl <duration>",
       "time until another Beat takes over after a crash (default: 5s)",

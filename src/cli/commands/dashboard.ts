@@ -8,10 +8,9 @@ import { bearerOf } from "../../base/bearer.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { collectOption, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
-import type { WithTasks } from "../load-tasks.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 
-interface Options extends GlobalOptions, WithTasks {
+interface Options extends GlobalOptions {
   readonly host: string;
   readonly port: string;
   readonly label?: string;
@@ -41,7 +40,6 @@ export function addDashboard(program: Command, cli: Cli): void {
     .description("Serves the web dashboard for tasks, queues, schedules and workers.")
     .option("--host <address>", "address to listen on", "127.0.0.1")
     .option("--port <n>", "port to listen on; 0 picks a free one", PORT)
-    .option("--app <file>", "app module, for its store, tasks and options")
     .option("--label <text>", 'name of this installation, such as "production"')
     .option("--read-only", "disable all changes")
     .option("--token <text>", "access token (default: random on each start)")

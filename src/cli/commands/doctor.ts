@@ -1,15 +1,22 @@
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
 import { printable } from "../../base/printable.ts";
+import { error, type Finding, warning } from "../../diagnosis/finding.ts";
+import { checkSpace } from "../../diagnosis/space.ts";
 import { checkEtcd } from "../../doctor/etcd.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";
-import { error, type Finding, warning } from "../../doctor/finding.ts";
 import { probeStore } from "../../doctor/probe.ts";
-import { checkSpace } from "../../doctor/space.ts";
 import type { Store } from "../../index.ts";
 import { openStore } from "../../store/open-store.ts";
 import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
-import { type Cli, type GlobalOptions, isMissing, storeUrlOf, withStore } from "../cli.ts";
+import {
+  type Cli,
+  type GlobalOptions,
+  isMissing,
+  storeAlone,
+  storeUrlOf,
+  withStore,
+} from "../cli.ts";
 import { EXIT, messageOf, remedyOf } from "../failure.ts";
 import type { Colour } from "../output.ts";
 import { selftest } from "../selftest.ts";
@@ -54,7 +61,7 @@ export function addDoctor(program: Command, cli: Cli): void {
 
 async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): Promise<void> {
   const { output } = cli;
-  const options = typeof tried === "string" ? { store: tried } : given;
+  const options = typeof tried === "string" ? { store: tried } : await storeAlone(cli, given);
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!tried && isMissing(url)) {
@@ -121,5 +128,5 @@ function say({ output }: Cli, finding: Finding): void {
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
   if (advice !== undefined)
-    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", advice)}`);
+    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", printable(advice))}`);
 }

@@ -37,8 +37,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .command("enqueue")
     .summary("enqueue a task")
     .description("Enqueues a task and prints its id once it is stored on disk.")
-    .argument("<name>", "task name")
-    .option("--app <file>", "app module, to apply the task's definition");
+    .argument("<name>", "task name");
   const {
     input,
     id,

@@ -66,9 +66,7 @@ const CREATE: Presentation = {
     ["task", ...Object.keys(taskFields("schedule"))].map((name) => [name, false]),
   ),
   moreFlags: (command) => {
-    addTaskOptions(command)
-      .requiredOption("--task <name>", "the task to run")
-      .option("--app <file>", "app module, to apply the task's definition");
+    addTaskOptions(command).requiredOption("--task <name>", "the task to run");
     return async (given) => ({ task: given.task, ...taskOptionsOf(given) });
   },
   act: async (run) => {

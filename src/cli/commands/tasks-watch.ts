@@ -3,7 +3,14 @@ import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { wholeNumber } from "../arguments.ts";
-import { type Cli, type GlobalOptions, isMissing, storeUrlOf, withApp } from "../cli.ts";
+import {
+  type Cli,
+  type GlobalOptions,
+  isMissing,
+  storeAlone,
+  storeUrlOf,
+  withApp,
+} from "../cli.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 
 interface WatchArguments extends GlobalOptions {
@@ -33,7 +40,8 @@ export function addTasksWatch(tasks: Command, cli: Cli): void {
     .action((_options, command: Command) => watch(cli, command.optsWithGlobals<WatchArguments>()));
 }
 
-async function watch(cli: Cli, { prefix, after, ...global }: WatchArguments): Promise<void> {
+async function watch(cli: Cli, options: WatchArguments): Promise<void> {
+  const { prefix, after, ...global } = await storeAlone(cli, options);
   const { output } = cli;
   const given = after === undefined ? undefined : wholeNumber("--after", after);
   using stop = catchStopSignals(cli.clock);

@@ -1,6 +1,7 @@
 import { type Command, Option } from "commander";
 import { DEFAULT_STORE } from "../../app/app.ts";
 import { WATCHED } from "../../app/app-options.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { usualStore } from "../app-module.ts";
 import { durationArgument, wholeNumber } from "../arguments.ts";
@@ -13,7 +14,6 @@ import { isWatched, watchFiles } from "../watch-files.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
 
 interface Options extends GlobalOptions {
-  readonly app: string;
   readonly name?: string;
   readonly concurrency?: string;
   readonly queue?: readonly string[];
@@ -51,7 +51,6 @@ export function addWorker(program: Command, cli: Cli): void {
     .command("worker")
     .summary("run a worker")
     .description("Runs tasks from queues until it receives SIGTERM or SIGINT.")
-    .requiredOption("--app <file>", "module that exports the tasks")
     .option("--name <name>", "display name of the worker (default: host name)")
     .option(
       "--concurrency <n>",
@@ -81,6 +80,11 @@ export function addWorker(program: Command, cli: Cli): void {
 
 async function runWorker(cli: Cli, options: Options): Promise<void> {
   const { envFile = [], watch, drain } = options;
+  if (options.app === undefined) {
+    throw new InvalidOptionsError(
+      "--app is required: the module that exports the app or its tasks.",
+    );
+  }
   if (watch) {
     // Whoever has changed a task wants to see the new one run.
     await watchFiles(cli, [options.app, ...envFile], drain === undefined ? ["--drain", "0"] : []);

@@ -14,9 +14,9 @@ export type RequestedTask = TaskOptions &
 /**
  * Creates the request for one call of a task, or of a name without a definition.
  *
- * Without a schema this is synchronous, so that the broker gets
- * the input as it is at the call. A schema may take its time, so the input is first copied as JSON.
- * The schema then sees what the worker will see: an input that passes here passes there.
+ * Without a schema this is synchronous, so that the broker gets the input as it is at the call. A
+ * schema may take its time, so the input is first copied as JSON. The schema then sees what the
+ * worker will see: an input that passes here passes there.
  *
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
  */
