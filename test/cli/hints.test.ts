@@ -13,8 +13,8 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   ["tasks list --stat failed", "unknown option '--stat'", "Did you mean --state?"],
   ["doctor --fix", "unknown option '--fix'", "Run etask doctor --help to list its options."],
   [
-    "worker tasks.ts",
-    "required option '--app <file>' not specified: module that exports the tasks",
+    "worker",
+    "--app is required: the module that exports the app or its tasks.",
     "For example: etask worker --app tasks.ts",
   ],
   [

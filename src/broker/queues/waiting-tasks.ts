@@ -1,6 +1,9 @@
 import type { Clock } from "../../base/clock.ts";
 import { requireKnownKeys } from "../../base/options.ts";
 import type { Store } from "../../store/store.ts";
+import { requireQueue } from "../../task/keys/names.ts";
+import { parseReadyKey } from "../../task/keys/ready-keys.ts";
+import { wrongCursor } from "../../task/query/listing.ts";
 import { pagingOf, queryTasks, selectionOf } from "../../task/query/query.ts";
 
 /** A waiting task, as `Broker.list` returns it. */
@@ -26,6 +29,9 @@ export async function listWaitingTasks(
   options: { queue?: string; limit?: number; cursor?: string },
 ): Promise<WaitingPage> {
   requireKnownKeys("list", options, ["queue", "limit", "cursor"]);
+  const { queue, cursor } = options;
+  if (queue !== undefined) requireQueue(queue);
+  if (cursor !== undefined && !parseReadyKey(`${cursor}`)) throw wrongCursor(cursor);
   const waiting = selectionOf({ ...options, state: "pending" }, clock.now());
   const page = await queryTasks({ store, clock, order: "ready", ...waiting, ...pagingOf(options) });
   const tasks = page.items.map(({ id, name, queue, priority, attempt }) => {
