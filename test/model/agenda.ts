@@ -61,6 +61,15 @@ export class Agenda {
     return this.#add({ at, slack, action, owner });
   }
 
+  /** Resolves at once in the model, and up to `ms` later in an engine. */
+  lag(ms: number): Promise<void> {
+    const { slack } = this;
+    this.slack += ms;
+    const late = new Promise<void>((resolve) => this.after(0, resolve));
+    this.slack = slack;
+    return late;
+  }
+
   /** Passes a cancel on to a child workflow. An engine needs its latency again for each level. */
   passDown(cancel: () => void): void {
     this.#levels += 1;

@@ -1,6 +1,7 @@
 /** What a program needs from its surroundings. The model and the engine both provide it. */
 
 export interface Try {
+  readonly id: string;
   readonly attempt: number;
   readonly signal: AbortSignal;
 }
@@ -8,6 +9,11 @@ export interface Try {
 export interface TryOptions {
   readonly retry?: { readonly attempts: number; readonly backoff: "constant"; delay: number };
   readonly timeout?: number | { readonly soft: number; readonly hard: number };
+}
+
+export interface StepOptions extends TryOptions {
+  readonly undo?: (result: unknown, one: Try) => unknown;
+  readonly undoRetry?: TryOptions["retry"];
 }
 
 export interface MapOptions {
@@ -27,14 +33,16 @@ export type Branches = Readonly<Record<string, () => unknown>>;
 
 /** The steps of a workflow, with looser types than those of the real `ctx`. */
 export interface Ctx<Task = unknown> {
-  step(name: string, work: (one: Try) => unknown, options?: TryOptions): Promise<unknown>;
-  run(task: Task, input: unknown, options: TryOptions & { as: string }): Promise<unknown>;
+  step(name: string, work: (one: Try) => unknown, options?: StepOptions): Promise<unknown>;
+  run(task: Task, input: unknown, options: StepOptions & { as: string }): Promise<unknown>;
   map(task: Task, inputs: readonly unknown[], options: MapOptions): Promise<MapResults>;
   sleep(name: string, ms: number): Promise<unknown>;
   waitFor(signal: { name: string }, options: { as: string; timeout?: number }): Promise<unknown>;
   all(parts: readonly unknown[]): Promise<unknown[]>;
   race(parts: readonly unknown[] | Branches): Promise<unknown>;
   now(): number;
+  since(name: string): boolean;
+  answer(signal: { name: string }, value: unknown, options: { as: string }): void;
 }
 
 /** How a workflow has ended, or that it has not. */

@@ -3,22 +3,33 @@
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import type { Lateness } from "./agenda.ts";
 import { compare, lineText, neverStarted } from "./compare.ts";
-import { generate } from "./generate.ts";
+import { generate, type Shares } from "./generate.ts";
 import { type Observation, playEngine, type Setting } from "./play-engine.ts";
 import { type Prediction, playModel } from "./play-model.ts";
 import { heeding, type Program, textOf } from "./program.ts";
 
-export const MODES = [
-  "long",
-  "awake",
-  "asleep",
-  "stop",
-  "cancel",
-  "downtime",
-  "crash",
-  "retry",
-] as const;
-export type Mode = (typeof MODES)[number];
+/** The modes for rules 1 to 10: what happens to a workflow. */
+const FATES = ["long", "awake", "asleep", "stop", "cancel", "downtime", "crash", "retry"] as const;
+type Fated = (typeof FATES)[number];
+
+const TWISTS = [...FATES, "totalTimeout", "cancel and retry", "retry from", "deploy"] as const;
+type Twist = (typeof TWISTS)[number];
+
+const SOME: Shares = { undo: 0.25, again: 0.15, since: 0.05, ask: 0.08 };
+
+/** The modes for rules 11 to 14. Each uses all their features, and one of them most. */
+const FEATURES = {
+  undo: { shares: { ...SOME, undo: 0.7 }, fates: [...TWISTS, "cancel", "retry"] },
+  again: { shares: { ...SOME, again: 1 }, fates: TWISTS },
+  from: { shares: SOME, fates: ["retry from"] },
+  deploy: { shares: { ...SOME, since: 0.4 }, fates: ["deploy"] },
+  ask: { shares: { ...SOME, ask: 0.45 }, fates: TWISTS },
+} as const satisfies Record<string, { shares: Shares; fates: readonly Twist[] }>;
+type Feature = keyof typeof FEATURES;
+
+export type Mode = Fated | Feature;
+export const FEATURE_MODES = Object.keys(FEATURES) as Feature[];
+export const MODES: readonly Mode[] = [...FATES, ...FEATURE_MODES];
 
 const HOUR_MS = 3_600_000;
 /** How much later than the model the engine may take each step. Measured: never more than this. */
@@ -33,9 +44,13 @@ export interface Verdict {
   report(full?: boolean): string;
 }
 
-function settingOf(mode: Mode, calm: Prediction, next: () => number): Setting | undefined {
-  const pick = <const T>(choices: readonly T[]) =>
+const picker =
+  (next: () => number) =>
+  <const T>(choices: readonly T[]) =>
     choices[Math.floor(next() * choices.length)] as T;
+
+function settingOf(mode: Fated, calm: Prediction, next: () => number): Setting | undefined {
+  const pick = picker(next);
   const awake = pick([0, 5_000, 5_000]);
   const end = calm.lines.find(({ what }) => what === "outcome")?.at ?? calm.lastAt;
   const anywhere = 1 + Math.floor(next() * end);
@@ -69,20 +84,66 @@ function latenessOf({ crash, downtime }: Setting, gap: Observation["gap"]): Late
   return gap ? { latency, gap, crash: crash !== undefined } : { latency };
 }
 
-function programOf(mode: Mode, random: ReturnType<typeof createSeededRandom>): Program {
+interface Case {
+  readonly program: Program;
+  readonly setting: Setting | undefined;
+}
+
+async function caseOfFate(seed: number, mode: Fated): Promise<Case> {
+  const random = createSeededRandom(seed * FATES.length + FATES.indexOf(mode));
   // A replay repeats plain waits, so where there are replays they must not decide anything.
   const plain =
     mode !== "cancel" && mode !== "retry" && random.next() < (mode === "long" ? 0.5 : 0.1);
-  return generate(random, { plain, timed: !plain || mode === "long", failing: mode === "retry" });
+  const timed = !plain || mode === "long";
+  const program = generate(random, { plain, timed, failing: mode === "retry" });
+  return { program, setting: settingOf(mode, await playModel(program), random.next) };
 }
 
+/** The setting for a mode of rules 11 to 14. */
+async function twistOf(fate: Twist, program: Program, next: () => number) {
+  const pick = picker(next);
+  // A retry must come after the latest time at which an engine may have ended.
+  const play = (setting = {}) => playModel(program, setting, { latency: LATENCY_MS });
+  const calm = await play();
+  const { awake, cancelAt } = settingOf("cancel", calm, next) as Required<Setting>;
+  switch (fate) {
+    case "totalTimeout":
+      return { awake, totalTimeout: cancelAt };
+    case "cancel and retry": {
+      const { state, lastAt } = await play({ cancelAt });
+      const retryAt = Math.max(cancelAt, lastAt) + pick([700, 2_000]);
+      return state === "succeeded" ? undefined : { awake, cancelAt, retryAt };
+    }
+    case "retry from": {
+      const [retryAt, from] = [calm.lastAt + pick([700, 2_000]), pick(calm.retryPoints)];
+      return calm.state === "waiting" || !from ? undefined : { awake, retryAt, from };
+    }
+    case "deploy":
+      return { ...(settingOf("downtime", calm, next) as Setting), deploys: true as const };
+    default:
+      return settingOf(fate, calm, next);
+  }
+}
+
+async function caseOfFeature(seed: number, mode: Feature): Promise<Case> {
+  const random = createSeededRandom(seed + (FEATURE_MODES.indexOf(mode) + 1) * 2 ** 28);
+  const { shares, fates } = FEATURES[mode];
+  const fate = picker(random.next)<Twist>(fates);
+  // The rules do not say how long work may ignore a `totalTimeout`.
+  const failing = fate.includes("retry") || fate === "totalTimeout";
+  const program = generate(random, { plain: false, timed: true, failing, shares });
+  return { program, setting: await twistOf(fate, program, random.next) };
+}
+
+const isFeature = (mode: Mode): mode is Feature => mode in FEATURES;
+
 export async function check(seed: number, mode: Mode): Promise<Verdict> {
-  const random = createSeededRandom(seed * MODES.length + MODES.indexOf(mode));
-  const program = programOf(mode, random);
-  const setting = settingOf(mode, await playModel(program), random.next);
+  const { program, setting } = await (isFeature(mode)
+    ? caseOfFeature(seed, mode)
+    : caseOfFate(seed, mode));
   const title = `seed ${seed}, mode ${mode}`;
   if (setting !== undefined) return checkProgram(title, program, setting);
-  return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt does not fail.` };
+  return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt cannot be retried.` };
 }
 
 /** Plays a given program on both sides, and compares. */

@@ -1,6 +1,6 @@
 /** Finds the differences between what the model predicts and what the engine has done. */
 
-import type { Line } from "./interpret.ts";
+import { type Line, REPEATED } from "./interpret.ts";
 
 const keyOf = ({ round, id, what, detail }: Line) =>
   `${round > 0 ? "after the retry: " : ""}${id} ${what} ${detail}`.trim();
@@ -52,12 +52,15 @@ export function compare(
   const optional = mayNotStart(model);
   const repeats = crashAt === undefined ? new Set() : runningAt(engine, crashAt);
   const aborted = new Set(model.filter(({ what }) => what === "abort").map(({ id }) => id));
+  const unsure = new Set(model.filter(optional).map(({ id }) => id));
   const differences: string[] = [];
   for (const key of new Set([...model, ...engine].map(keyOf))) {
     const expected = model.filter((line) => keyOf(line) === key);
     const found = engine.filter((line) => keyOf(line) === key);
     const { id, what } = (expected[0] ?? found[0]) as Line;
-    const replayed = what === "saw" || what === "finally";
+    // Work that may not have started has perhaps never seen its id.
+    if (what === "reuse" && found.length === 0 && unsure.has(id)) continue;
+    const replayed = REPEATED.includes(what);
     const disturbed = repeats.has(id) && what !== "saw";
     const lax = disturbed || expected.some(optional);
     // After a crash nobody is left to finish a function that had been told to stop.
@@ -72,7 +75,7 @@ export function compare(
     if (!timed || (lax && !replayed)) continue;
     for (const [index, line] of found.entries()) {
       const due = expected[replayed ? 0 : index];
-      if (due === undefined || (what === "finally" && index > 0)) continue;
+      if (due === undefined || (replayed && what !== "saw" && index > 0)) continue;
       if (line.at < due.at || line.at > due.at + (due.slack ?? 0)) {
         differences.push(`at ${line.at} ms in the engine: ${lineText(due)}`);
       } else if (what === "saw" && crashAt === undefined && line.at !== found[0]?.at) {

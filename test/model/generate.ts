@@ -2,12 +2,20 @@
 
 import type { Random } from "../../src/base/random.ts";
 import type { TryOptions } from "./api.ts";
-import type { Leaf, Node, Part, Program, Work } from "./program.ts";
+import type { Leaf, Node, Part, Program, Sending, Undo, Work } from "./program.ts";
 
 /** Times at which the engine changes its ways. */
 const THRESHOLDS = [10, 20, 250, 250, 500, 500, 1_000, 1_000, 5_000];
 const ODD_NAMES = ["a/b", "ü 日 🙂", " ", "..", "%2F#?", "\n", "__proto__", '"', "x".repeat(990)];
 const SIGNALS = ["yes", "no"];
+
+/** How likely a program is to use rules 11 to 14, at each place where it could. */
+export interface Shares {
+  readonly undo: number;
+  readonly again: number;
+  readonly since: number;
+  readonly ask: number;
+}
 
 export interface Flavour {
   /** Whether there are waits that are no steps. */
@@ -16,6 +24,7 @@ export interface Flavour {
   readonly timed: boolean;
   /** For a manual retry: more failures, and no work that outlives its workflow. */
   readonly failing: boolean;
+  readonly shares?: Shares;
 }
 
 class Generator {
@@ -33,6 +42,12 @@ class Generator {
 
   chance(share: number): boolean {
     return this.#random.next() < share;
+  }
+
+  /** Draws no number without shares, so that such a seed keeps its program. */
+  uses(feature: keyof Shares): boolean {
+    const { shares } = this.#flavour;
+    return shares !== undefined && this.chance(shares[feature]);
   }
 
   int(min: number, max: number): number {
@@ -79,6 +94,45 @@ class Generator {
     };
   }
 
+  /** Its id begins with "f", because it is a function. */
+  undo(step: string): { undo?: Undo } {
+    if (!this.uses("undo")) return {};
+    const work = this.work(`fu${step}`, this.#flavour.failing ? 0.1 : 0.15);
+    const { retry } = this.tryOptions(work);
+    return { undo: { work, ...(retry && { retry }) } };
+  }
+
+  laps(): { laps?: number } {
+    return this.uses("again") ? { laps: this.pick([2, 2, 3]) } : {};
+  }
+
+  /** Waits for a signal and answers it: at once, after another node, or twice. */
+  question(depth: number): Node {
+    const id = this.id("s");
+    const signal = this.pick(["yes", ...SIGNALS]);
+    const timeout = this.chance(0.5) && { timeout: this.ms() };
+    this.waits += 1;
+    this.#leaves += 1;
+    const answer = (): Node => ({
+      id: this.id("n"),
+      kind: this.chance(0.25) ? "refuse" : "answer",
+      signal,
+    });
+    const nodes: Node[] = [{ id, name: id, kind: "wait", signal, ...timeout }];
+    if (this.chance(0.4)) nodes.push(this.node(depth - 1));
+    nodes.push(answer());
+    if (this.chance(0.1)) nodes.push(answer());
+    return { id: this.id("n"), kind: "sequence", nodes };
+  }
+
+  /** New code before or after old code. */
+  addition(depth: number): Node {
+    const added: Node = { id: this.id("n"), kind: "since", body: this.leaf(0) };
+    const old = this.node(depth - 1);
+    const nodes = this.chance(0.6) ? [added, old] : [old, added];
+    return { id: this.id("n"), kind: "sequence", nodes };
+  }
+
   leaf(depth: number, without: readonly Leaf["kind"][] = []): Leaf {
     const kinds = [
       ...(["step", "step", "step", "step", "step", "run", "run", "sleep", "sleep"] as const),
@@ -87,7 +141,8 @@ class Generator {
       if (kind === "wait" && (this.#inChild || !this.#flavour.timed)) return false;
       return !without.includes(kind) && (kind !== "child" || depth > 0);
     });
-    const kind = this.pick(kinds);
+    const undoable = this.uses("undo") && this.chance(0.5);
+    const kind = this.pick(undoable ? (["step", "step", "run"] as const) : kinds);
     const id = this.id(kind === "step" ? "f" : "s");
     const base = { id, name: this.chance(0.1) ? `${this.pick(ODD_NAMES)}${id}` : id };
     const works = (min: number, max: number) => this.some(min, max, () => this.work());
@@ -97,7 +152,7 @@ class Generator {
       case "run": {
         const snooze = this.chance(0.08) && { snooze: this.ms() };
         const work = { ...this.work(id, 0.25), ...snooze };
-        return { ...base, kind, work, options: this.tryOptions(work) };
+        return { ...base, kind, work, options: this.tryOptions(work), ...this.undo(id) };
       }
       case "sleep":
         return { ...base, kind, ms: this.ms() };
@@ -123,7 +178,8 @@ class Generator {
         this.#inChild = true;
         const nodes = [this.leaf(0), this.node(depth - 1)];
         this.#inChild = outer;
-        return { ...base, kind, body: { id: this.id("n"), kind: "sequence", nodes } };
+        const body: Node = { id: this.id("n"), kind: "sequence", nodes };
+        return { ...base, kind, body, ...this.undo(id), ...this.laps() };
       }
     }
   }
@@ -156,6 +212,10 @@ class Generator {
   node(depth: number): Node {
     const { plain, timed } = this.#flavour;
     if (plain && this.chance(0.2)) return { id: this.id("n"), kind: "plain", ms: this.ms() };
+    if (depth >= 0 && this.#leaves < 7) {
+      if (!this.#inChild && this.uses("ask")) return this.question(depth);
+      if (this.uses("since")) return this.addition(depth);
+    }
     if (depth <= 0 || this.#leaves >= 7 || this.chance(0.2)) return this.leaf(depth);
     const id = this.id("n");
     const inner = () => this.node(depth - 1);
@@ -193,7 +253,13 @@ class Generator {
 
 export function generate(random: Random, flavour: Flavour): Program {
   const make = new Generator(random, flavour);
-  const body: Node = { id: "n0", kind: "sequence", nodes: make.some(1, 3, () => make.node(3)) };
+  const nodes = make.some(1, 3, () => make.node(3));
+  const laps = make.laps();
+  // Most programs succeed, and would undo nothing.
+  if (!laps.laps && make.uses("undo") && make.chance(0.6)) {
+    nodes.push({ id: make.id("n"), kind: "throw" });
+  }
+  const body: Node = { id: "n0", kind: "sequence", nodes };
   const signals = make
     .some(make.waits, make.waits * 2 + Math.min(make.waits, 1), () => ({
       at: make.chance(0.3) ? make.int(1, 200) : make.int(200, 4_000),
@@ -202,5 +268,13 @@ export function generate(random: Random, flavour: Flavour): Program {
       ...(make.chance(0.4) && { id: make.pick(["a", "b"]) }),
     }))
     .sort((a, b) => a.at - b.at);
-  return { body, signals, timed: flavour.timed };
+  const { timed, shares } = flavour;
+  if (shares === undefined) return { body, signals, timed };
+  const asking = (one: Sending): Sending => {
+    if (make.chance(0.25)) return one;
+    // The rules do not say what becomes of a question with the id of a plain signal.
+    const id = one.id !== undefined && { id: `ask ${one.id}` };
+    return { ...one, ...id, ask: make.chance(0.2) ? make.ms() : 20_000 };
+  };
+  return { body, signals: signals.map(asking), timed, ...laps, notesIds: true };
 }

@@ -1,14 +1,15 @@
 /** Runs a program as the handler of a workflow, the same way on the model and on the engine. */
 
-import { type Ctx, type MapResults, names, type Try } from "./api.ts";
+import { type Ctx, type MapResults, names, type StepOptions, type Try } from "./api.ts";
 import type { Canvas, Leaf, ListRace, Node, Part, Work } from "./program.ts";
+import { inLap, plainId } from "./program.ts";
 
 /** Something that was observed. */
 export interface Line {
   /** The work or node that it is about. */
   readonly id: string;
   /** `saw` and `finally` come from the handler, so a replay repeats them. */
-  readonly what: "start" | "abort" | "end" | "saw" | "finally" | "outcome";
+  readonly what: "start" | "abort" | "end" | "saw" | "finally" | "outcome" | "reuse" | "answer";
   readonly detail: string;
   /** For `saw` this is `ctx.now()`. */
   readonly at: number;
@@ -18,11 +19,19 @@ export interface Line {
   readonly slack?: number;
 }
 
+/** What may be noted any number of times: in each replay, or in each try. */
+export const REPEATED: readonly Line["what"][] = ["saw", "finally", "reuse"];
+
 export interface Host {
   readonly tasks: Readonly<Record<"job" | "child" | Canvas, unknown>>;
   readonly timed: boolean;
   /** What works remember outside the store: the end of a snooze, the tries after a retry. */
   readonly memory: Map<string, number>;
+  /** Which work has had an id first, and in which round. Missing if ids are not compared. */
+  readonly owners: Map<string, string> | undefined;
+  /** Whether the code has its `since` nodes. */
+  isDeployed(): boolean;
+  again(input: ChildInput): unknown;
   round(): number;
   now(): number;
   /** Waits. If it `heeds` the signal of its try, it rejects when that aborts. */
@@ -42,7 +51,12 @@ export interface Token {
 export interface ChildInput {
   readonly body: Node;
   readonly text: string;
+  /** The laps that are left, with this one. */
+  readonly laps?: number | undefined;
 }
+
+const hasCode = (error: unknown, code: string): boolean =>
+  error instanceof Object && (Object(error).code === code || hasCode(Object(error).cause, code));
 
 /** What a program can tell of an error: the failure at its root. */
 export function describe(error: unknown): string {
@@ -53,6 +67,7 @@ export function describe(error: unknown): string {
     errors = [],
   } = error as { code?: string; message?: string; cause?: unknown; errors?: unknown[] };
   if (code === "SCOPE_CLOSED") return code;
+  if (hasCode(error, "UNDO_FAILED")) return "UNDO_FAILED";
   // The rules do not say in which order the rejections of a closed scope reach its combinators.
   if (errors.some((each) => describe(each) === "SCOPE_CLOSED")) return "SCOPE_CLOSED";
   const own = /boom \w+/.exec(message)?.[0];
@@ -91,6 +106,27 @@ async function perform(host: Host, work: Work, text: string, one: Try) {
   return undefined;
 }
 
+/** Rule 12: notes it if a function has the id that it had in another lap or before a retry. */
+function noteId({ owners, round, note }: Host, { id }: Work, one: Try): void {
+  const self = `${id} in round ${round()}`;
+  const owner = owners?.get(one.id) ?? self;
+  owners?.set(one.id, owner);
+  if (owner !== self) note(id, "reuse", `of the id of ${owner}`);
+}
+
+/** The undo of a step. Its input says how many others have ended, which shows their order. */
+function undoOf(host: Host, { undo }: Leaf): StepOptions {
+  if (undo === undefined) return {};
+  const run = async (result: unknown, one: Try) => {
+    const prefix = `undone in round ${host.round()}: `;
+    const own = prefix + undo.work.id;
+    const others = [...host.memory.keys()].filter((key) => key.startsWith(prefix) && key !== own);
+    const text = `${await shown(result)} after ${others.length} undos`;
+    await perform(host, undo.work, text, one).finally(() => host.memory.set(own, 1));
+  };
+  return { undo: run, ...(undo.retry && { undoRetry: undo.retry }) };
+}
+
 /** The handler of a task without steps. The second part of a group skips one work. */
 export async function runJob(host: Host, token: Token, one: Try, skip = 0): Promise<unknown> {
   const [work, ...works] = token.works.slice(skip) as [Work, ...Work[]];
@@ -115,6 +151,8 @@ async function shown(value: unknown): Promise<string> {
 class Call {
   readonly #host: Host;
   readonly #ctx: Ctx;
+  /** The names of the signals that it has received. */
+  readonly #received = new Set<string>();
   #seen = 0;
 
   constructor(host: Host, ctx: Ctx) {
@@ -124,7 +162,7 @@ class Call {
 
   async evaluate(node: Node, text: string): Promise<string> {
     const [host, ctx] = [this.#host, this.#ctx];
-    if ("name" in node) return this.#observe(node.id, this.#request(node, text));
+    if ("name" in node) return this.#step(node, text);
     switch (node.kind) {
       case "value":
         return node.id;
@@ -159,8 +197,22 @@ class Call {
         return this.evaluate(node.body, text).catch((cause: unknown) => {
           throw new Error("wrapped", { cause });
         });
+      case "since":
+        return host.isDeployed() && ctx.since(plainId(node.id))
+          ? await this.evaluate(node.body, text)
+          : text;
+      case "answer":
+      case "refuse": {
+        const value = node.kind === "answer" ? `${node.id} ${text}` : new Error(`boom ${node.id}`);
+        const as = plainId(node.id);
+        if (this.#received.has(node.signal)) ctx.answer({ name: node.signal }, value, { as });
+        return text;
+      }
       case "branches": {
-        const branches = node.nodes.map((each) => [each.id, () => this.evaluate(each, text)]);
+        const branches = node.nodes.map((each) => [
+          plainId(each.id),
+          () => this.evaluate(each, text),
+        ]);
         return this.#observe(node.id, ctx.race(Object.fromEntries(branches)));
       }
       case "ctx.race":
@@ -175,6 +227,14 @@ class Call {
       case "Promise.allSettled":
         return this.#observe(node.id, Promise.allSettled(this.#parts(node.parts, text)));
     }
+  }
+
+  #step(leaf: Leaf, text: string): Promise<string> {
+    const seen = this.#observe(leaf.id, this.#request(leaf, text));
+    if (leaf.kind !== "wait") return seen;
+    const onValue = (value: string) => value !== "undefined" && this.#received.add(leaf.signal);
+    seen.then(onValue, () => {});
+    return seen;
   }
 
   async #listRace(node: ListRace & { id: string }, text: string): Promise<string> {
@@ -223,23 +283,32 @@ class Call {
     const [host, ctx] = [this.#host, this.#ctx];
     const { tasks } = host;
     const as = leaf.name;
+    const undo = undoOf(host, leaf);
     switch (leaf.kind) {
       case "step": {
-        const work = async (one: Try) =>
-          (await perform(host, leaf.work, text, one))?.snoozed ?? leaf.id;
-        return ctx.step(as, work, leaf.options);
+        const work = async (one: Try) => {
+          noteId(host, leaf.work, one);
+          return (await perform(host, leaf.work, text, one))?.snoozed ?? leaf.id;
+        };
+        return ctx.step(as, work, { ...leaf.options, ...undo });
       }
       case "run":
-        return ctx.run(tasks.job, { works: [leaf.work], text }, { as, ...leaf.options });
+        return ctx.run(tasks.job, { works: [leaf.work], text }, { as, ...leaf.options, ...undo });
       case "chained": {
         let input: unknown = { works: leaf.works, text };
-        for (const { id } of leaf.works) input = ctx.run(tasks.job, input, { as: `${as}-${id}` });
+        for (const { id } of leaf.works) {
+          input = ctx.run(tasks.job, input, { as: `${as}-${plainId(id)}` });
+        }
         return input as Promise<unknown>;
       }
       case "canvas":
         return ctx.run(tasks[leaf.form], { works: leaf.works, text }, { as });
       case "child":
-        return ctx.run(tasks.child, { body: leaf.body, text }, { as });
+        return ctx.run(
+          tasks.child,
+          { body: leaf.body, text, ...(leaf.laps && { laps: leaf.laps }) },
+          { as, ...undo },
+        );
       case "map": {
         const inputs = leaf.works.map((work) => ({ works: [work], text }));
         return ctx.map(tasks.job, inputs, { as, ...leaf.options });
@@ -255,6 +324,9 @@ class Call {
 }
 
 /** The handler of a workflow. */
-export function runFlow(host: Host, { body, text }: ChildInput, ctx: Ctx): Promise<string> {
-  return new Call(host, ctx).evaluate(body, text);
+export function runFlow(host: Host, { body, text, laps }: ChildInput, ctx: Ctx): Promise<unknown> {
+  const call = new Call(host, ctx);
+  if (laps === undefined) return call.evaluate(body, text);
+  const lap = call.evaluate(inLap(body, laps), text);
+  return lap.then((last) => (laps > 1 ? host.again({ body, text: last, laps: laps - 1 }) : last));
 }

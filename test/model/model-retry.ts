@@ -1,4 +1,4 @@
-/** Rule 10, and the exception of rule 6: what a manual retry forgets. */
+/** Rules 10 and 12, and the exception of rule 6: what a manual retry forgets. */
 
 import { isDeepStrictEqual } from "node:util";
 import type { Ending } from "./api.ts";
@@ -9,6 +9,9 @@ export const errorOf = ({ outcome }: Fact): unknown =>
 
 export const causes = (error: unknown): unknown[] =>
   error instanceof Error ? [error, ...causes(error.cause)] : [];
+
+const hasSucceeded = ({ outcome, result }: Fact): boolean =>
+  result !== undefined || (outcome !== undefined && "value" in outcome);
 
 const hasCollectedFailures = ({ outcome }: Fact): boolean =>
   outcome !== undefined && "value" in outcome && Object(outcome.value).failed > 0;
@@ -22,7 +25,37 @@ export function inputsOfMap(fact: Fact, given: readonly unknown[]): readonly unk
   return inputs;
 }
 
-export function forget(facts: readonly Fact[], ending: Ending): void {
+/** Rule 12: the steps that a retry from this one forgets, and the races that it reopens. */
+function following(facts: readonly Fact[], from: Fact): Fact[] {
+  const end = from.stamp ?? Number.POSITIVE_INFINITY;
+  const races = facts.filter(({ winner, stamp = 0 }) => winner && stamp > end);
+  return [
+    from,
+    ...facts.filter(({ began = 0 }) => began > end),
+    ...races,
+    ...races.flatMap(({ losers = [] }) => losers.filter((loser) => !hasSucceeded(loser))),
+  ];
+}
+
+/** Prepares the facts for a manual retry. */
+export function forget(facts: Map<string, Fact>, ending: Ending, from: string | undefined): void {
+  const all = [...facts.values()];
+  const gone = new Set([
+    ...all.filter(({ undone }) => undone && "value" in undone),
+    ...(from === undefined ? [] : following(all, facts.get(from) as Fact)),
+  ]);
+  for (const fact of all) if (fact.lostIn && gone.has(fact.lostIn)) delete fact.lostIn;
+  rerun(
+    all.filter((fact) => !gone.has(fact)),
+    ending,
+  );
+  for (const { cleanup, winner } of all) if (cleanup && !winner) gone.add(cleanup);
+  for (const { cleanup } of gone) if (cleanup) gone.add(cleanup);
+  for (const [name, fact] of facts) if (gone.has(fact)) facts.delete(name);
+}
+
+/** Rule 10. */
+function rerun(facts: readonly Fact[], ending: Ending): void {
   const fatal = causes(ending.state === "failed" ? ending.error : undefined);
   const handled = facts
     .filter((fact) => fact.place !== undefined && !fact.winner && errorOf(fact) === undefined)

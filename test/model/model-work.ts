@@ -2,11 +2,12 @@
 
 import type { Agenda } from "./agenda.ts";
 import type { Ctx, MapOptions, MapResults, Try, TryOptions } from "./api.ts";
+import type { Fact } from "./simulation.ts";
 
-export type Handler = (ctx: Ctx<Task>) => unknown;
+export type Handler = (input: unknown, ctx: Ctx<Task>) => unknown;
 export type Job = { readonly work: (input: unknown, one: Try) => unknown };
 /** A task without steps, or a workflow. */
-export type Task = Job | { readonly flow: (input: unknown, ctx: Ctx<Task>) => unknown };
+export type Task = Job | { readonly flow: Handler };
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
 
 /** What a function returns to be called again later. */
@@ -16,6 +17,17 @@ export class Snooze {
     this.ms = ms;
   }
 }
+
+/** What a handler returns to start over. */
+export class Again {
+  readonly input: unknown;
+  constructor(input: unknown) {
+    this.input = input;
+  }
+}
+
+export const coded = (code: string, cause?: unknown): Error =>
+  Object.assign(new Error(code, { cause }), { code });
 
 export const outcomeOf = (work: () => unknown): Promise<Outcome> =>
   (async () => work())().then(
@@ -32,6 +44,9 @@ export interface Place {
   readonly admit: (start: () => void) => void;
   /** For functions: the tries that are running, each with a way to lose it. */
   readonly running?: Map<AbortSignal, Lose>;
+  /** The id of the step, and its tries that are running. */
+  readonly id: string;
+  readonly tries: Set<AbortSignal>;
 }
 
 /**
@@ -40,7 +55,7 @@ export interface Place {
  */
 export function runTries(
   agenda: Agenda,
-  { admit, running }: Place,
+  { admit, running, id, tries }: Place,
   work: (one: Try) => unknown,
   { retry, timeout }: TryOptions,
   stop: AbortSignal,
@@ -61,6 +76,7 @@ export function runTries(
     const leave = () => {
       over = true;
       running?.delete(signal);
+      tries.delete(signal);
       stop.removeEventListener("abort", tell);
       for (const callOff of timers) callOff();
     };
@@ -73,6 +89,7 @@ export function runTries(
       else if (retry && attempt < retry.attempts) later(retry.delay, attempt + 1);
       else end(outcome);
     };
+    tries.add(signal);
     if (running) agenda.mortal.add(signal);
     running?.set(signal, () => {
       leave();
@@ -84,24 +101,27 @@ export function runTries(
       ? [agenda.after(limits.soft, tell, signal), agenda.after(limits.hard, giveUp, signal)]
       : [];
     stop.addEventListener("abort", tell);
-    void outcomeOf(() => work({ attempt, signal })).then(finish);
+    void outcomeOf(() => work({ id, attempt, signal })).then(finish);
   };
   start(1);
 }
 
 /** Tasks have workers of their own, which are always there. */
-export const ANYWHERE: Place = { admit: (start) => start() };
+export function anywhere({ id, tries }: Fact): Place {
+  return { admit: (start) => start(), id, tries };
+}
 
-/** A map. `results` holds what has succeeded before a manual retry, and is added to. */
+/** A map. The `results` of its fact hold what has succeeded before a manual retry, and grow. */
 export function runMap(
   agenda: Agenda,
   job: Job,
   inputs: readonly unknown[],
   { open = Number.POSITIVE_INFINITY, chunk = 1, failures = "stop" }: MapOptions,
-  results: Map<number, unknown>,
+  fact: Fact,
   stop: AbortSignal,
   end: (outcome: Outcome) => void,
 ): void {
+  const { results } = fact;
   const indexes = [...inputs.keys()];
   const waiting = indexes
     .filter((index) => index % chunk === 0)
@@ -114,7 +134,7 @@ export function runMap(
       for (const index of waiting.shift() ?? []) {
         const work = (one: Try) => job.work(inputs[index], one);
         const outcome = await new Promise<Outcome>((resolve) =>
-          runTries(agenda, ANYWHERE, work, {}, stop, resolve),
+          runTries(agenda, anywhere(fact), work, {}, stop, resolve),
         );
         if ("value" in outcome) results.set(index, outcome.value);
         else failed ??= outcome;

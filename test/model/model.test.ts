@@ -1,24 +1,23 @@
 import { expect, test } from "vitest";
 import { extent } from "../support/extent.ts";
-import { checkMany, MODES } from "./check.ts";
+import { checkMany, FEATURE_MODES, MODES } from "./check.ts";
 import { edited } from "./edited-engine.ts";
 import { KNOWN_BUGS } from "./known-bugs.ts";
 
-const RUNS = extent(30, 100);
-
 test.each(MODES)("model: the engine follows the rules in the mode %s", async (mode) => {
+  const runs = FEATURE_MODES.some((each) => each === mode) ? extent(10, 100) : extent(30, 100);
   const reports: string[] = [];
-  const { ambiguous } = await checkMany(1, RUNS, mode, (verdict) => {
+  const { ambiguous } = await checkMany(1, runs, mode, (verdict) => {
     if (verdict.kind === "different") reports.push(verdict.report());
   });
   const more = "For both traces: node --import tsx test/model/run.ts --runs 1 --seed N --mode M";
   expect(reports.join("\n\n"), more).toBe("");
   // If nearly all programs were left out, those that remain would be the simplest.
-  expect(ambiguous / (ambiguous + RUNS)).toBeLessThan(2 / 3);
+  expect(ambiguous / (ambiguous + runs)).toBeLessThan(2 / 3);
 });
 
 test("model: each rule has a known bug, and every edit still fits its file", async () => {
   const rules = new Set(KNOWN_BUGS.map(({ rule }) => rule));
-  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
   for (const bug of KNOWN_BUGS) expect((await edited(bug.edits)).size).toBeGreaterThan(0);
 });

@@ -2,14 +2,19 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
-import { type Branches, type Ctx, type Ending, names } from "./api.ts";
+import { type Branches, type Ctx, type Ending, names, type StepOptions } from "./api.ts";
+import { Mailbox } from "./model-mail.ts";
 import { causes, errorOf, forget, inputsOfMap } from "./model-retry.ts";
+import { stopped, undoAll, undoOf } from "./model-undo.ts";
 import {
-  ANYWHERE,
+  Again,
+  anywhere,
+  coded,
   type Handler,
   type Lose,
   type Outcome,
   outcomeOf,
+  type Place,
   runMap,
   runTries,
   type Task,
@@ -17,51 +22,122 @@ import {
 import { type Fact, type Letter, Scope, type Simulation, Step } from "./simulation.ts";
 
 const scopes = new AsyncLocalStorage<Scope>();
-const coded = (code: string, cause?: unknown) =>
-  Object.assign(new Error(code, { cause }), { code });
+/** How long the few commits take by which a workflow goes through its queue again. */
+const REQUEUE_MS = 10;
 
 /** One workflow. Its facts outlive a call of its handler; its steps do not. */
 export class Workflow {
   ending: Ending | undefined;
   readonly #sim: Simulation;
   readonly #facts = new Map<string, Fact>();
-  readonly #mail: Letter[] = [];
-  readonly #ids = new Set<string>();
+  readonly #mail: Mailbox;
+  readonly #since = new Map<string, boolean>();
   readonly #running = new Map<AbortSignal, Lose>();
   #steps: Step[] = [];
+  /** After a deploy: the steps of the call before, whose work goes on. */
+  #inherited: Step[] = [];
+  #handler: Handler = () => {};
+  #input: unknown;
+  /** Whether the handler is running. It is not while its steps are undone. */
+  #isLive = false;
+  /** The ending that a failed undo has replaced. */
+  #intended: Ending | undefined;
   #cancelled = false;
+  #beganAt: number | undefined;
   #now = 0;
+  /** The last event that this call has received. */
+  #last: Fact | undefined;
+  /** What earlier calls had requested and received. */
+  #earlier: { readonly event: Fact | undefined; readonly place: number | undefined }[] = [];
   /** The failures that the handler is responding to. The end of a race only adds to them. */
   #turn: readonly unknown[] = [];
   #onEnd: (ending: Ending) => void = () => {};
 
   constructor(sim: Simulation) {
     this.#sim = sim;
+    this.#mail = new Mailbox(sim);
     sim.workflows.push(this);
   }
 
   /** Calls the handler: for the first time, or as a manual retry. */
-  start(handler: Handler, onEnd: (ending: Ending) => void = () => {}): void {
-    if (this.ending) forget([...this.#facts.values()], this.ending);
-    [this.ending, this.#cancelled, this.#steps, this.#onEnd] = [undefined, false, [], onEnd];
-    const steps = this.#steps;
-    this.#sim.whenUp(async () => {
-      // A child that is stopped in the moment in which it starts may have begun, or not.
-      if (this.ending) this.#sim.agenda.ambiguous = true;
-      if (this.ending) return;
-      [this.#now, this.#turn] = [this.#sim.agenda.now, []];
-      const outcome = await scopes.run(new Scope(), () => outcomeOf(() => handler(this.#ctx())));
-      if (steps !== this.#steps) return;
-      if ("value" in outcome) this.#end({ state: "succeeded", ...outcome });
-      else this.#end(this.#cancelled ? { state: "cancelled" } : { state: "failed", ...outcome });
-    });
+  start(handler: Handler, input: unknown, onEnd: (ending: Ending) => void, from?: string): void {
+    const [ending, intended] = [this.ending, this.#intended];
+    [this.ending, this.#intended, this.#cancelled] = [undefined, undefined, false];
+    [this.#handler, this.#onEnd, this.#beganAt] = [handler, onEnd, undefined];
+    if (!ending) this.#input = input;
+    for (const fact of this.#facts.values()) {
+      if (fact.undone && "error" in fact.undone)
+        [fact.undoing, fact.undone] = [undefined, undefined];
+    }
+    // Rule 12: after a failed undo, a plain retry only runs that again.
+    if (intended && from === undefined) return void this.#unwind(intended);
+    if (ending) forget(this.#facts, intended ?? ending, from);
+    this.#call();
   }
 
-  /** Rule 4: an id counts once for each name. */
-  signal(name: string, value: unknown, id?: string): void {
-    if (this.ending || (id !== undefined && this.#ids.has(`${name} ${id}`))) return;
-    if (id !== undefined) this.#ids.add(`${name} ${id}`);
-    this.#mail.push({ name, value, stamp: this.#sim.stamp(), at: this.#sim.agenda.now });
+  /** The names of the steps from which it can be retried. */
+  get retryPoints(): string[] {
+    const names = [...this.#facts].filter(([, fact]) => fact.began && !fact.lostIn);
+    return names.map(([name]) => name);
+  }
+
+  /** Resolves to the answer, or to the code of the sender's error. */
+  signal(name: string, value: unknown, id?: string): Promise<string> {
+    return this.#mail.send(name, value, id, !this.ending);
+  }
+
+  /** New code takes over: the handler is called again, and finds its open steps. */
+  replay(): void {
+    if (this.#isLive && this.#beganAt !== undefined) this.#call(this.#steps);
+  }
+
+  #call(inherited: Step[] = []): void {
+    const { agenda } = this.#sim;
+    const steps: Step[] = [];
+    [this.#isLive, this.#steps, this.#inherited, this.#last] = [true, steps, inherited, undefined];
+    this.#earlier = [...this.#facts.values()].map(({ event, place }) => ({ event, place }));
+    const call = async () => {
+      // A child that is stopped in the moment in which it starts may have begun, or not.
+      if (!this.#isLive) agenda.ambiguous = true;
+      if (!this.#isLive) return;
+      this.#beganAt ??= agenda.now;
+      [this.#now, this.#turn] = [this.#beganAt, []];
+      const run = () => this.#handler(this.#input, this.#ctx());
+      const outcome = await scopes.run(new Scope(), () => outcomeOf(run));
+      if (steps === this.#steps && this.#isLive) this.#returned(outcome);
+    };
+    if (inherited.length > 0) void call();
+    else this.#sim.whenUp(call);
+  }
+
+  #returned(outcome: Outcome): void {
+    const again = "value" in outcome && outcome.value instanceof Again ? outcome.value : undefined;
+    if ("value" in outcome && !again) this.#finish({ state: "succeeded", ...outcome });
+    else if (this.#cancelled) this.#finish({ state: "cancelled" });
+    else if ("error" in outcome) this.#finish({ state: "failed", ...outcome });
+    else void this.#startOver(again?.input);
+  }
+
+  /** Rule 12: only the unread signals are left. */
+  async #startOver(input: unknown): Promise<void> {
+    this.#leave();
+    this.#facts.clear();
+    this.#since.clear();
+    this.#mail.startOver();
+    [this.#input, this.#beganAt] = [input, undefined];
+    await this.#sim.agenda.lag(REQUEUE_MS);
+    if (this.#cancelled) this.#end({ state: "cancelled" });
+    else this.#call();
+  }
+
+  /** Rule 13. */
+  #isNew(name: string): boolean {
+    const last = this.#last;
+    const hadPassed = this.#earlier.some(
+      ({ event, place = 0 }) => event === last || place > (last?.place ?? 0),
+    );
+    if (!this.#since.has(name)) this.#since.set(name, !hadPassed);
+    return this.#since.get(name) as boolean;
   }
 
   /** Rule 8: all is told to stop, and the handler is told nothing. */
@@ -70,32 +146,38 @@ export class Workflow {
     for (const step of this.#steps) this.#stop(step);
   }
 
+  /** Its `totalTimeout` has passed. */
+  expire(): void {
+    if (this.#isLive) this.#finish({ state: "failed", error: coded("ATTEMPT_TIMEOUT") });
+  }
+
   /** The worker dies: returns what begins the running functions again on the next one. */
   loseWorker(): (() => void)[] {
     return [...this.#running.values()].map((lose) => lose());
   }
 
   get hasEvent(): boolean {
-    return !this.ending && this.#steps.some((step) => this.#event(step).length > 0);
+    return this.#isLive && this.#steps.some((step) => this.#event(step).length > 0);
   }
 
   /** Rule 3: delivers the one event that is next, if there is any. */
   deliverOne(): boolean {
-    if (this.ending) return false;
+    if (!this.#isLive) return false;
     const [next] = this.#steps.flatMap((step) => this.#event(step)).sort((a, b) => a.rank - b.rank);
     if (next === undefined) {
       if (!this.#cancelled || this.#running.size > 0) return false;
-      this.#end({ state: "cancelled" });
+      this.#finish({ state: "cancelled" });
       return true;
     }
     const { step, letter } = next;
     const { fact } = step;
     if (letter) {
-      // Rule 4: delivering a signal consumes it.
-      this.#mail.splice(this.#mail.indexOf(letter), 1);
-      Object.assign(fact, { outcome: { value: letter.value }, at: letter.at });
+      const stamp = this.#sim.stamp();
+      Object.assign(fact, { outcome: { value: letter.value }, at: letter.at, stamp, letter });
       step.stop.abort();
     }
+    if (fact.letter) this.#mail.receive(fact.letter);
+    this.#last = fact;
     fact.place ??= this.#sim.stamp();
     this.#now = Math.max(this.#now, fact.at ?? 0);
     this.#turn = [...(step.kind === "race" ? this.#turn : []), ...causes(errorOf(fact))];
@@ -106,22 +188,49 @@ export class Workflow {
   /** Rule 1: the history comes first. Then the winner of a race, then the rest by their stamps. */
   #event(step: Step): { step: Step; rank: number; letter?: Letter }[] {
     const { fact, kind } = step;
-    if (!step.open || (this.#cancelled && kind !== "function" && kind !== "race")) return [];
+    const outlivesCancel = kind === "function" || kind === "race" || kind === "cleanup";
+    if (!step.open || (this.#cancelled && !outlivesCancel)) return [];
     if (fact.place !== undefined) return [{ step, rank: fact.place - 2e9 }];
     if (step.scope.lost) return [];
     const rank = fact.outcome ? (fact.stamp ?? 0) - (kind === "race" ? 1e9 : 0) : undefined;
     // Rule 4: of waits with the same rank the oldest stays first, because sorting is stable.
-    const letter = step.resting ? undefined : this.#mail.find(({ name }) => name === step.signal);
+    const letter = step.resting ? undefined : this.#mail.oldest(step.signal);
     if (letter && (rank === undefined || letter.stamp < rank)) {
       return [{ step, rank: letter.stamp, letter }];
     }
     return rank === undefined ? [] : [{ step, rank }];
   }
 
-  #end(ending: Ending): void {
-    if (this.ending) return;
-    this.ending = ending;
+  #leave(): void {
+    this.#isLive = false;
     for (const step of this.#steps) this.#stop(step);
+  }
+
+  #finish(ending: Ending): void {
+    this.#leave();
+    const undoes = [...this.#facts.values()].some(({ undo }) => undo);
+    if (undoes && ending.state !== "succeeded") void this.#unwind(ending);
+    else this.#end(ending);
+  }
+
+  /** Rule 11. */
+  async #unwind(ending: Ending): Promise<void> {
+    const sim = this.#sim;
+    const tasks = this.#steps.filter(({ kind }) => kind === "task").map(({ fact }) => fact);
+    await sim.agenda.lag(REQUEUE_MS);
+    await stopped(sim, tasks);
+    const steps = this.#steps.filter(({ kind, fact }) => kind === "task" || fact.result);
+    const hasFailed = await undoAll(
+      sim,
+      steps.map(({ fact }) => fact),
+    );
+    if (hasFailed) this.#intended = ending;
+    this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : ending);
+  }
+
+  #end(ending: Ending): void {
+    this.ending = ending;
+    this.#mail.end();
     this.#onEnd(ending);
   }
 
@@ -135,11 +244,17 @@ export class Workflow {
   /** Rule 2: a step exists from its request, and one that has ended does not begin again. */
   #request(kind: Step["kind"], name: string, begin: (step: Step) => void): Step {
     const scope = scopes.getStore() as Scope;
-    const fact: Fact = this.#facts.get(name) ?? { results: new Map(), after: this.#turn };
+    const fact: Fact = this.#facts.get(name) ?? {
+      id: `${this.#sim.stamp()}`,
+      event: this.#last,
+      after: this.#turn,
+      results: new Map(),
+      tries: new Set(),
+    };
     const step = new Step(kind, fact, scope);
     names.set(step.promise, name);
     if (scope.closed) return step.fail(coded("SCOPE_CLOSED"));
-    if (this.ending) return step;
+    if (!this.#isLive) return step;
     this.#steps.push(step);
     // Rule 8: after a cancel it never begins, but a race can still close its scope.
     if (this.#cancelled && kind !== "race") {
@@ -147,14 +262,20 @@ export class Workflow {
       return step;
     }
     this.#facts.set(name, fact);
+    if (kind !== "race" && kind !== "cleanup") fact.began ??= this.#sim.stamp();
+    const before = this.#inherited.find((each) => each.fact === fact);
+    if (before) [step.stop, step.signal] = [before.stop, before.signal];
     // Rule 6: a retry does not start a loser again.
-    if (!fact.outcome && !scope.lost && !fact.lostIn) begin(step);
+    else if (!fact.outcome && !scope.lost && !fact.lostIn) begin(step);
     return step;
   }
 
   #record(step: Step, outcome: Outcome, at = this.#sim.agenda.now): void {
-    if (!step.open || this.ending || step.fact.outcome) return;
-    const wraps = "error" in outcome && step.kind !== "race" && !step.passesOn(outcome.error);
+    // Rule 11: the store has the result of a task, but that of a function needs the handler.
+    if ("value" in outcome && (this.#isLive || step.kind === "task")) step.fact.result = outcome;
+    if (!step.open || !this.#isLive || step.fact.outcome) return;
+    const isWork = step.kind === "function" || step.kind === "task";
+    const wraps = "error" in outcome && isWork && !step.passesOn(outcome.error);
     step.fact.outcome = wraps ? { error: coded("STEP_FAILED", outcome.error) } : outcome;
     Object.assign(step.fact, { at, stamp: this.#sim.stamp() });
     for (const follow of step.followers) follow(step.fact.outcome);
@@ -172,19 +293,34 @@ export class Workflow {
     } else step.stop.signal.addEventListener("abort", agenda.after(due - agenda.now, ring));
   }
 
+  /** Where the functions of a step run. */
+  #here({ id, tries }: Pick<Fact, "id" | "tries">): Place {
+    return { admit: (start) => this.#sim.whenUp(start), running: this.#running, id, tries };
+  }
+
+  #withUndo({ fact, promise }: Step, options: StepOptions): Promise<unknown> {
+    const place = this.#here({ id: `undo ${fact.id}`, tries: new Set() });
+    if (options.undo) fact.undo = undoOf(this.#sim, place, fact, options);
+    return promise;
+  }
+
   #ctx(): Ctx<Task> {
-    const sim = this.#sim;
-    const { agenda } = sim;
+    const { agenda } = this.#sim;
     const ended = (step: Step) => (outcome: Outcome) => this.#record(step, outcome);
-    const place = { admit: (start: () => void) => sim.whenUp(start), running: this.#running };
     return {
       now: () => this.#now,
+      since: (name) => this.#isNew(name),
+      answer: ({ name }, value) => {
+        const isOpen = this.#isLive && !this.#cancelled && !scopes.getStore()?.closed;
+        if (isOpen) this.#mail.answer(name, value);
+      },
       all: (parts) => Promise.all(parts),
       sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
-      step: (name, work, options = {}) =>
-        this.#request("function", name, (step) =>
-          runTries(agenda, place, work, options, step.stop.signal, ended(step)),
-        ).promise,
+      step: (name, work, options = {}) => {
+        const begin = (step: Step) =>
+          runTries(agenda, this.#here(step.fact), work, options, step.stop.signal, ended(step));
+        return this.#withUndo(this.#request("function", name, begin), options);
+      },
       waitFor: (signal, { as, timeout }) =>
         this.#request("wait", as, (step) => {
           step.signal = signal.name;
@@ -195,33 +331,39 @@ export class Workflow {
         this.#request("task", options.as, (step) => {
           if (!("work" in task)) throw new Error("The model has no maps of workflows.");
           const inputs = inputsOfMap(step.fact, given);
-          runMap(agenda, task, inputs, options, step.fact.results, step.stop.signal, ended(step));
+          runMap(agenda, task, inputs, options, step.fact, step.stop.signal, ended(step));
         }).promise as Promise<never>,
-      run: (task, given, options) =>
-        this.#request("task", options.as, (step) =>
-          step.withInput(given, ended(step), (input) => {
-            const { signal } = step.stop;
-            if ("work" in task) {
-              const work = task.work.bind(undefined, input);
-              return runTries(agenda, ANYWHERE, work, options, signal, ended(step));
-            }
-            // As the guide says of a retry: with another input, a workflow begins anew.
-            if (!isDeepStrictEqual(step.fact.input, input)) delete step.fact.child;
-            step.fact.input = input;
-            step.fact.child ??= new Workflow(sim);
-            const { child } = step.fact;
-            signal.addEventListener("abort", () => agenda.passDown(() => child.cancel()));
-            child.start(task.flow.bind(undefined, input), (ending) => {
-              if (ending.state === "cancelled") return;
-              // The store accepts the end of a child only once a worker has taken the child.
-              agenda.needsWorker();
-              this.#record(step, ending);
-            });
-          }),
-        ).promise,
+      run: (task, given, options) => {
+        const begin = (step: Step) =>
+          step.withInput(given, ended(step), (input) => this.#runTask(step, task, input, options));
+        return this.#withUndo(this.#request("task", options.as, begin), { ...options, timeout: 0 });
+      },
       race: (parts) =>
         Array.isArray(parts) ? this.#listRace(parts) : this.#namedRace(parts as Branches),
     };
+  }
+
+  #runTask(step: Step, task: Task, input: unknown, options: StepOptions): void {
+    const { agenda } = this.#sim;
+    const { fact, stop } = step;
+    if (step.isChained) fact.began = this.#sim.stamp();
+    if ("work" in task) {
+      const end = (outcome: Outcome) => this.#record(step, outcome);
+      runTries(agenda, anywhere(fact), task.work.bind(undefined, input), options, stop.signal, end);
+      return;
+    }
+    // As the guide says of a retry: with another input, a workflow begins anew.
+    if (!isDeepStrictEqual(fact.input, input)) delete fact.child;
+    fact.input = input;
+    fact.child ??= new Workflow(this.#sim);
+    const { child } = fact;
+    stop.signal.addEventListener("abort", () => agenda.passDown(() => child.cancel()));
+    child.start(task.flow, input, (ending) => {
+      if (ending.state === "cancelled") return;
+      // The store accepts the end of a child only once a worker has taken the child.
+      agenda.needsWorker();
+      this.#record(step, ending);
+    });
   }
 
   /** Rule 7: each branch has a scope; the first to settle wins, and that closes the others. */
@@ -238,13 +380,32 @@ export class Workflow {
     });
     race.deliver = () => {
       race.open = false;
-      for (const { name, scope, settled } of entries) {
+      for (const { name, scope } of entries) {
         for (const step of this.#steps) if (step.scope.within(scope)) step.fact.races?.push(fact);
         if (name !== fact.winner) this.#close(scope, fact);
-        else void settled.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
       }
+      const lost = entries.filter(({ name }) => name !== fact.winner);
+      fact.losers ??= this.#steps
+        .filter((step) => lost.some(({ scope }) => step.scope.within(scope)))
+        .map((step) => step.fact);
+      const { name, settled } = entries.find((each) => !lost.includes(each)) ?? {};
+      const settle = () =>
+        void settled?.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
+      if (!fact.losers.some(({ undo }) => undo)) settle();
+      else this.#cleanUp(race).then(settle, (error) => race.fail(error));
     };
     return race.promise;
+  }
+
+  /** Rule 11: undoes the losers of a race. Their end is an event. */
+  #cleanUp({ fact, scope }: Step): Promise<unknown> {
+    const begin = async (step: Step) => {
+      const hasFailed = await undoAll(this.#sim, fact.losers ?? []);
+      this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined });
+    };
+    const step = scopes.run(scope, () => this.#request("cleanup", `cleanup ${fact.id}`, begin));
+    fact.cleanup = step.fact;
+    return step.quiet;
   }
 
   /** Rule 6. */
@@ -270,6 +431,7 @@ export class Workflow {
     }
     race.deliver = () => {
       race.open = false;
+      fact.losers = losers().map((loser) => loser.fact);
       for (const loser of losers()) loser.fact.races?.push(fact);
       for (const loser of losers().filter(({ awaited }) => !awaited)) {
         loser.resting = true;
@@ -284,7 +446,7 @@ export class Workflow {
   }
 
   #decide(race: Step, winner: string, outcome: Outcome): void {
-    if (race.fact.winner !== undefined || !race.open || race.scope.lost || this.ending) return;
+    if (race.fact.winner !== undefined || !race.open || race.scope.lost || !this.#isLive) return;
     // The rules do not order two races that are decided at once.
     const other = this.#steps.some(({ open, fact }) => open && fact.winner && !fact.place);
     if (other) this.#sim.agenda.ambiguous = true;

@@ -1,16 +1,17 @@
 /** Plays a program on the real engine, with a store in memory and a virtual clock. */
 
 import { chain, group } from "../../src/canvas/index.ts";
+import type { TaskHandle } from "../../src/index.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { snooze } from "../../src/task/define/outcome.ts";
+import { again, snooze } from "../../src/task/define/outcome.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 import type { Ctx, Ending } from "./api.ts";
 import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } from "./interpret.ts";
-import { type Fate, outcomeText } from "./play-model.ts";
-import type { Program } from "./program.ts";
+import { type Fate, inputOf, outcomeText } from "./play-model.ts";
+import type { Program, Sending } from "./program.ts";
 
 const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
 
@@ -44,7 +45,7 @@ function defineTasks(base: Omit<Host, "tasks">) {
   });
   const child = defineTask({
     name: "flow",
-    run: (input: ChildInput, ctx): Promise<string> => runFlow(host, input, ctx as unknown as Ctx),
+    run: (input: ChildInput, ctx) => runFlow(host, input, ctx as unknown as Ctx) as Promise<string>,
   });
   const both = group({ left: job, right: other });
   const tasks = { job, child, chain: chain(job, job), group: both, chord: chain(job, both) };
@@ -59,8 +60,10 @@ class Stage {
   readonly #timed: boolean;
   readonly #began: number;
   readonly #memory = new Map<string, number>();
+  readonly #owners: Host["owners"];
 
-  constructor(world: World, timed: boolean) {
+  constructor(world: World, { timed, notesIds }: Program) {
+    this.#owners = notesIds && new Map();
     this.#world = world;
     this.#timed = timed;
     this.#began = world.clock.now();
@@ -75,7 +78,7 @@ class Stage {
   }
 
   /** A process. Once it has died, nothing that it does is noted. */
-  async open(beat: boolean) {
+  async open(beat: boolean, isDeployed = true) {
     const { clock, storage } = this.#world;
     const store = new TroubledStore(storage.open());
     let hasExited = false;
@@ -87,6 +90,9 @@ class Stage {
     const { child, all } = defineTasks({
       timed: this.#timed,
       memory: this.#memory,
+      owners: this.#owners,
+      isDeployed: () => isDeployed,
+      again,
       round: () => this.round,
       now: () => clock.now(),
       snooze: (ms) => snooze(ms),
@@ -102,14 +108,24 @@ class Stage {
   }
 
   /** A worker for workflows, which has not started yet. */
-  async worker(awake: number) {
-    const { app, store, exit } = await this.open(false);
+  async worker(awake: number, isDeployed = true) {
+    const { app, store, exit } = await this.open(false, isDeployed);
     const worker = app.createWorker({ ...WORKER, awake });
     const kill = () => {
       store.away = true;
       return dropSessions(this.#world, worker.id);
     };
     return { worker, store, kill, exit };
+  }
+
+  /** Sends a signal. Who has asked notes the answer, or the error. */
+  async send(handle: TaskHandle<string>, { name, value, id, ask }: Sending): Promise<void> {
+    const options = id === undefined ? {} : { id };
+    if (ask === undefined) return void (await handle.signal<string>({ name }, value, options));
+    const answer = await handle
+      .ask<string, string>({ name }, value, { ...options, timeout: ask })
+      .catch(({ code }: { code: string }) => (/TIMEOUT/.test(code) ? "timeout" : code));
+    this.note(value, "answer", answer);
   }
 
   /** Whether a function is running. */
@@ -129,9 +145,9 @@ export async function playEngine(
   const world = createWorld();
   const { clock } = world;
   const { awake, cancelAt, downtime, retryAt, stopAt, crash } = setting;
-  const stage = new Stage(world, program.timed);
+  const stage = new Stage(world, program);
   const steady = await stage.open(true);
-  const first = await stage.worker(awake);
+  const first = await stage.worker(awake, !setting.deploys);
   const replaced = downtime || crash || stopAt !== undefined;
   const second = replaced ? await stage.worker(awake) : undefined;
   await world.drive(steady.app.createWorker({ ...WORKER, queues: ["jobs"] }).start());
@@ -157,7 +173,8 @@ export async function playEngine(
       return { at: crash.at, error: new StoreUnavailableError("The process has died.", "no") };
     };
   }
-  const handle = await world.drive(steady.child.delay({ body: program.body, text: "input" }));
+  const limit = setting.totalTimeout === undefined ? {} : { totalTimeout: setting.totalTimeout };
+  const handle = await world.drive(steady.child.delay(inputOf(program), limit));
   const follow = async () => {
     const end = await handle.settle();
     const ending = end.state === "succeeded" ? { ...end, value: end.result } : (end as Ending);
@@ -165,15 +182,13 @@ export async function playEngine(
     ended = true;
   };
   act(follow);
-  for (const { at: time, name, value, id } of program.signals) {
-    at(time, () => handle.signal<string>({ name }, value, id === undefined ? {} : { id }));
-  }
+  for (const sending of program.signals) at(sending.at, () => stage.send(handle, sending));
   at(cancelAt, () => handle.cancel());
   at(retryAt, async () => {
     // If it has not ended, the comparison says so.
     if (!ended) return;
     [stage.round, ended] = [1, false];
-    await handle.retry();
+    await handle.retry(setting.from === undefined ? {} : { from: setting.from });
     await follow();
   });
   at(stopAt, async () => {

@@ -3,19 +3,32 @@
 import { Agenda, type Lateness } from "./agenda.ts";
 import type { Ctx, Ending } from "./api.ts";
 import type { Token } from "./interpret.ts";
-import { type ChildInput, describe, type Host, type Line, runFlow, runJob } from "./interpret.ts";
+import {
+  type ChildInput,
+  describe,
+  type Host,
+  type Line,
+  REPEATED,
+  runFlow,
+  runJob,
+} from "./interpret.ts";
 import { Workflow } from "./model.ts";
-import { Snooze, type Task } from "./model-work.ts";
+import { Again, Snooze, type Task } from "./model-work.ts";
 import type { Program } from "./program.ts";
 import { promiseAny, promiseRace, Simulation } from "./simulation.ts";
 
 /** What happens to a workflow from outside, beside its signals. */
 export interface Fate {
   readonly cancelAt?: number;
+  readonly totalTimeout?: number;
   /** No worker for workflows in this time. Other tasks keep theirs. */
   readonly downtime?: { readonly from: number; readonly until: number };
-  /** A manual retry, at a time when the workflow has failed. */
+  /** A manual retry, at a time when the workflow has failed or is cancelled. */
   readonly retryAt?: number;
+  /** The step from which it is retried. Then it may also have succeeded. */
+  readonly from?: string;
+  /** The `since` nodes are new: only the worker after the downtime has them. */
+  readonly deploys?: true;
 }
 
 export interface Prediction {
@@ -24,6 +37,8 @@ export interface Prediction {
   readonly state: Ending["state"] | "waiting";
   /** When the last thing happens in an engine, at the latest. */
   readonly lastAt: number;
+  /** The steps from which the workflow can be retried. */
+  readonly retryPoints: readonly string[];
 }
 
 export function outcomeText(ending: Ending): string {
@@ -48,25 +63,52 @@ function tasksOf(host: () => Host): Host["tasks"] {
   };
 }
 
+/** The input of the workflow. */
+export function inputOf({ body, laps }: Program): ChildInput {
+  return { body, text: "input", ...(laps && { laps }) };
+}
+
+/** Sends the signals of a program. Who has asked notes the answer, or that none came in time. */
+function sendAll(agenda: Agenda, root: Workflow, { signals }: Program, host: Host): void {
+  for (const { at, name, value, id, ask } of signals) {
+    agenda.at(at, async () => {
+      const answer = root.signal(name, value, id);
+      if (ask === undefined) return;
+      let callOff = () => {};
+      const timeout = new Promise<string>((resolve) => {
+        callOff = agenda.after(ask, () => resolve("timeout"));
+      });
+      host.note(value, "answer", await Promise.race([answer, timeout]));
+      callOff();
+    });
+  }
+}
+
 export async function playModel(
   program: Program,
-  { cancelAt, downtime, retryAt }: Fate = {},
+  { cancelAt, totalTimeout, downtime, retryAt, from, deploys }: Fate = {},
   lateness?: Lateness,
 ): Promise<Prediction> {
   const agenda = new Agenda(lateness);
   const sim = new Simulation(agenda);
   const lines: Line[] = [];
   let round = 0;
+  let isDeployed = !deploys;
   const host: Host = {
     tasks: tasksOf(() => host),
     timed: program.timed,
     memory: new Map(),
+    owners: program.notesIds && new Map(),
+    isDeployed: () => isDeployed,
+    again: (input) => new Again(input),
     round: () => round,
     now: () => agenda.now,
     snooze: (ms) => new Snooze(ms),
     promiseRace,
     promiseAny,
     note: (id, what, detail, at = agenda.now) => {
+      const isSame = (line: Line) => line.id === id && line.what === what && line.detail === detail;
+      if (REPEATED.includes(what) && lines.some(isSame)) return;
       // Work that ends because it was told to stop is as late as that news.
       const told = lines.find((line) => line.id === id && line.what === "abort" && line.at === at);
       const least = what === "end" ? (told?.slack ?? 0) : 0;
@@ -82,20 +124,21 @@ export async function playModel(
       }),
   };
   const root = new Workflow(sim);
-  const start = () =>
+  const start = (step?: string) =>
     root.start(
-      (ctx) => runFlow(host, { body: program.body, text: "input" }, ctx),
+      (input, ctx) => runFlow(host, input as ChildInput, ctx),
+      inputOf(program),
       (ending) => host.note("workflow", "outcome", outcomeText(ending)),
+      step,
     );
   start();
-  for (const { at, name, value, id } of program.signals) {
-    agenda.at(at, () => root.signal(name, value, id));
-  }
+  sendAll(agenda, root, program, host);
   if (cancelAt !== undefined) agenda.at(cancelAt, () => root.cancel());
+  if (totalTimeout !== undefined) agenda.at(totalTimeout, () => root.expire());
   if (retryAt !== undefined) {
     agenda.at(retryAt, () => {
       round = 1;
-      start();
+      start(from);
     });
   }
   if (downtime) {
@@ -106,6 +149,8 @@ export async function playModel(
     });
     agenda.at(downtime.until, () => {
       sim.resume();
+      isDeployed = true;
+      if (deploys) for (const workflow of sim.workflows) workflow.replay();
       for (const again of lost) again();
     });
   }
@@ -116,5 +161,6 @@ export async function playModel(
     ambiguous: program.timed && agenda.ambiguous,
     state: root.ending?.state ?? "waiting",
     lastAt: root.ending ? lastAt : Math.max(lastAt, agenda.now),
+    retryPoints: root.retryPoints,
   };
 }

@@ -16,15 +16,21 @@ export interface Work {
   readonly snooze?: number;
 }
 
+/** How a step is undone. */
+export interface Undo {
+  readonly work: Work;
+  readonly retry?: TryOptions["retry"];
+}
+
 export type Combinator = "Promise.all" | "Promise.any" | "Promise.allSettled" | "ctx.all";
 
 /** One request of a step. Its promise can be passed around bare. */
-export type Leaf = { readonly id: string; readonly name: string } & (
+export type Leaf = { readonly id: string; readonly name: string; readonly undo?: Undo } & (
   | { readonly kind: "step"; readonly work: Work; readonly options: TryOptions }
   | { readonly kind: "run"; readonly work: Work; readonly options: TryOptions }
   | { readonly kind: "chained"; readonly works: readonly Work[] }
   | { readonly kind: "canvas"; readonly form: Canvas; readonly works: readonly Work[] }
-  | { readonly kind: "child"; readonly body: Node }
+  | { readonly kind: "child"; readonly body: Node; readonly laps?: number }
   | { readonly kind: "map"; readonly works: readonly Work[]; options: Omit<MapOptions, "as"> }
   | { readonly kind: "sleep"; readonly ms: number }
   | { readonly kind: "wait"; readonly signal: string; readonly timeout?: number }
@@ -50,6 +56,10 @@ export type Node =
       | { readonly kind: "sequence" | "then"; readonly nodes: readonly Node[] }
       | { readonly kind: "catch" | "finally"; readonly body: Node; readonly handler: Node }
       | { readonly kind: "wrap"; readonly body: Node }
+      /** Code that a deploy adds, behind `ctx.since`. */
+      | { readonly kind: "since"; readonly body: Node }
+      /** Answers with the text before it, if the handler has received such a signal. */
+      | { readonly kind: "answer" | "refuse"; readonly signal: string }
       | { readonly kind: Combinator; readonly parts: readonly Part[] }
       | { readonly kind: "branches"; readonly nodes: readonly Node[] }
       | ListRace
@@ -60,6 +70,8 @@ export interface Sending {
   readonly name: string;
   readonly value: string;
   readonly id?: string;
+  /** The sender waits for an answer, for so many milliseconds. */
+  readonly ask?: number;
 }
 
 export interface Program {
@@ -67,7 +79,21 @@ export interface Program {
   readonly signals: readonly Sending[];
   /** False: nothing in it depends on time, so neither times nor orders are compared. */
   readonly timed: boolean;
+  /** How often the handler runs its body. Each lap but the last returns `again`. */
+  readonly laps?: number;
+  /** Whether work notes that it has got the id of an earlier step. */
+  readonly notesIds?: true;
 }
+
+/** The body for one lap: its steps keep their names, but the trace tells the laps apart. */
+export function inLap(body: Node, lap: number): Node {
+  return JSON.parse(JSON.stringify(body), (key, value) =>
+    key === "id" ? `${value}.${lap}` : value,
+  );
+}
+
+/** An id without its laps. */
+export const plainId = (id: string): string => id.replace(/\..*/, "");
 
 /** The program in which these works heed their signals. */
 export function heeding(program: Program, ids: ReadonlySet<string>): Program {
@@ -89,13 +115,16 @@ function linesOf(node: Node): string[] {
   if ("name" in node) {
     const { id, kind: _, name, ...rest } = node;
     const named = name === id ? head : `${head} as ${json(name.slice(0, 30))}`;
-    return node.kind === "child" ? block(named, linesOf(node.body)) : [`${named} ${json(rest)}`];
+    if (node.kind !== "child") return [`${named} ${json(rest)}`];
+    return block(`${named} ${json({ laps: node.laps, undo: node.undo })}`, linesOf(node.body));
   }
   if ("nodes" in node) return block(head, node.nodes.flatMap(linesOf));
   if ("handler" in node) {
     return [...block("try", linesOf(node.body)), ...block(head, linesOf(node.handler))];
   }
+  if (node.kind === "since") return block(head, linesOf(node.body));
   if ("body" in node) return block(`${head} errors as a cause`, linesOf(node.body));
+  if ("signal" in node) return [`${head} ${node.signal}`];
   if (!("parts" in node)) return ["ms" in node ? `${head} wait of ${node.ms} ms` : head];
   const lines = block(head, node.parts.flatMap(linesOfPart));
   if (!("again" in node) || node.again === undefined) return lines;
@@ -105,6 +134,7 @@ function linesOf(node: Node): string[] {
 }
 
 /** The program as text. */
-export function textOf({ body, signals }: Program): string {
-  return [...linesOf(body), ...signals.map((one) => `signal ${json(one)}`)].join("\n");
+export function textOf({ body, signals, laps }: Program): string {
+  const lines = laps ? block(`${laps} laps`, linesOf(body)) : linesOf(body);
+  return [...lines, ...signals.map((one) => `signal ${json(one)}`)].join("\n");
 }

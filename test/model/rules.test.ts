@@ -174,3 +174,83 @@ test("model: the comparison finds what is missing, repeated, early or late", () 
   expect([count(100), count(110)]).toEqual([0, 0]);
   expect([count(), count(100, 100), count(99), count(111)]).toEqual([1, 1, 1, 1]);
 });
+
+const undoable = (leaf: Leaf, more: Partial<Work> = {}): Leaf => ({
+  ...leaf,
+  undo: { work: { id: `undo-${leaf.id}`, ms: 100, ...more } },
+});
+const THROW: Node = { id: "n9", kind: "throw" };
+
+test("model: what has succeeded is undone in reverse, despite a cancel (rule 11)", async () => {
+  const steps = [step("f1", 50), step("f2", 50), step("f3", 900)].map((leaf) => undoable(leaf));
+  const lines = await play(sequence(...steps), "start outcome", [], { cancelAt: 200 });
+  expect(lines.slice(3)).toEqual(["200 undo-f2 start", "300 undo-f1 start", "400 cancelled"]);
+  const failing = sequence(steps[0] as Leaf, THROW);
+  expect(await play(failing, "outcome", [], { cancelAt: 120 })).toEqual(["150 failed: boom n9"]);
+});
+
+test("model: a race settles after the undos of its losers (rule 11)", async () => {
+  const race = (more: Partial<Work>) =>
+    branches(undoable(step("f1", 200, { stubborn: true }), more), sleep("s", 50));
+  expect(await play(race({}), "start outcome")).toEqual([
+    "0 f1 start",
+    "200 undo-f1 start",
+    "300 succeeded: [s,undefined]",
+  ]);
+  expect(await play(race(broken), "outcome")).toEqual(["300 failed: UNDO_FAILED"]);
+});
+
+test("model: a retry repeats undone steps, or only the undos that failed (rule 12)", async () => {
+  const retried = async (more: Partial<Work>) => {
+    const steps = [
+      undoable(step("f1", 50)),
+      undoable(step("f2", 50), more),
+      step("f3", 50, broken),
+    ];
+    return (await play(sequence(...steps), "start outcome", [], { retryAt: 500 })).slice(5);
+  };
+  expect(await retried({})).toEqual([
+    "350 failed: boom f3",
+    "500 f1 start",
+    "550 f2 start",
+    "600 f3 start",
+    "650 succeeded: f3",
+  ]);
+  expect(await retried(broken)).toEqual([
+    "350 failed: UNDO_FAILED",
+    "500 undo-f2 start",
+    "600 failed: boom f3",
+  ]);
+});
+
+test("model: a retry from a step keeps what had started before its end (rule 12)", async () => {
+  const parts = [{ helper: sequence(step("f1", 50), step("f2", 20)) }, { bare: step("f3", 90) }];
+  const body = sequence({ id: "n", kind: "Promise.all", parts }, step("f4", 10));
+  const starts = await play(body, "start", [], { retryAt: 500, from: "f1" });
+  expect(starts.slice(4)).toEqual(["500 f1 start", "550 f2 start", "570 f4 start"]);
+});
+
+test("model: since is false only where the old code had passed (rule 13)", async () => {
+  const added: Node = { id: "n", kind: "since", body: step("check", 10) };
+  const deployed = (from: number) =>
+    play(sequence(sleep("s1", 100), added, sleep("s2", 500)), "start", [], {
+      downtime: { from, until: 300 },
+      deploys: true,
+    });
+  expect([await deployed(50), await deployed(150)]).toEqual([["300 check start"], []]);
+});
+
+test("model: each question gets one answer or an error, over all laps (rules 12, 14)", async () => {
+  const answer: Node = { id: "n", kind: "answer", signal: "yes" };
+  const body = sequence(wait("s1"), wait("s2"), answer, { ...answer, id: "n3", kind: "refuse" });
+  const signals = [1, 2, 3, 4, 5].map((at) => ({ ...yes(at * 10, `v${at}`), ask: 900 }));
+  const program = { body: sequence(sleep("s", 100), body), signals, timed: true, laps: 2 };
+  const answers = (await playModel(program)).lines.filter(({ what }) => what === "answer");
+  expect(answers.map(({ at, id, detail }) => `${id} ${at} ${detail}`).sort()).toEqual([
+    "v1 100 SIGNAL_REFUSED",
+    "v2 100 n.2 v2",
+    "v3 200 TASK_ENDED",
+    "v4 200 n.1 v4",
+    "v5 200 TASK_ENDED",
+  ]);
+});

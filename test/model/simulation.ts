@@ -6,6 +6,19 @@ import type { Outcome } from "./model-work.ts";
 
 /** What is known of a step for good. */
 export interface Fact {
+  readonly id: string;
+  /** The event after which it was requested, and the stamp of its start. */
+  readonly event: Fact | undefined;
+  began?: number;
+  readonly tries: Set<AbortSignal>;
+  /** What it has returned, even if it had been told to stop. */
+  result?: { readonly value: unknown };
+  /** Calls its undo. */
+  undo?: () => Promise<Outcome>;
+  undoing?: Promise<Outcome> | undefined;
+  undone?: Outcome | undefined;
+  /** The signal that a wait has received. */
+  letter?: Letter;
   outcome?: Outcome | undefined;
   /** When it ended, and its place among all that the store has accepted. */
   at?: number;
@@ -18,6 +31,9 @@ export interface Fact {
   winner?: string | undefined;
   /** The race that it has lost. */
   lostIn?: Fact;
+  /** Set for a race: the steps that have lost it, and the end of their undos. */
+  losers?: readonly Fact[];
+  cleanup?: Fact;
   /** Set for a wait for a signal: the decided races in which it took part. */
   races?: Fact[];
   /** The failures in response to which it was requested. */
@@ -35,6 +51,9 @@ export interface Letter {
   readonly value: unknown;
   readonly stamp: number;
   readonly at: number;
+  /** Tells those who have asked. Only the first call counts. */
+  readonly reply: (answer: string) => void;
+  readonly answer: Promise<string>;
 }
 
 /** The workflow, or a branch of a race. */
@@ -66,10 +85,10 @@ const stepsByPromise = new WeakMap<object, Step>();
 
 /** A step as one call of the handler knows it. */
 export class Step {
-  readonly kind: "function" | "task" | "sleep" | "wait" | "race";
+  readonly kind: "function" | "task" | "sleep" | "wait" | "race" | "cleanup";
   readonly fact: Fact;
   readonly scope: Scope;
-  readonly stop = new AbortController();
+  stop = new AbortController();
   /** What the handler gets. It notices who waits for it. */
   readonly promise: Promise<unknown>;
   /** The same for a race, which does not count as waiting. */
@@ -127,6 +146,10 @@ export class Step {
     else this.#source.followers.push(follow);
   }
 
+  get isChained(): boolean {
+    return this.#source !== undefined;
+  }
+
   /** Whether this is the failure of the step that its input comes from. */
   passesOn(error: unknown): boolean {
     const outcome = this.#source?.fact.outcome;
@@ -163,6 +186,7 @@ export class Simulation {
   up = true;
   readonly #starts: (() => void)[] = [];
   readonly #stamps: number[] = [];
+  readonly #conditions = new Map<() => boolean, () => void>();
 
   constructor(agenda: Agenda) {
     this.agenda = agenda;
@@ -183,6 +207,11 @@ export class Simulation {
     this.#starts.push(start);
   }
 
+  /** Resolves once the condition holds, and there is a worker. */
+  until(holds: () => boolean): Promise<void> {
+    return new Promise((resolve) => this.#conditions.set(holds, resolve));
+  }
+
   /** Ends a downtime. Nothing orders the tries of one workflow and the events of another. */
   resume(): void {
     this.up = true;
@@ -199,7 +228,11 @@ export class Simulation {
       const due = this.up ? this.workflows.filter(({ hasEvent }) => hasEvent) : [];
       if (due.length > 1) this.agenda.ambiguous = true;
       if (this.up && this.workflows.some((workflow) => workflow.deliverOne())) continue;
-      if (this.up && this.#starts.length > 0) this.#starts.shift()?.();
+      const met = this.up ? [...this.#conditions].find(([holds]) => holds()) : undefined;
+      if (met) {
+        this.#conditions.delete(met[0]);
+        met[1]();
+      } else if (this.up && this.#starts.length > 0) this.#starts.shift()?.();
       else if (!this.agenda.next()) return;
     }
   }

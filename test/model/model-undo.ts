@@ -1,0 +1,58 @@
+/** Rule 11: waiting for steps to stop, and undoing those that have succeeded. */
+
+import type { StepOptions } from "./api.ts";
+import { type Outcome, type Place, runTries } from "./model-work.ts";
+import type { Fact, Simulation } from "./simulation.ts";
+
+/** An engine that polls pauses for half the time that it has waited, and at least so long. */
+const POLL_MS_MIN = 50;
+
+const isRunning = ({ tries, child }: Fact) => tries.size > 0 || (child && !child.ending);
+
+/** An undo is a function that nothing stops. */
+export function undoOf(
+  sim: Simulation,
+  place: Place,
+  fact: Fact,
+  { undo, undoRetry, retry = undoRetry, timeout }: StepOptions,
+): () => Promise<Outcome> {
+  const options = { ...(retry && { retry: undoRetry ?? retry }), ...(timeout && { timeout }) };
+  const never = new AbortController().signal;
+  return () =>
+    new Promise((resolve) =>
+      sim.whenUp(() =>
+        runTries(
+          sim.agenda,
+          place,
+          (one) => undo?.(fact.result?.value, one),
+          options,
+          never,
+          resolve,
+        ),
+      ),
+    );
+}
+
+/** Resolves once these steps, which have been told to stop, have ended. */
+export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<void> {
+  const { agenda } = sim;
+  const open = facts.filter((fact) => !fact.outcome || isRunning(fact));
+  if (open.length === 0) return;
+  const from = agenda.now;
+  await sim.until(() => !open.some(isRunning));
+  await agenda.lag(Math.max(POLL_MS_MIN, (agenda.now + agenda.slack - from) / 2));
+}
+
+/** Undoes the steps from the last to the first. Returns whether an undo has failed for good. */
+export async function undoAll(sim: Simulation, facts: readonly Fact[]): Promise<boolean> {
+  let hasFailed = false;
+  for (const fact of [...facts].reverse()) {
+    if (fact.undo === undefined) continue;
+    if (isRunning(fact)) await stopped(sim, [fact]);
+    if (fact.result === undefined) continue;
+    fact.undoing ??= fact.undo();
+    fact.undone = await fact.undoing;
+    hasFailed ||= "error" in fact.undone;
+  }
+  return hasFailed;
+}
