@@ -149,7 +149,7 @@ export {
   type MissingTask,
   TaskUnboundError,
 } from "./task/define/enqueuer.ts";
-export type { Settlement, TaskHandle, WaitOptions } from "./task/define/handle.ts";
+export type { AskOptions, Settlement, TaskHandle, WaitOptions } from "./task/define/handle.ts";
 export { InvalidInputError } from "./task/define/input.ts";
 export type { IsolateKind, IsolateOptions } from "./task/define/isolate.ts";
 export type { LimitOptions, LimitsOption } from "./task/define/limit-options.ts";
@@ -163,6 +163,8 @@ export type {
   MoreHeaders,
 } from "./task/define/middleware.ts";
 export {
+  type Again,
+  again,
   type Directive,
   type RetryAt,
   retryAt,
@@ -187,12 +189,15 @@ export {
   type SendSignalOptions,
   type Signal,
   type SignalOptions,
+  SignalRefusedError,
   type StepContext,
   StepFailedError,
   StepMisusedError,
   type StepOptions,
   type StepResults,
   type TaskSteps,
+  UndoFailedError,
+  type UndoOptions,
 } from "./task/define/steps.ts";
 export {
   BaseTask,

@@ -127,6 +127,7 @@ function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHand
     log: async (...given) => (await handle()).log(...given),
     cancel: async (...given) => (await handle()).cancel(...given),
     signal: async (...given) => (await handle()).signal(...given),
+    ask: async (...given) => (await handle()).ask(...given),
     reschedule: async (...given) => (await handle()).reschedule(...given),
     setPriority: async (...given) => (await handle()).setPriority(...given),
     edit: async (...given) => (await handle()).edit(...given),

@@ -10,10 +10,11 @@ import type {
   Reschedule,
   TaskControl,
 } from "../task/define/control.ts";
-import type { Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
+import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/steps.ts";
 import {
   TaskCancelledError,
+  TaskEndedError,
   TaskExpiredError,
   TaskFailedError,
   TaskNotFoundError,
@@ -24,6 +25,7 @@ import { joinTask, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import { readAnswer } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import type { Waiters } from "./waiters.ts";
 
@@ -153,6 +155,33 @@ export class BackendHandle implements TaskHandle {
 
   signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
     return this.#ask(({ control }) => control.signal(this.id, signal, value, options));
+  }
+
+  async ask(signal: Signal, value?: unknown, options: AskOptions = {}): Promise<never> {
+    requireKnownKeys("ask", options, ["id", ...WAIT_OPTIONS]);
+    const { id, timeout, signal: abort } = options;
+    const ms = waitMs(timeout);
+    const once = id === undefined ? {} : { id };
+    const { key, at } = await this.#ask(({ control }) =>
+      control.sendAsking(this.id, signal, value, once),
+    );
+    const { store, clock } = this.#backend();
+    const name = typeof signal === "string" ? signal : signal.name;
+    const late = () =>
+      `Timed out after ${ms} ms waiting for task ${this.id} to answer the signal ${name}. The ` +
+      "signal was sent, and may still be answered.";
+    using limit = limitWait({ clock, ms, signal: abort, late });
+    const over = new AbortController();
+    const until = AbortSignal.any([limit.signal, over.signal]);
+    const ended = this.#settled(until).then(async () => {
+      const task = await readTask(store, this.id);
+      return readAnswer(store, key, task?.readRevision ?? at);
+    });
+    const given = readAnswer(store, key, at, until).then((answer) => answer ?? ended);
+    const answer = await Promise.race([given, ended]).finally(() => over.abort());
+    if (answer?.error) throw new SignalRefusedError(this.id, name, answer.error);
+    if (answer) return answer.value as never;
+    throw new TaskEndedError(`Task ${this.id} has ended without answering the signal ${name}.`);
   }
 
   reschedule(when: Reschedule): Promise<Revision> {

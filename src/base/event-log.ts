@@ -143,6 +143,17 @@ const SAID: {
       "renamed step runs twice, so restore its old name",
   ],
   "etask:task:step-retry": ["warn", "a step failed and will be retried"],
+  "etask:task:undo": ({ step, result }) =>
+    result === "undone"
+      ? ["info", `the step ${step} was undone`]
+      : [
+          "warn",
+          `the step ${step} was stopped without a result and is not undone: check it manually`,
+        ],
+  "etask:task:undo-failed": ({ id, step }) => [
+    "error",
+    `the step ${step} could not be undone; fix the cause, then run: etask tasks retry ${id}`,
+  ],
   "etask:task:loser-continues": [
     "warn",
     "a losing branch of ctx.race([…]) continues until the handler ends; to stop it, name " +

@@ -190,6 +190,10 @@ export interface Events {
     delayMs: number;
     failure: Failure;
   };
+  /** A step was undone; or it was `cut-off` without a result, and so cannot be undone. */
+  "etask:task:undo": { id: string; name: string; step: string; result: "undone" | "cut-off" };
+  /** The undo of a step has failed for good. */
+  "etask:task:undo-failed": { id: string; name: string; step: string; failure: Failure };
   /** A loser of a `ctx.race` in list form continues. Reported once for each task. */
   "etask:task:loser-continues": { id: string; name: string };
   /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
@@ -312,6 +316,8 @@ const CHANNELS: ReadonlyMap<string, Channel> = new Map(
     "etask:task:woken-late": true,
     "etask:task:step-passed-by": true,
     "etask:task:step-retry": true,
+    "etask:task:undo": true,
+    "etask:task:undo-failed": true,
     "etask:task:loser-continues": true,
     "etask:task:overdue": true,
     "etask:runner:started": true,

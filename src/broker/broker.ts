@@ -52,9 +52,15 @@ import {
 } from "./enqueue/spec.ts";
 import { UsedLimits } from "./limits/declare-limits.ts";
 import { cancelTask } from "./moves/cancel.ts";
-import { type Edit, editPart, resolveEdit, resolveReschedule } from "./moves/edit.ts";
+import {
+  type Edit,
+  editPart,
+  resolveEdit,
+  resolveManualRetry,
+  resolveReschedule,
+} from "./moves/edit.ts";
 import { redrivePart } from "./moves/redrive.ts";
-import { sendSignal, signalOf } from "./moves/signal.ts";
+import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import {
   type DeadLetterListOptions,
   type DeadLetterPage,
@@ -247,6 +253,22 @@ export class Broker implements TaskControl {
     return sendSignal(this.#store, this.#world.clock, this.#nextSequence, requireId(id), sent);
   }
 
+  /** @internal See `TaskControl.sendAsking`. */
+  async sendAsking(
+    ...[id, signal, value, options = {}]: SignalArguments
+  ): ReturnType<TaskControl["sendAsking"]> {
+    const once = { id: options.id ?? this.#nextSequence() };
+    const sent = { ...signalOf(signal, value, once, this.#payloadBytesMax), asks: true as const };
+    const at = await sendSignal(
+      this.#store,
+      this.#world.clock,
+      this.#nextSequence,
+      requireId(id),
+      sent,
+    );
+    return { key: keyOfSent(id, sent), at };
+  }
+
   /**
    * Runs an ended task again, as a new generation with the same id; see `broker/moves/redrive.ts`.
    *
@@ -255,7 +277,7 @@ export class Broker implements TaskControl {
    */
   async retry(id: string, options: ManualRetryOptions = {}): Promise<ManualRetryReceipt> {
     const { clock } = this.#world;
-    const edit = this.#taken(resolveEdit("retry", options, clock.now()));
+    const edit = this.#taken(resolveManualRetry(options, clock.now()));
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       await this.#parseInput(task.spec.name, edit);

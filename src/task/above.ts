@@ -4,7 +4,8 @@
  * A step's id is its parent's id, a slash and a name without a slash, so the ids of all ancestors
  * follow from that of the topmost task.
  */
-import type { ReadyRecord } from "./records/records.ts";
+import type { Counts, ReadyRecord } from "./records/records.ts";
+import { isUndoing } from "./undo.ts";
 
 /**
  * Most ancestors that are checked when a step is taken: the topmost and the nearest ones. Few trees
@@ -20,6 +21,14 @@ export function tasksAbove({ parent }: Pick<ReadyRecord, "parent">): readonly st
   if (root === undefined || !id.startsWith(`${root}/`)) return [id];
   const above = [root, ...tasksBetween(root, id)];
   return above.length <= ABOVE_MAX ? above : [root, ...above.slice(1 - ABOVE_MAX)];
+}
+
+/** The ancestors whose end or cancel stops a task. Nothing stops an undo. */
+export function stoppedBy(
+  task: Pick<ReadyRecord, "parent">,
+  counts: Partial<Counts> | undefined,
+): readonly string[] {
+  return isUndoing(counts) ? NONE : tasksAbove(task);
 }
 
 const NONE: readonly never[] = [];

@@ -2,11 +2,11 @@
  * Compatibility levels: which features a version of etask must know to handle a task.
  *
  * Older versions of etask may use the same store. They would run a task without its steps, end it
- * without telling its parent, sweep it too early, exceed its limits, or begin it twice. So a task
- * with features that they do not know is stored where they do not look: in shards of its own, under
- * an id with a mark, in records of a version that they do not read. After its end, all versions can
- * read its state, so that they see the end if they wait for it. All other tasks are written as they
- * always were.
+ * without telling its parent, sweep it too early, exceed its limits, begin it twice, or skip its
+ * undo. So a task with features that they do not know is stored where they do not look: in shards
+ * of its own, under an id with a mark, in records of a version that they do not read. After its
+ * end, all versions can read its state, so that they see the end if they wait for it. All other
+ * tasks are written as they always were.
  *
  * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`, and from
  * `may-touch.ts` which process may handle which task.
@@ -15,7 +15,7 @@ import { hasFamily } from "./records/current.ts";
 import type { Counts, ReadyRecord } from "./records/records.ts";
 
 /** The members of a task that determine its level. */
-export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce">;
+export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce" | "round">;
 
 /** Features that some versions of etask know and older ones do not. */
 export interface Level {
@@ -31,14 +31,15 @@ export interface Level {
 
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
- * needs. Another feature that older versions must not handle takes one more line, with version 4,
- * shard 60 and the mark `-`: ranges go from the first mark to the last. Only the lines of limits
+ * needs. Another feature that older versions must not handle takes one more line, with version 5,
+ * shard 50 and the mark `.`: ranges go from the first mark to the last. Only the lines of limits
  * are common to all levels: older workers report the record of such a task there and skip it.
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, mark: "", shard: 0, needs: () => true },
   { version: 2, mark: "+", shard: 80, needs: hasStepsOrLimits },
   { version: 3, mark: ",", shard: 70, needs: beginsOnce },
+  { version: 4, mark: "-", shard: 60, needs: undoesOrForgets },
 ];
 
 function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
@@ -48,6 +49,10 @@ function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boole
 function beginsOnce(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
   const needs = task.atMostOnce ?? task.parent?.atMostOnce;
   return needs === 1 && (!ended || hasFamily(task, counts));
+}
+
+function undoesOrForgets(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
+  return Boolean(task.round ?? counts.undo) && (!ended || hasFamily(task, counts));
 }
 
 /** The index in {@link LEVELS} of the level that a task needs. */

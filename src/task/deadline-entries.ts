@@ -11,6 +11,12 @@ export function deadlineWrites(spec: SpecRecord, form: Form = formOf(spec)): Wri
   return [...times].map((at) => deadlineWrite(at, spec.id, form));
 }
 
+/** The writes that replace some entries by others. */
+export function deadlinesMoved(old: readonly Write[], next: readonly Write[]): Write[] {
+  const stale = old.filter(({ key }) => !next.some((write) => write.key === key));
+  return [...next, ...stale.map(({ key }) => del(key))];
+}
+
 /** The entry that makes the Beat check a task when the time has passed. */
 export function deadlineWrite(at: number, id: string, form: Form): Write {
   return put(form.deadlineKey(at, id), NOTHING);

@@ -24,6 +24,14 @@ export function requirePercent(percent: unknown): number {
   throw new InvalidOptionsError(`progress must be a number from 0 to 100; got ${shown(percent)}.`);
 }
 
+/** The arguments of `ctx.progress`, whose percentage may be left out. */
+export function reportIn(first: unknown, second: unknown): [number | undefined, unknown] {
+  const isText = typeof first === "string" && Number.isNaN(Number(first));
+  const isDetail = second === undefined && (isText || (typeof first === "object" && first));
+  if (isDetail) return [undefined, first];
+  return [first === undefined && second !== undefined ? undefined : requirePercent(first), second];
+}
+
 /** Largest detail of a progress report, as JSON. */
 export const PROGRESS_DETAIL_BYTES_MAX = 16_384;
 

@@ -64,6 +64,8 @@ const STEP = {
   failure: "failure?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",
+  /** The sender of its signal waits for an answer; as in the signal's record. */
+  ask: "text?",
   /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
   total: "number?",
   /** Number of inputs per task, which gets them as a list. */
@@ -124,9 +126,11 @@ export interface RaceRecord {
   readonly continues?: 1;
 }
 
-/** The result in the record of a race; `undefined` if a retry has reopened it. */
+/** The result in the record of a race; `undefined` if a retry has reopened it, or it is no race. */
 export function raceIn({ record }: Remembered): RaceRecord | undefined {
-  return record.done ? (record.result as RaceRecord) : undefined;
+  return record.done && typeof record.result === "object"
+    ? (record.result as RaceRecord)
+    : undefined;
 }
 
 /** The races among these records that have a winner. */

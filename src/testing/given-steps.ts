@@ -55,6 +55,10 @@ class GivenWork implements StepWork {
 
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const time = this.step.engine.host.world.clock.now();
+    // An undo takes the result from the step's record.
+    if ("value" in this.#result && (await this.step.engine.undos.begins(this.step))) {
+      await this.step.save({ done: 1, result: this.#result.value });
+    }
     const event = { position: position as Position, revision: 1, time, result: this.#result };
     this.step.state = { is: "ended", ...event };
   }

@@ -5,13 +5,16 @@ import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { parseWith } from "../task/define/input.ts";
 import { runTask } from "../task/define/run-task.ts";
+import { reportIn } from "../task/progress.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
 import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 
 /** What {@link runHandler} gives a handler. */
-export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskSteps>> {
+export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskSteps | "progress">> {
+  /** Gets each report. One without a percentage has that of the report before. */
+  progress?(percent: number, detail?: unknown): void;
   /**
    * The results of steps, by their names. A function is called with the input of the step instead,
    * and may throw: then the step has failed.
@@ -28,7 +31,7 @@ const CONTEXT = [
  * Calls the handler of a task once, without an app or a worker, and returns its result. Its steps
  * follow the same rules as in a worker, and time jumps whenever the handler waits for a timer.
  * Functions of `ctx.step` run unless their results are given. Other tasks do not run, and nobody
- * sends signals, so their results must be given.
+ * sends signals, so their results must be given. If the handler throws, its steps are undone first.
  *
  * @throws what the handler throws.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the step whose result is not given.
@@ -58,16 +61,21 @@ export async function runHandler(
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,
   };
+  let percent = 0;
   return runStandalone(alone, async (workflow) => {
     const context: TaskContext = {
       ...place,
       headers: {},
       fence: 1,
-      progress: () => {},
       advance: () => {},
       log: () => {},
       store: createMemoryStorage().open(),
       ...fields,
+      progress: (first: unknown, ...rest: unknown[]) => {
+        const [own, detail] = reportIn(first, rest[0]);
+        percent = own ?? percent;
+        fields.progress?.(percent, ...(own === undefined ? [detail] : rest));
+      },
       get app() {
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
@@ -80,7 +88,12 @@ export async function runHandler(
         return workflow.call ? AbortSignal.any([signal, workflow.call.signal]) : signal;
       },
     };
-    const result = await runTask(task, own, context);
+    const result = await runTask(task, own, context).catch(async (error) => {
+      await workflow.fails();
+      workflow.hasReturned = false;
+      await workflow.undos.all();
+      throw error;
+    });
     await workflow.returned();
     return arrived(result instanceof GivenResults ? await result.toArray() : result);
   });

@@ -115,6 +115,7 @@ function briefTask(spec: SpecRecord): BriefTask {
     ...(preempt === undefined ? undefined : { preempt }),
     ...(limits === undefined ? undefined : { limits }),
     ...(spec.atMostOnce && { atMostOnce: 1 }),
+    ...(spec.round && { round: spec.round }),
   };
 }
 

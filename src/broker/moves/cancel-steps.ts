@@ -47,8 +47,9 @@ export async function* cancelSteps(
   let waiting: StoredTask[] = [];
   let seen = 0;
   for await (const { task } of tasksBelow(store, id, { since })) {
-    const { state } = currentState(task.spec, task.state);
-    if (state === "running") running.push(task.id);
+    const { state, undo } = currentState(task.spec, task.state);
+    // A step that has something to undo does not end at once either.
+    if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
     else if (task.spec.parent?.id === id && !isFinal(state)) waiting.push(task);
     seen += 1;
     if (seen === CHUNK) await stopRunning(store, world, ended);

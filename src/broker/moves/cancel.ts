@@ -35,7 +35,9 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { hasClosed, isUndoing } from "../../task/undo.ts";
 import { readRetention } from "../queues/queue-settings.ts";
+import { undoesFirst } from "./begin-undo.ts";
 import { move } from "./move.ts";
 import { finalState } from "./next-state.ts";
 import { type ParentSeen, readParent } from "./parent-news.ts";
@@ -69,6 +71,7 @@ export async function cancelTask(
     const { state } = current;
     const facts: CancelFacts = { ...said, at: clock.now() };
     if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
+    if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
     if (state !== "running") return cancelWaiting(store, task, current, facts);
     if (task.cancel) return { answer: { id, outcome: "already-requested", state } };
     return cancelRunning(task, current, { ...facts, graceMs });
@@ -95,10 +98,10 @@ export async function cancelOrphan(
     if (isFinal(current.state)) return { answer: true };
     const parent = await readParent(store, task.spec);
     requireSince(since, parent?.revision ?? since);
-    if (!parent || task.cancel) return { answer: false };
+    if (!parent || task.cancel || isUndoing(current)) return { answer: false };
     const isRunning = current.state === "running";
     // The parent may have been retried, and then goes on with its steps.
-    const goesOn = parent.state && !isFinal(parent.state.state);
+    const goesOn = parent.state && !hasClosed(parent.state);
     const wish = taskKey(parent.id, "cancel");
     const ends = !goesOn || (isRunning && (await store.get(wish)) !== undefined);
     if (!ends) return { answer: false };
@@ -107,11 +110,12 @@ export async function cancelOrphan(
       ...(goesOn ? [keyPresent(wish)] : []),
     ];
     const facts = orphaned(parent.id, clock.now());
-    const { part } = isRunning
+    const { part, answer } = isRunning
       ? cancelRunning(task, current, { ...facts, graceMs: GRACE_MS_DEFAULT })
       : await cancelWaiting(store, task, current, facts);
     if (!part) return { answer: false };
-    return { part: { ...part, guards: [...part.guards, ...guards] }, answer: !isRunning };
+    const hasEnded = answer.outcome === "cancelled";
+    return { part: { ...part, guards: [...part.guards, ...guards] }, answer: hasEnded };
   };
   try {
     return (await changeTask(store, id, decide)).answer;
@@ -164,7 +168,9 @@ async function cancelWaiting(
   const parent = await readParent(store, spec);
   return {
     part: cancelledPart(task, current, cancel, { failedMs, parent }),
-    answer: { id: spec.id, outcome: "cancelled", state: "cancelled" },
+    answer: undoesFirst(current, "cancelled")
+      ? { id: spec.id, outcome: "requested", state: "pending" }
+      : { id: spec.id, outcome: "cancelled", state: "cancelled" },
   };
 }
 

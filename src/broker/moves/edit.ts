@@ -1,10 +1,10 @@
 import { type Instant, instantMs } from "../../base/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, shown } from "../../base/options.ts";
+import { requireKnownKeys, requireText, shown } from "../../base/options.ts";
 import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/change.ts";
-import type { EditOptions, Reschedule } from "../../task/define/control.ts";
+import type { EditOptions, ManualRetryOptions, Reschedule } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import type { IfRevision } from "../../task/if-revision.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
@@ -35,6 +35,8 @@ export interface Edit extends MoveOptions, IfRevision {
   readonly dueAt?: number;
   /** Whether that was given as a date, not as a delay. */
   readonly dated?: boolean;
+  /** For a retry: the step from which it runs again. */
+  readonly from?: string;
 }
 
 const OPTIONS = ["input", "queue", "priority", "in", "at", "ifRevision"];
@@ -55,6 +57,18 @@ export function resolveEdit(what: string, given: EditOptions, now: number): Edit
     ...(ifRevision === undefined ? undefined : { ifRevision }),
     ...(timed ? resolveReschedule({ in: delay, at } as Reschedule, now) : undefined),
   };
+}
+
+/** The same for a retry. */
+export function resolveManualRetry(given: ManualRetryOptions, now: number): Edit {
+  requireKnownKeys("retry", given, [...OPTIONS, "from"]);
+  const { from, ...changes } = given;
+  const edit = resolveEdit("retry", changes, now);
+  if (from === undefined) return edit;
+  if (!edit.input) return { ...edit, from: requireText("from", from, 1_000) };
+  throw new InvalidOptionsError(
+    "A retry with another input starts at the first step. Pass either from or input.",
+  );
 }
 
 /**

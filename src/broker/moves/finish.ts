@@ -29,7 +29,9 @@ import {
   type SpecRecord,
 } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
+import { UNDO } from "../../task/undo.ts";
 import { deadlinesWithSteps, type Sleep, sleepless } from "./asleep.ts";
+import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
@@ -39,13 +41,24 @@ import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import { redefined, released, retried, sleeps, snoozeAgain, snoozed } from "./wait-again.ts";
+import {
+  nextRound,
+  redefined,
+  released,
+  retried,
+  sleeps,
+  snoozeAgain,
+  snoozed,
+} from "./wait-again.ts";
+
+/** Set in the end of a workflow that has undone all of its steps. */
+type Undone = { readonly undone?: true };
 
 /** The outcome of an attempt, decided by the process that ran it. */
 export type Outcome =
   | { readonly kind: "succeeded"; readonly result: unknown }
-  | { readonly kind: "failed"; readonly error: TaskFailure; readonly reason: FailReason }
-  | { readonly kind: "cancelled"; readonly cancel: CancelFacts }
+  | (Undone & { readonly kind: "failed"; readonly error: TaskFailure; readonly reason: FailReason })
+  | (Undone & { readonly kind: "cancelled"; readonly cancel: CancelFacts })
   | {
       readonly kind: "retry";
       readonly error: TaskFailure;
@@ -61,6 +74,8 @@ export type Outcome =
       readonly kind: "snoozed";
       readonly delayMs: number;
       readonly waitsFor?: string;
+      /** It starts over with this input. */
+      readonly again?: { readonly input?: unknown };
       /** It waits for an agent, and resumes earlier if one has room. */
       readonly calls?: AgentWait;
       /** Its agent has stopped. */
@@ -132,7 +147,8 @@ export async function endAttempt(
   const { applied, reads, revision } = await commit(finish);
   if (applied) {
     if (outcome.kind === "asleep") facts.parents?.wrote(attempt.id, finish.part, revision);
-    return { kind: outcome.kind, parent, sweep: finish.sweep };
+    const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;
+    return { kind, parent, sweep: finish.sweep };
   }
   if (parent) {
     const [now, ...rest] = reads;
@@ -182,7 +198,13 @@ export function finishPart(
   parent?: ParentSeen,
 ): FinishPart {
   const final = (end: AttemptEnd, to: FinalState, more: Partial<FinishFacts> = {}) =>
-    ended(attempt, end, to, { ...facts, ...more }, parent);
+    ended(
+      attempt,
+      "undone" in outcome ? { ...end, undo: UNDO.done } : end,
+      to,
+      { ...facts, ...more },
+      parent,
+    );
   switch (outcome.kind) {
     case "succeeded": {
       const { result } = outcome;
@@ -196,7 +218,9 @@ export function finishPart(
     case "retry":
       return retried(attempt, outcome, facts);
     case "snoozed":
-      return snoozed(attempt, outcome, facts);
+      return outcome.again
+        ? nextRound(attempt, outcome.again.input, facts)
+        : snoozed(attempt, outcome, facts);
     case "released":
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);
     case "asleep":

@@ -12,9 +12,11 @@ import { overWrites } from "../../task/over.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
-import type { IndexedTask } from "../../task/records/index-entries.ts";
+import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { beginUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";
 import { withoutPermits } from "./permits.ts";
@@ -35,14 +37,23 @@ export interface MoveFacts {
   readonly leavesPermits?: boolean | undefined;
 }
 
-/** Moves a task from one state to the next. The state is the witness. */
+/**
+ * Moves a task from one state to the next. The state is the witness. A task with steps to undo does
+ * not end yet; see `begin-undo.ts`.
+ */
 export function movePart(
   task: IndexedTask,
   from: StateRecord,
-  to: StateRecord,
-  { guards, spec = task, also = [], otherwise, parent, stepsEnded, leavesPermits }: MoveFacts,
+  wanted: StateRecord,
+  facts: MoveFacts,
 ): Part {
+  const { guards, spec = task, also = [], otherwise, parent, stepsEnded, leavesPermits } = facts;
   const { id } = task;
+  if (undoesFirst(wanted, wanted.state) && isWhole(task)) {
+    const { state, ...undoing } = beginUndo(task, from, wanted, also);
+    return movePart(task, from, state, { ...facts, ...undoing });
+  }
+  const to = isUndoing(wanted) && isFinal(wanted.state) ? undoFailed(id, wanted) : wanted;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;

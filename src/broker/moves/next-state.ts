@@ -24,7 +24,7 @@ export type FinalRecord = StateRecord & { readonly expireAt: number };
 const NO_PERMITS = { permits: undefined, kept: undefined };
 
 /** The members of a state record that describe how the last attempt ended. */
-export type AttemptEnd = Pick<StateRecord, "result" | "error" | "reason" | "cancel">;
+export type AttemptEnd = Pick<StateRecord, "result" | "error" | "reason" | "cancel" | "undo">;
 
 /** The record of an ended task that is kept for `keepMs`. */
 export function finalState(

@@ -14,11 +14,11 @@ import { TaskRunningError } from "../../task/failure.ts";
 import { idOfOverKey } from "../../task/keys/step-keys.ts";
 import { readRecords, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { isFinal } from "../../task/records/state.ts";
+import { hasClosed } from "../../task/undo.ts";
 
 /**
- * Returns the ended task to which a key belongs; `undefined` if the key was obsolete, and is
- * deleted now.
+ * Returns the task to which a key belongs, if that has ended or is being undone; `undefined` if the
+ * key was obsolete, and is deleted now.
  */
 export function endedBy(
   store: Store,
@@ -30,7 +30,7 @@ export function endedBy(
     // The state and the key were written at the same revision, so an older read proves nothing.
     requireSince(modRevision, read.readRevision);
     const { task } = read;
-    if (!task || isFinal(currentState(task.spec, task.state).state)) return read;
+    if (!task || hasClosed(currentState(task.spec, task.state))) return read;
     const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read)];
     const [result] = await store.commit([{ guards, writes: [del(key)], otherwise: [key] }]);
     const isGone = result?.applied || result?.reads[0]?.modRevision !== modRevision;

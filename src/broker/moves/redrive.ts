@@ -5,8 +5,9 @@
  * queue. Its attempts, its total timeout and its count of lost workers start afresh; attempt
  * numbers go on, and the records of earlier attempts stay. If several callers retry a task, one
  * succeeds, and the others find that it has not ended. A workflow keeps its steps, unless it gets
- * another input; see {@link beginsAnew}. A unique task takes its key again, if no other task has
- * it. A cancellation that came too late for the old generation does not affect the new one.
+ * another input; see {@link beginsAnew} and `forget.ts`. A unique task takes its key again, if no
+ * other task has it. A cancellation that came too late for the old generation does not affect the
+ * new one.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -42,8 +43,11 @@ import {
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeSteps } from "../../task/remove-steps.ts";
+import { isUndoing, UNDO } from "../../task/undo.ts";
+import { withoutDeadlines } from "./begin-undo.ts";
 import { requireFree } from "./claim-holder.ts";
 import { type Edit, editedSpec, movedTo } from "./edit.ts";
+import { forgetting } from "./forget.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 import { attemptWrite } from "./wait-again.ts";
@@ -91,10 +95,13 @@ export async function redrivePart(
   const removing = removingKey(id);
   const kept = ended.steps === 1 ? [anew ? keyPresent(removing) : keyAbsent(removing)] : [];
   if (ended.steps === 1 && !anew && (await store.get(removing))) throw new TaskNotFoundError(id);
-  const spec = parent ? { ...next, parent, ...(expiresAt && { expiresAt }) } : next;
+  const resumesUndo = isUndoing(ended) && !anew && edit.from === undefined;
+  const own = { ...next, ...(parent && { parent }), ...(parent && expiresAt && { expiresAt }) };
+  const spec = resumesUndo ? withoutDeadlines(own) : await runsAgain(store, task, own, edit, anew);
+  const undo = resumesUndo ? UNDO.running : ended.undo && !anew ? UNDO.declared : 0;
   const place = { ...positionOf(task.spec, ended), ...movedTo(edit), sequence };
   const state = waitingState(
-    { ...nextCounts(ended, anew), state: "pending", at, ...place },
+    { ...nextCounts(ended, anew, undo), state: "pending", at, ...place },
     dueAt,
     at,
     edit.dated,
@@ -114,8 +121,25 @@ export async function redrivePart(
   });
 }
 
+/** The spec of a task whose handler runs again, with the steps that it forgets. */
+async function runsAgain(
+  store: Store,
+  task: StoredTask,
+  { ending: _past, ...spec }: SpecRecord,
+  { from }: Edit,
+  anew: boolean,
+): Promise<SpecRecord> {
+  if (!anew) return { ...spec, ...(await forgetting(store, task, from)) };
+  const { round: _round, forgot: _steps, origin: _input, ...first } = spec;
+  return first;
+}
+
 /** The counts of the new generation; nothing of the old one counts against it. */
-function nextCounts({ attempt, generation = 1, ...rest }: StateRecord, anew: boolean) {
+function nextCounts(
+  { attempt, generation = 1, ...rest }: StateRecord,
+  anew: boolean,
+  undo: number,
+) {
   const { logged = 0, steps = 0, told = 0, toldAt = 0, awakeMs = 0, accepted = 0, trace } = rest;
   const kept = {
     logged,
@@ -123,7 +147,7 @@ function nextCounts({ attempt, generation = 1, ...rest }: StateRecord, anew: boo
     ...(anew ? { steps: 0 } : { steps, told, toldAt, awakeMs }),
     ...(trace === undefined ? undefined : { trace }),
   };
-  return countsOf({ attempt, spent: attempt, generation: generation + 1, ...kept });
+  return countsOf({ attempt, spent: attempt, generation: generation + 1, undo, ...kept });
 }
 
 /**

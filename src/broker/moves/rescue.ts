@@ -26,6 +26,7 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { NO_TASKS, stoppingKey, strayKey } from "../../task/stopping-key.ts";
+import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { movePart } from "./move.ts";
@@ -90,11 +91,15 @@ export function rescuePart(
     keyUnchanged(stateEntry.key, stateEntry.modRevision),
     cancel ? keyPresent(cancelKey) : keyAbsent(cancelKey),
   ];
+  const ends = (as: "failed" | "cancelled") => (undoesFirst(state, as) ? "pending" : as);
   if (cancel) {
     const ending: StateRecord = { ...next, cancel: cancelFacts(cancel) };
     const final = finalState(ending, "cancelled", facts.at, facts.failedMs);
     const also = acknowledgeWrites(spec.id, from);
-    return { part: movePart(spec, state, final, { guards, also, parent }), state: "cancelled" };
+    return {
+      part: movePart(spec, state, final, { guards, also, parent }),
+      state: ends("cancelled"),
+    };
   }
   if (guilty || state.began) {
     const error = state.began
@@ -102,7 +107,7 @@ export function rescuePart(
       : workerLost([...losses.map(({ worker }) => worker), from], lost);
     const failing: StateRecord = { ...next, error, reason: "worker-lost" };
     const final = finalState(failing, "failed", facts.at, facts.failedMs);
-    return { part: movePart(spec, state, final, { guards, parent }), state: "failed" };
+    return { part: movePart(spec, state, final, { guards, parent }), state: ends("failed") };
   }
   const pending: StateRecord = { ...next, state: "pending", ...positionOf(spec, state) };
   const outcome = facts.remains.stopping ? "shutdown" : "worker-lost";

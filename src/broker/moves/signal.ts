@@ -29,7 +29,7 @@ import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { WITH_STEPS } from "../../task/records/form.ts";
+import { NEWEST, WITH_STEPS } from "../../task/records/form.ts";
 import type { MailRecord } from "../../task/records/mail.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireSignalName } from "../../task/step-names.ts";
@@ -43,6 +43,13 @@ export interface SentSignal {
   readonly name: string;
   readonly value: unknown;
   readonly id: string | undefined;
+  /** Its sender waits for an answer, so it has an id. */
+  readonly asks?: true;
+}
+
+/** The key of the record that a signal with an id leaves. */
+export function keyOfSent(task: string, { name, id }: SentSignal): string {
+  return sentKey(task, digestOf([name, id]));
 }
 
 /**
@@ -80,10 +87,11 @@ export async function sendSignal(
   clock: Clock,
   nextSequence: IdSource,
   id: string,
-  { name, value, id: signalId }: SentSignal,
+  signal: SentSignal,
 ): Promise<Revision> {
+  const { name, value, id: signalId, asks } = signal;
   const own = nextSequence();
-  const sent = signalId === undefined ? undefined : sentKey(id, digestOf([name, signalId]));
+  const sent = signalId === undefined ? undefined : keyOfSent(id, signal);
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
     const before = sent === undefined ? undefined : await getSince(store, sent, task.readRevision);
     // An earlier task with the same id may have left the record.
@@ -97,11 +105,13 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
-    const mail: MailRecord = { ...(value !== undefined && { value }), at };
+    const ask = asks && { ask: digestOf([name, signalId]) };
+    const mail: MailRecord = { ...(value !== undefined && { value }), at, ...ask };
     const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
     if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
     else if (state.state === "running") writes.push(ring(id, at));
-    if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, WITH_STEPS));
+    // An older Beat would delete the mail of a task that it can no longer read by then.
+    if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
     if (sent !== undefined) writes.push(put(sent, WITH_STEPS.encode({ at, key })));
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };

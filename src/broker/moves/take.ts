@@ -8,7 +8,7 @@ import {
   type Write,
 } from "../../store/part.ts";
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
-import { tasksAbove } from "../../task/above.ts";
+import { stoppedBy } from "../../task/above.ts";
 import type { Attempt, LentPermit } from "../../task/attempt.ts";
 import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
 import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
@@ -331,7 +331,7 @@ function takePart(
   if (record.limits) addPermits(guards, writes, entry, { worker: taker.worker, hand });
   if (record.parent || entry.permits) guards.push(...refused);
   if (!record.parent) return { guards, writes, otherwise: [key, settingsKey], witness: stateKey };
-  const ends = tasksAbove(record).map(overKey);
+  const ends = stoppedBy(record, record).map(overKey);
   for (const end of ends) guards.push(keyAbsent(end));
   const otherwise = [key, settingsKey, refusedKey(taker.worker), ...ends];
   return { guards, writes, otherwise, witness: stateKey };

@@ -3,9 +3,10 @@
  * an agent. Each part is guarded by the attempt's fence and by the absence of a requested
  * cancellation.
  */
+
+import { digestOf } from "../../base/digest.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
-  del,
   type Guard,
   keyAbsent,
   keyPresent,
@@ -15,7 +16,7 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
-import { deadlineWrite, deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved, deadlineWrite, deadlineWrites } from "../../task/deadline-entries.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -27,11 +28,13 @@ import { formOf } from "../../task/records/form.ts";
 import {
   type AttemptOutcome,
   type AttemptRecord,
+  countsOf,
   encodeRecord,
   type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleeplessKeys } from "./asleep.ts";
+import { specWith } from "./edit.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./finish.ts";
 import { movePart } from "./move.ts";
 import { waitingState } from "./next-state.ts";
@@ -96,11 +99,32 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
 export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
   // Kept permits would pass for those of all its limits, so it takes them again.
   const { kept: _some, ...waits } = waiting(attempt, attempt.state.attempt - 1, facts.at);
-  const times = deadlineWrites(spec, formOf(spec, waits));
-  const old = facts.spec ? deadlineWrites(facts.spec, formOf(facts.spec, waits)) : [];
-  const stale = old.filter(({ key }) => !times.some((write) => write.key === key));
-  const also = [...times, ...stale.map(({ key }) => del(key)), ...facts.also];
-  return waitsAgain(attempt, waits, { ...facts, also, next: spec });
+  return waitsWith(attempt, spec, waits, facts);
+}
+
+/** The task starts over with an input, behind all waiting ones (rule 12). */
+export function nextRound(attempt: Attempt, input: unknown, facts: FinishFacts): FinishPart {
+  const { forgot: _steps, expiresAt: _start, ...last } = requireSpec(attempt, facts);
+  const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
+  const spec = { ...specWith(last, input), ...origin, round: (last.round ?? 1) + 1 };
+  // A round uses up no attempt, and none of its failures counts against the next one.
+  const spent = attempt.state.attempt - 1;
+  const fresh = { spent, lost: 0, accused: 0, stopped: 0, snoozed: 1, undo: 0, told: 0, toldAt: 0 };
+  const counts = countsOf({ ...attempt.state, ...fresh, attempt: spent });
+  const place = { ...attempt.position, sequence: placeAgain(attempt, facts.nextSequence()) };
+  return waitsWith(attempt, spec, { ...counts, state: "pending", at: facts.at, ...place }, facts);
+}
+
+function waitsWith(attempt: Attempt, next: SpecRecord, state: StateRecord, facts: FinishFacts) {
+  const { spec } = facts;
+  const old = spec ? deadlineWrites(spec, formOf(spec, attempt.state)) : [];
+  const also = [...deadlinesMoved(old, deadlineWrites(next, formOf(next, state))), ...facts.also];
+  return waitsAgain(attempt, state, { ...facts, also, next });
+}
+
+function requireSpec({ id }: Attempt, { spec }: FinishFacts): SpecRecord {
+  if (spec) return spec;
+  throw new RecordMalformedError(`The spec of task ${id} is missing or damaged.`);
 }
 
 /** The start deadline applies again, and Beat may have removed its entry while the task ran. */
@@ -170,11 +194,8 @@ export function snoozeAgain(outcome: Snoozed, entry: Entry | undefined): Snoozed
 
 /** The task sleeps; its handler is called again when its steps have ended. */
 export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): FinishPart {
-  const { spec, at } = facts;
-  if (!spec)
-    throw new RecordMalformedError(`The spec of task ${attempt.id} is missing or damaged.`);
-  const waits = waiting(attempt, attempt.state.attempt - 1, at);
-  const { state, guards, also } = asleep(attempt, spec, waits, sleep);
+  const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
+  const { state, guards, also } = asleep(attempt, requireSpec(attempt, facts), waits, sleep);
   const keys = sleeplessKeys(attempt, sleep);
   return waitsAgain(attempt, state, { ...facts, also: [...also, ...facts.also] }, guards, keys);
 }

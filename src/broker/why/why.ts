@@ -8,7 +8,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { firstFew } from "../../base/first-few.ts";
 import type { Store } from "../../store/store.ts";
-import { tasksAbove } from "../../task/above.ts";
+import { stoppedBy } from "../../task/above.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -77,8 +77,8 @@ export async function reasonsOf(
 }
 
 /** Why a step will not start: a task above it has ended. */
-async function whyOver(store: Store, { spec }: StoredTask): Promise<WhyReason[]> {
-  const above = tasksAbove(spec);
+async function whyOver(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
+  const above = stoppedBy(spec, state);
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];

@@ -82,6 +82,8 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
    *   detail.
    */
   progress(percent: number, detail?: Progress): void;
+  /** Sets only the detail, such as the status of a workflow. It must be an object or text. */
+  progress(detail: Progress & (object | string)): void;
   /** Adds to the progress; otherwise like {@link TaskContext.progress}. */
   advance(delta: number, detail?: Progress): void;
   /**

@@ -27,7 +27,8 @@ export interface CancelReceipt {
   /**
    * `"cancelled"`: the task was waiting and has ended. `"requested"`: it is running; its worker is
    * told and records the end, unless the handler finishes first. `"already-requested"`: it is
-   * running and was cancelled before. `"ended"`: it had ended before, as `state` says.
+   * running and was cancelled before. `"ended"`: it had ended before, as `state` says. A workflow
+   * that has steps to undo counts as running.
    */
   readonly outcome: "cancelled" | "requested" | "already-requested" | "ended";
   /** The task's state at `revision`. */
@@ -53,7 +54,10 @@ export interface EditOptions extends IfRevision {
 }
 
 /** Changes to a task that has ended and is retried. */
-export type ManualRetryOptions = EditOptions;
+export interface ManualRetryOptions extends EditOptions {
+  /** The name of a step. It runs again, and so does every step that started after it had ended. */
+  readonly from?: string;
+}
 
 /** The result of a manual retry. */
 export interface ManualRetryReceipt {
@@ -81,6 +85,10 @@ export interface TaskControl {
   edit(id: string, input: unknown): Promise<Revision>;
   /** See `TaskHandle.signal`. */
   signal(...sent: SignalArguments): Promise<Revision>;
+  /**
+   * Sends a signal whose sender waits for an answer. Returns the key and revision of its record.
+   */
+  sendAsking(...sent: SignalArguments): Promise<{ readonly key: string; readonly at: Revision }>;
   /** See `TaskHandle.retry`. */
   retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt>;
 }

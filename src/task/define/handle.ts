@@ -1,3 +1,4 @@
+import type { Arrived } from "../../base/arrived.ts";
 import type { Duration } from "../../base/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
@@ -12,6 +13,9 @@ export interface WaitOptions {
   readonly timeout?: Duration;
   readonly signal?: AbortSignal;
 }
+
+/** Options of `ask`. */
+export interface AskOptions extends WaitOptions, SendSignalOptions {}
 
 /** How a task ended. */
 export type Settlement<Out = unknown> =
@@ -73,6 +77,20 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
       ? [value?: Value, options?: SendSignalOptions]
       : [value: Value, options?: SendSignalOptions]
   ): Promise<Revision>;
+  /**
+   * Sends a signal, and waits for what the handler passes to `ctx.answer`. With `{ id }`, repeating
+   * it sends nothing, and returns the same answer.
+   *
+   * @throws SignalRefusedError (`SIGNAL_REFUSED`) when the answer is an error.
+   * @throws TaskEndedError (`TASK_ENDED`) when the task ends without an answer.
+   * @throws WaitTimeoutError (`WAIT_TIMEOUT`) when the wait ends first; the signal stays.
+   */
+  ask<Value, Answer>(
+    signal: Signal<Value, Answer>,
+    ...value: undefined extends Value
+      ? [value?: Value, options?: AskOptions]
+      : [value: Value, options?: AskOptions]
+  ): Promise<Arrived<Answer>>;
   /**
    * Changes when the task becomes ready, whether it is scheduled or pending. Its `expiresAt` and
    * total timeout stay, and a time after them is refused. Returns the revision of the change.

@@ -5,7 +5,7 @@ import type { Revision } from "../../store/store.ts";
 import type { AgentChoice } from "../keys/call-keys.ts";
 
 /** A handler returns this instead of a result if the task is not done yet. */
-export type Directive = Snooze | RetryAt;
+export type Directive = Snooze | RetryAt | Again;
 
 const BRAND: unique symbol = Symbol.for("etask.directive");
 const DAYS_30_MS = 30 * 86_400_000;
@@ -40,6 +40,20 @@ export interface RetryAt {
   /** Milliseconds from now, or since the epoch. */
   readonly when: { readonly delayMs: number } | { readonly at: number };
   readonly reason: string | undefined;
+}
+
+/** Made by {@link again}. */
+export interface Again {
+  readonly [BRAND]: "again";
+  readonly input: unknown;
+}
+
+/**
+ * Starts the task over with this input. It keeps its id and its unread signals, and forgets its
+ * steps, so it can loop without an end. Return it from the handler.
+ */
+export function again(input?: unknown): Again {
+  return { [BRAND]: "again", input };
 }
 
 /**
@@ -87,6 +101,16 @@ export function isSnooze(value: unknown): value is Snooze {
 /** Whether a handler returned a {@link RetryAt}, also from another copy of the package. */
 export function isRetryAt(value: unknown): value is RetryAt {
   return brandOf(value) === "retry-at";
+}
+
+/** Whether a handler returned an {@link Again}, also from another copy of the package. */
+export function isAgain(value: unknown): value is Again {
+  return brandOf(value) === "again";
+}
+
+/** Whether a handler returned any {@link Directive}. */
+export function isDirective(value: unknown): value is Directive {
+  return brandOf(value) !== undefined;
 }
 
 function brandOf(value: unknown): unknown {

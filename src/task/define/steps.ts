@@ -12,8 +12,19 @@ import type { StoredRetryOptions } from "./retry-policy.ts";
 import type { BaseTask } from "./task.ts";
 import type { TimeoutOptions } from "./timeout.ts";
 
+/** How a step with a result of type `Out` is undone. */
+export interface UndoOptions<Out = unknown> {
+  /**
+   * Called with the step's result if the workflow fails for good, is cancelled or runs out of time,
+   * or if the step's branch loses a race. It runs like the function of a step.
+   */
+  undo?(result: Out, step: StepContext): unknown;
+  /** The retry policy of `undo`. Default: the `retry` option of this call, else the workflow's. */
+  readonly undoRetry?: StoredRetryOptions;
+}
+
 /** Options of a function that runs as a step. */
-export interface StepOptions {
+export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   /** Replaces the task's own policy. */
   readonly retry?: StoredRetryOptions;
   /** The time limits of each try. Replaces the task's own `timeout`. */
@@ -87,10 +98,11 @@ export interface SignalOptions {
 }
 
 /** A message for tasks that wait for it, see {@link defineSignal}. */
-export interface Signal<Value = unknown> {
+export interface Signal<Value = unknown, Answer = unknown> {
   readonly name: string;
-  /** Only its type is used. */
+  /** Only their types are used. */
   readonly value?: Value;
+  readonly answer?: Answer;
 }
 
 /** The value type of a signal without a value. */
@@ -123,7 +135,7 @@ export interface TaskSteps {
   step<Out>(
     name: string,
     work: (step: StepContext) => Out | Directive | Promise<Out | Directive>,
-    options?: StepOptions,
+    options?: StepOptions<NoInfer<Arrived<Out>>>,
   ): Promise<Arrived<Out>>;
   /**
    * Runs another task, on any worker that has it, and returns its result. Meanwhile this task
@@ -135,7 +147,7 @@ export interface TaskSteps {
   run<In, Out>(
     task: BaseTask<In, Out>,
     input: In | Promise<In>,
-    options?: RunOptions,
+    options?: RunOptions & UndoOptions<NoInfer<Out>>,
   ): Promise<Out>;
   /** The same for a task without an input. */
   run<Out>(task: BaseTask<void, Out>): Promise<Out>;
@@ -178,15 +190,31 @@ export interface TaskSteps {
    * passes first.
    */
   waitFor<Value>(signal: Signal<Value>, options?: SignalOptions): Promise<Heard<Value> | undefined>;
+  /**
+   * Answers the last signal of that name that the handler has received, or the one of the wait
+   * `as`. The sender's `ask` resolves to the answer; an `Error` makes it reject.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`) if there is no such signal, or it has an answer.
+   */
+  answer<Answer>(
+    signal: Signal<unknown, Answer>,
+    answer: NoInfer<Answer> | Error,
+    options?: { readonly as?: string },
+  ): void;
+  /**
+   * Marks code that a deploy has added. Returns false for a workflow that had passed this point
+   * before, and true for all others; the same in every replay.
+   */
+  since(name: string): boolean;
 }
 
 /**
  * Defines a signal: a message that is sent to a task with `handle.signal`, and received there with
- * `ctx.waitFor`.
+ * `ctx.waitFor`. With `handle.ask`, the sender also gets an `Answer`.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
  */
-export function defineSignal<Value = void>(name: string): Signal<Value> {
+export function defineSignal<Value = void, Answer = unknown>(name: string): Signal<Value, Answer> {
   return { name: requireSignalName(name) };
 }
 
@@ -194,6 +222,31 @@ export function defineSignal<Value = void>(name: string): Signal<Value> {
 export class StepMisusedError extends EtaskError implements FailureHints {
   readonly code = "STEP_MISUSED";
   readonly final = true;
+}
+
+/** An undo has failed for good, so what its step did is still in place. `cause` says why. */
+export class UndoFailedError extends EtaskError implements FailureHints {
+  readonly code = "UNDO_FAILED";
+  readonly final = true;
+
+  constructor(id: string, steps: string, cause: Error | TaskFailure | undefined) {
+    super(
+      `Task ${id} could not undo ${steps}. Fix the cause, then run the undo again: etask tasks ` +
+        `retry ${id}`,
+      { cause: cause instanceof Error || !cause ? cause : rebuildError(cause) },
+    );
+  }
+}
+
+/** A workflow has answered a signal with an error, which is the `cause`. */
+export class SignalRefusedError extends EtaskError {
+  readonly code = "SIGNAL_REFUSED";
+
+  constructor(id: string, signal: string, failure: TaskFailure) {
+    super(`Task ${id} refused the signal ${signal}: ${failure.message}`, {
+      cause: rebuildError(failure),
+    });
+  }
 }
 
 /** A step belongs to a branch that has lost its race. The error counts as handled. */

@@ -149,7 +149,9 @@ export function mayHaveSteps(key: string): boolean {
   return MARKED.test(key);
 }
 
-const MARKED = new RegExp(`/[${MARKS}]`);
+/** Any mark, as a pattern. */
+const MARK = `[${MARKS.replace("-", "\\-")}]`;
+const MARKED = new RegExp(`/${MARK}`);
 
 function timedKey(prefix: string, at: number, id: string): string {
   return `${prefix}/${minuteOf(at)}/${millis(at)}/${id}`;
@@ -164,7 +166,7 @@ function parseTimedKey(prefix: string, key: string): { at: number; id: string } 
   return match ? { at: Number(match[1]), id: match[2] as string } : undefined;
 }
 
-const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/[${MARKS}]?(.+)$`);
+const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARK}?(.+)$`);
 
 /** `hand/{worker}/{batch}`: what a worker took in one commit. */
 export function handKey(worker: string, batch: number): string {
@@ -284,7 +286,7 @@ export function idOfExpireKey(key: string): string | undefined {
   return EXPIRE_ID.exec(key)?.[1];
 }
 
-const EXPIRE_ID = new RegExp(`^expire/\\d{12}/[${MARKS}]?(.+)$`);
+const EXPIRE_ID = new RegExp(`^expire/\\d{12}/${MARK}?(.+)$`);
 
 /** `failed/{queue}/{milliseconds}/{id}`: a dead letter, by the time of its failure. */
 export function failedKey(queue: string, at: number, id: string): string {

@@ -89,7 +89,10 @@ export function racesRange(id: string): KeyRange {
   return inputsRange(id, "~race");
 }
 
-/** Part of the key of each race, as the engine knows it, and of no step's key. */
+/**
+ * Part of the key of each race, as the engine knows it, and of no step's key. The records of undos,
+ * answers and `ctx.since` have it too, and are stored among the races.
+ */
 export const RACE_MARK = "!";
 
 /** Whether such a key is that of a race. */
@@ -97,9 +100,19 @@ export function isRaceKey(key: string): boolean {
   return key.includes(RACE_MARK);
 }
 
-/** `mail/{id}#/~sent/{digest}`: a signal with this name and id was accepted. */
+/** The key in the store of any record of a history. */
+export function recordKey(id: string, key: string): string {
+  return isRaceKey(key) ? raceKey(id, key) : stepKey(id, key);
+}
+
+/** `mail/{id}#/~sent/{digest}`: a signal with this name and id was accepted, and its answer. */
 export function sentKey(id: string, digest: string): string {
-  return `${inputsRange(id, "~sent").start}${digest}`;
+  return `${sentRange(id).start}${digest}`;
+}
+
+/** All such records of a task. */
+export function sentRange(id: string): KeyRange {
+  return inputsRange(id, "~sent");
 }
 
 /** The index of the first input under such a key. */

@@ -12,6 +12,11 @@ export function resultOf(name: string, result: unknown, bytesMax: number): unkno
   return payloadOf(result, { what: "result", of: name, bytesMax, setting: SETTING });
 }
 
+/** A copy of the answer to a signal. Throws like {@link resultOf}. */
+export function answerOf(signal: string, answer: unknown, bytesMax: number): unknown {
+  return payloadOf(answer, { what: "answer", of: `signal ${signal}`, bytesMax, setting: SETTING });
+}
+
 /** A copy of an input; `of` and `at` name it in errors. */
 export function inputOf(input: unknown, bytesMax: number, of?: string, at = ""): unknown {
   return payloadOf(input, { what: "input", at, of, bytesMax, setting: SETTING });

@@ -14,9 +14,10 @@ export function hasBegun(counts: Partial<Counts>): boolean {
   return attempt - unbegun + snoozed + steps > 0;
 }
 
-/** Changes when a task with this id is created again, by a manual retry or after its removal. */
+/** Changes when a task with this id is created again: by a retry, by `again`, or after removal. */
 export function editionOf(spec: SpecRecord | undefined, { generation = 1 }: Counts): string {
-  return `${spec?.createdAt}.${generation}`;
+  const { createdAt, round = 1 } = spec ?? {};
+  return `${createdAt}.${generation}${round > 1 ? `.${round}` : ""}`;
 }
 
 /**

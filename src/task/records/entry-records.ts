@@ -126,7 +126,12 @@ const LOG = {
 /** `log/{id}#{slot}`: consecutive lines of a task's log. */
 export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
   /** For a task with steps: `told` and `toldAt` of its state, as of this write. */
-  readonly told?: { readonly told: number; readonly toldAt: number; readonly generation: number };
+  readonly told?: {
+    readonly told: number;
+    readonly toldAt: number;
+    readonly generation: number;
+    readonly round?: number | undefined;
+  };
 }
 
 /** Reads a part of a log. */

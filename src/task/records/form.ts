@@ -62,5 +62,8 @@ export function formOf(task: TaskNeeds, counts?: Partial<Counts>, ended?: boolea
   return FORMS[neededLevel(task, counts, ended)] as Form;
 }
 
+/** The form of entries that only processes of this version should handle. */
+export const NEWEST: Form = FORMS.at(-1) as Form;
+
 /** The form of step records and mail. */
 export const WITH_STEPS: Form = formOf({}, { steps: 1 });

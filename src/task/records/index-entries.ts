@@ -199,7 +199,8 @@ function sizeOf(task: IndexedTask): number {
   return isWhole(task) ? encodeRecord(task).byteLength : 0;
 }
 
-function isWhole(task: IndexedTask): task is SpecRecord {
+/** Whether it is the whole spec. */
+export function isWhole(task: IndexedTask): task is SpecRecord {
   return "createdAt" in task;
 }
 
@@ -238,7 +239,7 @@ function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Arr
 
 /** The members that a worker needs to take a task without reading its spec. */
 export function briefOf(task: ReadyRecord): ReadyRecord {
-  const { id, name, expiresAt, preempt, parent, limits, atMostOnce } = task;
+  const { id, name, expiresAt, preempt, parent, limits, atMostOnce, round } = task;
   return {
     id,
     name,
@@ -247,5 +248,6 @@ export function briefOf(task: ReadyRecord): ReadyRecord {
     ...(parent === undefined ? undefined : { parent }),
     ...(limits === undefined ? undefined : { limits }),
     ...(atMostOnce === undefined ? undefined : { atMostOnce }),
+    ...(round === undefined ? undefined : { round }),
   };
 }

@@ -42,6 +42,7 @@ export interface TaskKinds extends Kinds {
   readonly debounce: { readonly key: string; readonly latestAt: number };
   readonly parent: ParentRecord;
   readonly cancel: CancelFacts;
+  readonly ending: EndingRecord;
   readonly asleep: AsleepRecord;
   readonly nextSteps: readonly NextStep[];
   readonly spec: SpecRecord;
@@ -111,7 +112,21 @@ export const SPEC = {
   parent: "parent?",
   /** The agent that it will call, if its producer knew that. Only for its place in the order. */
   agent: "taskName?",
+  /** 1, plus the number of times that it has started over. Set once it forgets or undoes steps. */
+  round: "whole?",
+  /** Set when its steps are undone: how it ends after that. */
+  ending: "ending?",
 } as const;
+
+/** The checked members of {@link EndingRecord}. */
+export const ENDING = { at: "number", generation: "number" } as const;
+
+/** The end of a task, with the time and the generation in which it was decided. */
+export interface EndingRecord extends RecordOf<typeof ENDING> {
+  readonly error?: TaskFailure | undefined;
+  readonly reason?: FailReason | undefined;
+  readonly cancel?: CancelFacts;
+}
 
 /**
  * `task/{id}#spec`: the task as it was enqueued. Changed only while the task waits or has ended.
@@ -125,6 +140,10 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly sequence?: string;
   /** Its handler runs for each member of its input. */
   readonly chunk?: true | undefined;
+  /** The steps of this round that retries have forgotten, each with the generation that did. */
+  readonly forgot?: Readonly<Record<string, number>>;
+  /** For a step that has started over: the digest of the input that its parent gave it. */
+  readonly origin?: string;
 }
 
 /** The checked members of {@link ParentRecord}. */
@@ -209,6 +228,8 @@ export const COUNTED = {
   logged: "number?",
   /** 1 if there may be entries under `step/`, and tasks that are its steps. */
   steps: "number?",
+  /** Set once a step with an undo has begun; see `UNDO`. */
+  undo: "number?",
   /** Set with `steps`: the trace of all its attempts, as `traceparent`. */
   trace: "text?",
   /**
@@ -236,6 +257,7 @@ export const READY = {
   parent: "parent?",
   limits: "limits?",
   atMostOnce: "number?",
+  round: "whole?",
 } as const;
 
 /**
@@ -380,6 +402,7 @@ export interface Joined {
 /** The members of a task that its index entries need besides its state. */
 export interface BriefTask
   extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
+    Pick<SpecRecord, "round">,
     Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}
 
 /** `meta` */

@@ -15,7 +15,7 @@ import type { CancelTimer } from "../../base/clock.ts";
 import type { LoopWorld } from "../../base/loop.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
-import { retryAt, snooze } from "../../task/define/outcome.ts";
+import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
 import { notLoadable } from "./find-task.ts";
@@ -222,6 +222,8 @@ function returnedOf(value: ReturnedValue): unknown {
   switch (value.kind) {
     case "json":
       return JSON.parse(value.json);
+    case "again":
+      return again(value.input);
     case "snooze":
       return snooze(value.delayMs, value.reason);
     case "retry-at": {

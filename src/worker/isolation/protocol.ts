@@ -61,6 +61,7 @@ export type RunnerAnswer = RunOutcome & { readonly usedBytes: number };
 export type ReturnedValue =
   | { readonly kind: "nothing" }
   | { readonly kind: "json"; readonly json: string }
+  | { readonly kind: "again"; readonly input: unknown }
   | { readonly kind: "snooze"; readonly delayMs: number; readonly reason: string | undefined }
   | {
       readonly kind: "retry-at";

@@ -11,7 +11,7 @@ import type { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireLogText } from "../../task/log.ts";
-import { clampPercent, detailOf, requirePercent } from "../../task/progress.ts";
+import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/progress.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
 import type { Report, RunCall } from "./protocol.ts";
 
@@ -37,6 +37,8 @@ function noSteps(task: string, startedAt: number): TaskSteps {
     race: refuse("race"),
     sleep: refuse("sleep"),
     waitFor: refuse("waitFor"),
+    answer: refuse("answer"),
+    since: refuse("since"),
   };
 }
 
@@ -78,7 +80,10 @@ export class RunnerContext {
         return missing("app", "an app");
       },
       ...noSteps(name, this.#clock.now()),
-      progress: (percent, detail) => this.#progress(percent, detail),
+      progress: (first: unknown, second?: unknown) => {
+        const [percent = this.#latest?.percent ?? 0, detail] = reportIn(first, second);
+        this.#progress(percent, detail);
+      },
       advance: (delta, detail) => {
         const percent = (this.#latest?.percent ?? 0) + requirePercent(delta);
         this.#progress(percent, detail ?? this.#latest?.detail);

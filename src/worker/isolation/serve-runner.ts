@@ -10,12 +10,12 @@
 import { systemClock } from "../../base/clock.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import { parseWith } from "../../task/define/input.ts";
-import { isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FailureHints, failureOf, hintsOf } from "../../task/failure.ts";
-import { resultOf } from "../../task/read/task-payloads.ts";
+import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { findTask } from "./find-task.ts";
 import { markRunner } from "./in-runner.ts";
 import type {
@@ -95,6 +95,7 @@ async function outcomeOf(
 }
 
 function returned(result: unknown, { name, resultBytesMax }: RunCall): ReturnedValue {
+  if (isAgain(result)) return { kind: "again", input: inputOf(result.input, resultBytesMax, name) };
   if (isSnooze(result)) {
     return { kind: "snooze", delayMs: result.delayMs, reason: result.reason };
   }

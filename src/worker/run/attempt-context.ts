@@ -6,6 +6,7 @@ import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/define/co
 import type { TaskHeaders } from "../../task/define/headers.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
+import { reportIn } from "../../task/progress.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
@@ -64,15 +65,23 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get #steps(): TaskSteps {
-    if (this.#methods) return this.#methods;
+    this.#methods ??= stepMethods(AttemptContext.workflowOf(this));
+    return this.#methods;
+  }
+
+  /** The steps of the call that has this context. */
+  static workflowOf(context: AttemptContext): Workflow {
+    return context.#workflow ?? context.#begin();
+  }
+
+  #begin(): Workflow {
     const workflow = this.#run.beginWorkflow(this.#prefix, this.#isOver);
     const { attempt } = this;
     // Rule 5: inside a function, it grows with each try.
     const get = () => attempt + (workflow.call?.retries ?? 0);
     Object.defineProperty(this, "attempt", { get, enumerable: true });
     this.#workflow = workflow;
-    this.#methods = stepMethods(workflow);
-    return this.#methods;
+    return workflow;
   }
 
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
@@ -128,7 +137,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get progress(): TaskContext["progress"] {
-    return (percent, detail) => this.#output?.report(percent, detail);
+    return (first: unknown, second?: unknown) => this.#output?.report(...reportIn(first, second));
   }
 
   get advance(): TaskContext["advance"] {
@@ -165,6 +174,14 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
 
   get waitFor(): TaskContext["waitFor"] {
     return this.#steps.waitFor;
+  }
+
+  get answer(): TaskContext["answer"] {
+    return this.#steps.answer;
+  }
+
+  get since(): TaskContext["since"] {
+    return this.#steps.since;
   }
 
   get meeting(): BatchMeeting | undefined {

@@ -11,6 +11,7 @@ import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records/records.ts";
+import { isUndoing } from "../../task/undo.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
@@ -139,6 +140,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** The definition counts, too: a task that was enqueued by its name lacks the option. */
   get isAtMostOnce(): boolean {
+    // An undo is repeated until it has succeeded.
+    if (isUndoing(this.attempt.state)) return false;
     return this.attempt.ready.atMostOnce === 1 || this.task?.atMostOnce === true;
   }
 

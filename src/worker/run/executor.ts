@@ -39,12 +39,13 @@ import {
   type Middleware,
   type MoreHeaders,
 } from "../../task/define/middleware.ts";
-import { isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { resultOf } from "../../task/read/task-payloads.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
+import { isUndoing } from "../../task/undo.ts";
 import type { Isolation } from "../isolation/isolation.ts";
 import type { Wish } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
@@ -69,8 +70,15 @@ import { LeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
 import { Suspicion } from "./strays.ts";
+import { needsResults, undoAttempt } from "./undo-attempt.ts";
 import { stepOutcome, unfinished } from "./unfinished.ts";
-import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from "./verdict.ts";
+import {
+  againVerdict,
+  judgedNow,
+  retryAtVerdict,
+  snoozeVerdict,
+  totalTimeoutVerdict,
+} from "./verdict.ts";
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
@@ -136,6 +144,7 @@ export class Executor {
     try {
       const outcome = await this.#decide(run);
       run.stopTimers();
+      if (run.workflow && needsResults(run.attempt.state, outcome)) await run.workflow.fails();
       if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.leftBehind.note(attempt);
       if (run.handlerEnded) seat.leave();
       else outlive(run, seat, this.#with);
@@ -326,13 +335,19 @@ export class Executor {
       if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#with);
       if (!given) this.#armLimits(run);
       const context = given ?? new AttemptContext(run, spec, this.#with);
+      if (isUndoing(run.attempt.state)) {
+        const call = async () => callHandler(run, input, context, undefined);
+        const judge = (error: unknown) => unfinished(run, this.#with, error);
+        return await undoAttempt(AttemptContext.workflowOf(context), call, judge);
+      }
       let result = await (place
         ? place.run(input, context)
         : callHandler(run, input, context, this.#with.rehearsal));
       if (run.workflow) {
-        await run.workflow.returned();
+        await run.workflow.returned(result);
         result = await readOut(result);
       }
+      if (isAgain(result)) return await againVerdict(task, result, max);
       if (isSnooze(result)) return snoozeVerdict(judged(), result);
       if (isRetryAt(result)) return retryAtVerdict(judged(), result);
       // A runner has checked its result itself.

@@ -56,7 +56,7 @@ export class HandlerOutput {
   }
 
   /** See `TaskContext.progress`. */
-  report(percent: number, detail: unknown): void {
+  report(percent: number | undefined, detail: unknown): void {
     this.progress.set(percent, detail, this.#repeatsProgress());
   }
 
@@ -70,6 +70,7 @@ export class HandlerOutput {
     const { id, state } = this.#run.attempt;
     const last = (await readLogRecords(this.#with.store, id)).at(-1)?.told;
     if (last?.generation !== (state.generation ?? 1) || last.told <= this.#before.told) return;
+    if ((last.round ?? 1) !== (this.#run.spec?.round ?? 1)) return;
     this.#before = { told: last.told, toldAt: last.toldAt };
   }
 
@@ -138,8 +139,7 @@ export class HandlerOutput {
 
   #toldInLog(): LogRecord["told"] {
     const { history, journal } = this.#run.workflow ?? {};
-    return (
-      history && journal && { ...this.#toldUpTo(history.revision), generation: journal.generation }
-    );
+    const run = journal && { generation: journal.generation, round: this.#run.spec?.round };
+    return history && run && { ...this.#toldUpTo(history.revision), ...run };
   }
 }

@@ -56,12 +56,16 @@ export class ProgressReporter {
   }
 
   /** Takes a report; see `TaskContext.progress`. `isTold`: an earlier call has written it. */
-  set(percent: number, given: unknown, isTold = false): void {
+  set(percent: number | undefined, given: unknown, isTold = false): void {
     const detail = detailOf(given);
     if (this.#closed) return;
-    this.#note({ percent: clampPercent(percent), ...(detail !== undefined && { detail }) });
-    this.#own = true;
-    this.#isAnew = false;
+    this.#own ||= percent !== undefined;
+    this.#isAnew &&= percent === undefined;
+    this.#note({
+      percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
+      ...(!this.#own && { bySteps: 1 }),
+      ...(detail !== undefined && { detail }),
+    });
     if (isTold) this.#confirmed = this.#latest;
     else this.#writeSoon();
   }
@@ -73,7 +77,12 @@ export class ProgressReporter {
   setBySteps(percent: number, goesOn: boolean): boolean {
     if (this.#own || this.#closed) return false;
     if (this.#latest?.bySteps && this.#latest.percent === clampPercent(percent)) return true;
-    this.#note({ percent: clampPercent(percent), bySteps: 1 });
+    const { detail } = this.#latest ?? {};
+    this.#note({
+      percent: clampPercent(percent),
+      bySteps: 1,
+      ...(detail !== undefined && { detail }),
+    });
     if (goesOn) this.#writeSoon();
     return true;
   }

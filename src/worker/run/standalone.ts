@@ -109,6 +109,8 @@ function hostOf(
       const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
       return stepVerdict({ ...facts, step: { tries, retry } }, end, false);
     },
+    declaresUndo: nothing,
+    lostBy: async () => true,
     claimTry: () => true,
     restMs: () => Number.POSITIVE_INFINITY,
     resume: () => undefined,

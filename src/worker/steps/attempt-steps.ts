@@ -161,6 +161,14 @@ export class AttemptSteps implements StepsHost {
     return this.#commits.commit(part);
   }
 
+  declaresUndo(): void {
+    this.#commits.hasUndo = true;
+  }
+
+  lostBy(attempt: StepsHost["attempt"]): Promise<boolean> {
+    return this.run.lostBy(attempt);
+  }
+
   start(tasks: readonly NewTask[]): Promise<readonly Started[]> {
     return this.#commits.start(tasks);
   }

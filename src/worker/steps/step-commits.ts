@@ -3,7 +3,8 @@
  *
  * The first write also notes in the task's state that there are steps. This may change the form of
  * the task (`task/records/form.ts`): it moves into a batch of its own, which only workers that know
- * steps rescue. It also moves the attempt's fence, so other writes wait for it.
+ * steps rescue. It also moves the attempt's fence, so other writes wait for it, or are repeated.
+ * The same happens for the first step that has an undo.
  *
  * The worker learns of a cancel by a watch, which may be late. So each record is also guarded by
  * the absence of a cancel. If that guard fails, the record is written without it, and the cancel is
@@ -16,9 +17,9 @@ import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { PART_OPS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
-import { tasksAbove } from "../../task/above.ts";
+import { stoppedBy } from "../../task/above.ts";
 import { type Attempt, attemptHolds, withSteps } from "../../task/attempt.ts";
-import { deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { ADMISSION_KEY, handKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
@@ -26,6 +27,7 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { HandRecord, SpecRecord } from "../../task/records/records.ts";
+import { UNDO } from "../../task/undo.ts";
 import type { NewTask, Started } from "./engine/host.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
 
@@ -36,6 +38,8 @@ const TOGETHER_MAX = 90;
 export class StepCommits {
   /** A guard has found that this task or one above it is cancelled, or one above has ended. */
   foundCancel = false;
+  /** A step with an undo is about to begin. */
+  hasUndo = false;
   /** Most guards that a part for {@link commit} may have. */
   readonly guardsMax: number;
   readonly #with: StepsWorker;
@@ -47,7 +51,7 @@ export class StepCommits {
   constructor(worker: StepsWorker, run: StepsRun) {
     this.#with = worker;
     this.#run = run;
-    const above = tasksAbove(run.spec ?? run.attempt.ready);
+    const above = stoppedBy(run.spec ?? run.attempt.ready, run.attempt.state);
     const cancels = [run.attempt.id, ...above].map((task) => taskKey(task, "cancel"));
     this.#cancelKeys = [...cancels, ...above.map(overKey)];
     this.guardsMax = PART_OPS_MAX - 1 - this.#cancelKeys.length;
@@ -81,6 +85,8 @@ export class StepCommits {
       });
       return commitUntilKnown(store, parts, world, giveUp);
     });
+    const isRefused = answers.flat().some(({ applied }) => !applied);
+    if (isRefused && !(await this.#run.lostBy(attempt))) return this.start(tasks);
     return answers.flat().map(({ applied, revision, reads: [spec, noRoom] }): Started => {
       if (applied) return { is: "created", revision };
       if (!spec) return noRoom ? { is: "no room", revision } : this.#lose();
@@ -90,14 +96,18 @@ export class StepCommits {
   }
 
   /** Commits a part under the fence. Returns its revision; `undefined` if it was refused. */
-  async #held(part: Part, send: (part: Part) => Promise<PartResult>) {
+  async #held(
+    part: Part,
+    send: (part: Part) => Promise<PartResult>,
+  ): Promise<Revision | undefined> {
     while (this.#marking) await this.#marking;
     const { attempt } = this.#run;
     const held = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
-    if (attempt.state.steps === 1) {
+    if (attempt.state.steps === 1 && (attempt.state.undo || !this.hasUndo)) {
       if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
       const { applied, revision } = await send(held);
-      return applied ? revision : undefined;
+      if (applied) return revision;
+      return (await this.#run.lostBy(attempt)) ? undefined : this.#held(part, send);
     }
     const marked = this.#mark(attempt, held, send);
     this.#marking = this.#run.marks(marked).then(() => {
@@ -115,9 +125,10 @@ export class StepCommits {
     const { hands, worker, store } = this.#with;
     const { id, position } = attempt;
     const spec = this.#run.spec as SpecRecord;
-    const marked = { ...attempt.state, ...withSteps(attempt) };
-    const form = formOf(spec, marked);
-    const moves = form !== formOf(spec, attempt.state);
+    const undo = this.hasUndo && { undo: UNDO.declared };
+    const marked = { ...attempt.state, ...withSteps(attempt), ...undo };
+    const [before, form] = [formOf(spec, attempt.state), formOf(spec, marked)];
+    const moves = form !== before;
     const hand = moves ? hands.begin() : (attempt.state.hand as number);
     const state = { ...marked, hand };
     const taken: HandRecord = { queues: { [position.queue]: [id] } };
@@ -125,7 +136,7 @@ export class StepCommits {
     const writes = [
       put(witness, encodeState(spec, state)),
       ...(moves ? [put(handKey(worker, hand), form.encode(taken))] : []),
-      ...(moves ? deadlineWrites(spec, form) : []),
+      ...(moves ? deadlinesMoved(deadlineWrites(spec, before), deadlineWrites(spec, form)) : []),
       ...part.writes,
     ];
     const { applied, revision } = await send({ guards: part.guards, writes, witness });

@@ -29,6 +29,7 @@ export interface StepsRun {
   readonly seat: Seat | undefined;
   readonly timeout: TimeoutRecord | undefined;
   marks(done: Promise<Attempt | undefined>): Promise<void>;
+  lostBy(attempt: Attempt): Promise<boolean>;
   stepsAt(percent: number, goesOn: boolean): boolean;
   leave(outcome: Outcome): void;
   lose(what: string): void;

@@ -12,7 +12,7 @@ import { Wakeup } from "../../base/wakeup.ts";
 import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
-import { tasksAbove } from "../../task/above.ts";
+import { stoppedBy } from "../../task/above.ts";
 import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 
@@ -38,9 +38,9 @@ export class EndedTrees {
   }
 
   /** Whether a task above this one is known to have ended. */
-  has(record: Pick<ReadyRecord, "parent">): boolean {
+  has(record: Pick<ReadyRecord, "parent" | "undo">): boolean {
     if (this.#known.size === 0 || !record.parent) return false;
-    return tasksAbove(record).some((id) => this.#known.has(id));
+    return stoppedBy(record, record).some((id) => this.#known.has(id));
   }
 
   /** Notes those refused takes whose reason was an ended task above. */

@@ -29,8 +29,8 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
     attempt: 1,
     fence: 7,
     signal: controller.signal,
-    progress: (percent, detail) => {
-      reports.push([percent, detail]);
+    progress: (percent: unknown, detail?: unknown) => {
+      reports.push([percent as number, detail]);
     },
     advance: () => {},
     log: (text) => {

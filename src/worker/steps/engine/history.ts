@@ -1,8 +1,8 @@
 /** How far one call of a handler has got in the history of its task. */
 import type { Clock } from "../../../base/clock.ts";
 import type { Revision } from "../../../store/store.ts";
+import { compare, latest, reachedBy, START } from "../../../task/history-position.ts";
 import type { Position, Remembered } from "../../../task/step-record.ts";
-import { compare, latest, reachedBy, START } from "./position.ts";
 import type { StepEvent } from "./step.ts";
 
 /** The events that a handler has received, and those that were recorded before it was called. */
@@ -58,6 +58,15 @@ export class History {
   /** Milliseconds since the last change. */
   get idleMs(): number {
     return this.#clock.monotonic() - this.#movedAt;
+  }
+
+  /** Whether one of the records that count shows that an earlier call had got past this point. */
+  hasPassed(counts: (key: string) => boolean): boolean {
+    return [...this.records].some(([key, stored]) => {
+      const reached = reachedBy(stored);
+      const asked = stored.record.askedAfter ?? reached;
+      return counts(key) && (compare(asked, this.last) >= 0 || compare(reached, this.last) > 0);
+    });
   }
 
   /** Notes a change: a step was requested or started, or an event delivered. */

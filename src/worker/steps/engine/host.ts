@@ -10,6 +10,8 @@ import type { Attempt } from "../../../task/attempt.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import type { RetryRecord, SpecRecord, TimeoutRecord } from "../../../task/records/records.ts";
+import type { Answers } from "../kinds/answers.ts";
+import type { Undos } from "../kinds/undo.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import type { Loop } from "./loop.ts";
 import type { Step } from "./step.ts";
@@ -71,6 +73,10 @@ export interface StepsHost extends StepsWorld {
   readonly guardsMax: number;
   /** Commits a part under the attempt's fence. Rejects if the attempt has lost its task. */
   commit(part: Part): Promise<Revision>;
+  /** The next commit notes in the task's state that there is something to undo. */
+  declaresUndo(): void;
+  /** Whether a write that was refused under this fence shows that the attempt has lost its task. */
+  lostBy(attempt: Attempt): Promise<boolean>;
   /** Creates tasks under the attempt's fence; rejects like {@link commit}. */
   start(tasks: readonly NewTask[]): Promise<readonly Started[]>;
   /** Applies the retry policy, of the step or else of the task, to what a try has thrown. */
@@ -108,6 +114,8 @@ export interface Engine {
   readonly host: StepsHost;
   readonly journal: Journal;
   readonly loop: Pick<Loop, "stir" | "ring" | "during" | "lingers">;
+  readonly undos: Pick<Undos, "begins" | "ofLosers">;
+  readonly answers: Pick<Answers, "received">;
   /** The steps that are not closed, in the order in which they were requested. */
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */

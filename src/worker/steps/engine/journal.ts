@@ -16,8 +16,10 @@ import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempt.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
+import { takeForgotten } from "../../../task/forgotten-steps.ts";
+import { START } from "../../../task/history-position.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
-import { isRaceKey, raceKey, stepKey } from "../../../task/keys/step-keys.ts";
+import { recordKey } from "../../../task/keys/step-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
@@ -35,7 +37,7 @@ import {
 } from "../../../task/step-record.ts";
 import type { StepsHost } from "./host.ts";
 import { ManualRetry } from "./manual-retry.ts";
-import { START } from "./position.ts";
+import { removeForgotten } from "./remove-forgotten.ts";
 
 /** Most writes in one part; leaves room for those of the first step (`step-commits.ts`). */
 const WRITES_MAX = 25;
@@ -95,6 +97,7 @@ export class Journal {
   #writing: Promise<void> | undefined;
   #passed: PassedSteps = { steps: {} };
   #hasNewFindings = false;
+  #hasForgottenTasks = false;
 
   constructor(host: StepsHost) {
     this.#host = host;
@@ -105,9 +108,9 @@ export class Journal {
 
   /** Reads what earlier attempts have recorded. Retries while the store is unavailable. */
   async load(): Promise<void> {
-    const { store, attempt } = this.#host;
+    const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
-    const { steps, passed, races } = await this.patiently(async () => {
+    const { passed, ...read } = await this.patiently(async () => {
       const [own, raced] = await Promise.all([
         readJournal(store, attempt.id),
         readRaces(store, attempt.id),
@@ -116,19 +119,33 @@ export class Journal {
       return { ...own, races: raced.steps };
     });
     this.#passed = passed;
-    for (const [key, stored] of [...steps, ...races]) this.#keep(key, stored);
-    const tasks = [...steps].filter(([, { record }]) => record.kind === "task" && !record.error);
+    const records = new Map([...read.steps, ...read.races]);
+    await this.#remove(new Map(takeForgotten(spec, records)));
+    for (const [key, stored] of records) this.#keep(key, stored);
+    const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
     await inLanes(tasks, ([key]) => this.readTask(key, attempt.fence));
     this.isLoaded = true;
-    if (this.generation === 1) return;
-    this.retry = new ManualRetry(this.generation, this.#records, this.tasks, passed.fatal);
+    // An undo replays the generation that it undoes, however often it is retried itself.
+    const { generation } = spec.ending ?? this;
+    if (generation === 1) return;
+    this.retry = new ManualRetry(generation, this.#records, this.tasks, passed.fatal);
     for (const key of this.retry.reopened) {
-      const stored = races.get(key) as Remembered;
+      const stored = records.get(key) as Remembered;
       this.#keep(key, {
         ...stored,
         record: this.note(key, { kind: "function", late: 0, askedAfter: START }),
       });
     }
+  }
+
+  async #remove(forgotten: ReadonlyMap<string, Remembered>): Promise<void> {
+    if (forgotten.size === 0) return;
+    this.#hasForgottenTasks = !(await this.patiently(() => removeForgotten(this.#host, forgotten)));
+    const { steps, fatal = {} } = this.#passed;
+    const kept = <T>(all: Readonly<Record<string, T>>) =>
+      Object.fromEntries(Object.entries(all).filter(([key]) => !forgotten.has(key)));
+    if (Object.keys({ ...steps, ...fatal }).length > 0)
+      this.passed = { steps: kept(steps), fatal: kept(fatal) };
   }
 
   /** Repeats a read while the store is unavailable. */
@@ -196,7 +213,7 @@ export class Journal {
   /** Whether all tasks that are steps are known to have ended. */
   get areTasksOver(): boolean {
     const keys = [...this.tasks.keys(), ...this.#records.keys()];
-    return this.isLoaded && !keys.some((key) => this.mayRun(key));
+    return this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayRun(key));
   }
 
   /** Whether a recorded race is like that. */
@@ -210,8 +227,7 @@ export class Journal {
     const { kind, ...rest } = facts;
     const later = this.generation > 1 && { generation: this.generation };
     const record = { kind, at: world.clock.now(), fence: attempt.fence, ...later, ...rest };
-    const storeKey = isRaceKey(key) ? raceKey(attempt.id, key) : stepKey(attempt.id, key);
-    return { key, record, write: put(storeKey, WITH_STEPS.encode(record)) };
+    return { key, record, write: put(recordKey(attempt.id, key), WITH_STEPS.encode(record)) };
   }
 
   /** Notes that a record was stored at a revision. */

@@ -9,11 +9,11 @@ import { inLanes } from "../../../base/lanes.ts";
 import { Wakeup } from "../../../base/wakeup.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Revision } from "../../../store/store.ts";
+import { following, latest } from "../../../task/history-position.ts";
 import type { Position } from "../../../task/step-record.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { startTasks, type TaskWork } from "../kinds/task.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
-import { following, latest } from "./position.ts";
 import { planSleep, readAgain } from "./sleep.ts";
 import type { Reading, Step, StepEvent } from "./step.ts";
 import { Waits } from "./waits.ts";
@@ -108,8 +108,7 @@ export class Loop {
         if (this.#isStirred) await nextTurn(clock);
         this.#isStirred = false;
         if (this.#flow.isClosed || this.#flow.hasReturned) break;
-        // In a chunk, misuse fails only its own input.
-        if (this.#flow.misuse && this.#flow.prefix === "") throw this.#flow.misuse;
+        if (this.#isMisused) throw this.#flow.misuse;
         if (this.#flow.open.size === 0) break;
         if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
         if (waitsForSteps(this.#flow.open)) this.#flow.host.runs(false);
@@ -122,8 +121,14 @@ export class Loop {
     }
   }
 
+  /** In a chunk, misuse fails only its own input. An undo may be due to it, and goes on. */
+  get #isMisused(): boolean {
+    const { misuse, prefix, undos } = this.#flow;
+    return misuse !== undefined && prefix === "" && !undos.phase;
+  }
+
   #status(): RunStatus {
-    const { host, history } = this.#flow;
+    const { host, history, undos } = this.#flow;
     // Read once, so that all parts of a decision agree on whether a hold is over.
     const { idleMs } = history;
     return {
@@ -133,11 +138,12 @@ export class Loop {
       journal: this.#flow.journal.state,
       isWorking: this.isWorking,
       isCancelled: host.cancel !== undefined,
+      seeksUndos: undos.phase === "replay",
       isStopping: host.isStopping,
       besideOlder: host.besideOlder,
       wokeAt: this.#wokeAt,
       restMs: () => host.restMs(idleMs),
-      holdMs: (position) => this.#flow.late.holdMs(position, idleMs),
+      holdMs: (position) => (undos.phase === "undo" ? 0 : this.#flow.late.holdMs(position, idleMs)),
     };
   }
 
@@ -176,6 +182,8 @@ export class Loop {
         return this.#leave({ kind: "released" });
       case "cancel":
         return this.#leave(CANCELLED);
+      case "undo":
+        return this.#flow.undos.endReplay();
     }
   }
 
@@ -229,8 +237,7 @@ export class Loop {
 
   async #sleep(): Promise<void> {
     this.#flow.review(false);
-    const sleep =
-      this.#flow.misuse && this.#flow.prefix === "" ? undefined : await planSleep(this.#flow);
+    const sleep = this.#isMisused ? undefined : await planSleep(this.#flow);
     // A branch may have moved while the sleep was planned without it.
     if (!sleep || this.#isStirred || this.#flow.isClosed || this.#flow.host.isStopping) return;
     this.#leave({ ...sleep, writes: this.#flow.journal.takeNotes() });

@@ -5,6 +5,7 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../../base/options.ts";
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { isSource } from "../../../task/define/inputs.ts";
+import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type {
   MapOptions,
   RunOptions,
@@ -12,6 +13,7 @@ import type {
   SignalOptions,
   StepOptions,
   TaskSteps,
+  UndoOptions,
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
@@ -21,13 +23,15 @@ import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
 import { FunctionWork } from "../kinds/function.ts";
 import { Races } from "../kinds/race.ts";
 import { type StepSource, TaskWork } from "../kinds/task.ts";
+import type { Undo } from "../kinds/undo.ts";
 import { WaitWork } from "../kinds/wait.ts";
 import { MapWork } from "../map/map.ts";
-import type { StepNature } from "./misuse.ts";
+import { notInChunk, type StepNature } from "./misuse.ts";
 import type { Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
 const RUN_OPTIONS = ["as", ...optionsFor("step")];
+const UNDO_OPTIONS = ["undo", "undoRetry"];
 const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
 
 /** Creates the work of a step in place of the usual one, or leaves that to `create`. */
@@ -51,12 +55,19 @@ class Requester {
   readonly stepOf = (part: unknown): Step | undefined =>
     part instanceof Promise ? this.#steps.get(part) : undefined;
 
-  request(name: string, nature: StepNature, create: (step: Step) => StepWork, input?: unknown) {
+  request(
+    name: string,
+    nature: StepNature,
+    create: (step: Step) => StepWork,
+    { input, undo }: { readonly input?: unknown; readonly undo?: Undo | undefined } = {},
+  ) {
+    if (undo && this.#flow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
     return this.#flow.request(name, nature, (step) => {
       const own = () => namingStep(name, () => create(step));
       const work = this.#substitute?.(step, input, own) ?? own();
       this.#steps.set(step.promise, step);
       this.races.saw(step);
+      if (undo) this.#flow.undos.add(step, undo);
       return work;
     }) as Promise<never>;
   }
@@ -93,16 +104,20 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         throw misused('ctx.step takes a name first, as in ctx.step("charge", () => …)', name);
       }
       if (typeof work !== "function") throw misused(`Step ${name}: fn must be a function`, work);
-      requireKnownKeys("ctx.step", options, ["retry", "timeout"]);
+      requireKnownKeys("ctx.step", options, ["retry", "timeout", ...UNDO_OPTIONS]);
       const create = (step: Step) => new FunctionWork(step, work, options);
-      return steps.request(name, { kind: "function" }, create);
+      return steps.request(name, { kind: "function" }, create, { undo: undoIn(name, options) });
     },
-    run: (given: unknown, input?: unknown, options: RunOptions = {}) => {
-      const task = withOptions(requireTask("ctx.run", given), options);
-      requireKnownKeys("ctx.run", options, RUN_OPTIONS);
+    run: (given: unknown, input?: unknown, all: RunOptions & UndoOptions = {}) => {
+      requireTask("ctx.run", given);
+      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, ...UNDO_OPTIONS]);
+      const { undo: _undo, undoRetry: _retry, ...options } = all;
+      const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;
+      // The task's time limit is not that of its undo.
+      const { timeout: _ofTask, ...policy } = all;
       const create = (step: Step) => new TaskWork(step, task, input, rest, steps.sourceOf(input));
-      return steps.request(as, natureOf("task", task), create, input);
+      return steps.request(as, natureOf("task", task), create, { input, undo: undoIn(as, policy) });
     },
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
@@ -114,7 +129,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       }
       const { as = task.name, ...rest } = options;
       const create = (step: Step) => new MapWork(step, task, inputs, rest);
-      return steps.request(as, natureOf("tasks", task), create, { inputs, ...rest });
+      return steps.request(as, natureOf("tasks", task), create, { input: { inputs, ...rest } });
     },
     all: (parts) => {
       const promise = all(parts, steps.stepOf);
@@ -147,7 +162,22 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         timeout === undefined ? undefined : now() + durationMs("timeout", timeout, 0, TEN_YEARS_MS);
       return steps.request(as, { kind: "signal", of }, (step) => new WaitWork(step, of, due));
     },
+    answer: (signal, answer, options = {}) => {
+      requireKnownKeys("ctx.answer", options, ["as"]);
+      const as = options.as === undefined ? undefined : flow.prefix + options.as;
+      flow.answers.give(signalName(signal, "ctx.answer"), answer, as);
+    },
+    since: (name) => flow.since(name),
   } satisfies TaskSteps);
+}
+
+/** The undo in the options of a step. It is checked now, long before it is needed. */
+function undoIn(name: string, { undo, undoRetry, retry, timeout }: StepOptions): Undo | undefined {
+  if (undo === undefined && undoRetry === undefined) return undefined;
+  if (typeof undo !== "function") throw misused(`Step ${name}: undo must be a function`, undo);
+  if (undoRetry !== undefined) resolveStoredRetry(undoRetry);
+  const policy = undoRetry ?? retry;
+  return { run: undo, ...(policy && { retry: policy }), ...(timeout !== undefined && { timeout }) };
 }
 
 /** Adds the step's name to an error about its arguments. */
@@ -199,11 +229,11 @@ function withOptions(task: RegisteredTask, options: RunOptions): RegisteredTask 
   return Object.assign(Object.create(task), { wrap });
 }
 
-function signalName(signal: Signal): string {
+function signalName(signal: Signal, method = "ctx.waitFor"): string {
   const { name } = Object(signal);
   if (typeof name === "string") return requireSignalName(name);
   const wanted = typeof signal === "string" ? signal : "approved";
-  throw misused(`ctx.waitFor takes a signal, as in defineSignal(${shown(wanted)})`, signal);
+  throw misused(`${method} takes a signal, as in defineSignal(${shown(wanted)})`, signal);
 }
 
 function misused(wanted: string, got: unknown): InvalidOptionsError {

@@ -1,5 +1,6 @@
 /** Errors for wrong use of steps; they say what to do about it. */
 import { firstFew } from "../../../base/first-few.ts";
+import { shown } from "../../../base/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { type Remembered, STEPS_MAX, type StepKind } from "../../../task/step-record.ts";
@@ -73,6 +74,44 @@ function withinAnother(outer: string, name: string): StepMisusedError {
   );
 }
 
+/** The error for a step that an undo requests. */
+export function withinUndo(undo: string, name: string): StepMisusedError {
+  return new StepMisusedError(
+    `The ${undo} called the step ${name}, but an undo cannot have steps. Do the work in the ` +
+      "undo function itself, or enqueue a task there with delay().",
+  );
+}
+
+/** The error for an undo that the replay has not reached. */
+export function undoMissing(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `The step ${name} has succeeded, but the handler no longer requests it with an undo. Deploy ` +
+      "code that does, then retry the task.",
+  );
+}
+
+/** The error for an undo or `again` in the handler of a chunk. */
+export function notInChunk(what: string): StepMisusedError {
+  return new StepMisusedError(
+    `${what} needs a task of its own, but this one runs in a chunk. Remove the chunk option.`,
+  );
+}
+
+/** The error for `again` as the result of a function. */
+export function againWithin(name: string): StepMisusedError {
+  return new StepMisusedError(
+    `The step ${name} returned again(), which only a handler can. Return the next input from the ` +
+      "step, and return again(input) from the handler.",
+  );
+}
+
+/** The error for `ctx.since` within the function of a step. */
+export function sinceWithin(outer: string, name: string): StepMisusedError {
+  return new StepMisusedError(
+    `ctx.since(${shown(name)}) was called inside the step ${outer}. Call it from the handler.`,
+  );
+}
+
 /** The error for a step that the handler does not wait for. */
 export function notAwaited(name: string): StepMisusedError {
   return new StepMisusedError(
@@ -93,7 +132,8 @@ export function scopeClosed(what: string, branch: string): ScopeClosedError {
 function tooMany(name: string, passed: number): StepMisusedError {
   const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
   return new StepMisusedError(
-    `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}.`,
+    `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}. ` +
+      "To go on without the earlier steps, return again(input).",
   );
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { START } from "../../../task/history-position.ts";
 import { nextAction, type RunStatus, type StepStatus } from "./next-action.ts";
-import { START } from "./position.ts";
 import type { StepState } from "./step.ts";
 
 type Named = StepStatus & { readonly name: string };
@@ -9,7 +9,13 @@ type More = Partial<StepStatus>;
 const NOW = 1_000;
 const RUN: RunStatus = {
   ...{ last: START, historyEnd: START, fence: 10, journal: "saved", wokeAt: 1 },
-  ...{ isWorking: false, isCancelled: false, isStopping: false, besideOlder: false },
+  ...{
+    isWorking: false,
+    isCancelled: false,
+    seeksUndos: false,
+    isStopping: false,
+    besideOlder: false,
+  },
   restMs: () => 5_000,
   holdMs: () => 0,
 };

@@ -6,8 +6,8 @@
  * task sleeps.
  */
 import type { Revision } from "../../../store/store.ts";
+import { compare, END, following } from "../../../task/history-position.ts";
 import type { Position } from "../../../task/step-record.ts";
-import { compare, END, following } from "./position.ts";
 import type { Step, StepEvent, StepState } from "./step.ts";
 
 /** What the decision needs to know of a step. */
@@ -26,6 +26,8 @@ export interface RunStatus {
   /** A function runs, or other work in the background. */
   readonly isWorking: boolean;
   readonly isCancelled: boolean;
+  /** The handler is replayed only so that it gives the undos of its steps. */
+  readonly seeksUndos: boolean;
   /** The worker is stopping, or has to give the task back. */
   readonly isStopping: boolean;
   /** An older version may replay this history, and knows no order but that of the records. */
@@ -48,7 +50,7 @@ export type Action<S> =
   | { readonly do: "deliver" | "postpone"; readonly step: S }
   /** Until something changes, at most for `ms`. */
   | { readonly do: "wait"; readonly ms: number; readonly rests: boolean }
-  | { readonly do: "flush" | "sleep" | "release" | "cancel" };
+  | { readonly do: "flush" | "sleep" | "release" | "cancel" | "undo" };
 
 type In<S, Is extends StepState["is"]> = S & { readonly state: StepState & { readonly is: Is } };
 
@@ -63,6 +65,7 @@ export function nextAction<S extends StepStatus>(
   if (run.isCancelled) return afterCancel(all, run);
   const unchecked = inState(all, "new");
   if (unchecked.length > 0) return { do: "check", steps: unchecked };
+  if (run.seeksUndos) return replay(all, [], run) ?? beforeUndo(all, run);
   const steps = all.filter(({ isLost }) => !isLost);
   return (
     replay(all, steps, run) ??
@@ -190,6 +193,12 @@ function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): A
   if (step) return { do: "deliver", step };
   if (!run.isWorking && waitsForSteps(all.filter(isWanted))) return { do: "cancel" };
   return { do: "wait", ms: Number.POSITIVE_INFINITY, rests: false };
+}
+
+/** Rule 11: the history is replayed. A branch may still be on its way to a recorded step. */
+function beforeUndo<S extends StepStatus>(all: readonly S[], run: RunStatus): Action<S> {
+  const ms = run.holdMs(END) || (waitsForSteps(all) ? 0 : Number.POSITIVE_INFINITY);
+  return ms === 0 ? { do: "undo" } : { do: "wait", ms, rests: false };
 }
 
 /** Reads the open steps that were not seen as of that revision and time. */

@@ -19,6 +19,7 @@ export interface RunningTry {
   readonly signal: AbortSignal;
   /** The source of a map may request steps; the function of a step may not. */
   readonly isSource: boolean;
+  readonly isUndo: boolean;
   /** It has returned. Code that it has left behind still runs in its context. */
   readonly isOver: boolean;
 }

@@ -9,12 +9,12 @@ import type { Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
+import { eventPosition, START } from "../../../task/history-position.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
 import type { Position, Remembered, StepKind } from "../../../task/step-record.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { Engine } from "./host.ts";
 import type { StepFacts } from "./journal.ts";
-import { eventPosition, START } from "./position.ts";
 import type { Scope } from "./scope.ts";
 import type { Waits } from "./waits.ts";
 
@@ -114,8 +114,8 @@ export interface StepWork {
   record?(cause: "timer" | "arrival", position: Position | undefined): Promise<void>;
   /** Stores its timer again, so that everything stored until now comes before it. */
   postpone?(): void;
-  /** Called in the turn of its delivery, before its promise settles. */
-  delivering?(): void;
+  /** Called in the turn of its delivery. Its promise settles after the one that this returns. */
+  delivering?(): Promise<void> | undefined;
   /** Tells its running function to stop. */
   abort?(reason: AbortReason): void;
   /** It has lost a race, so nothing more of it starts. */
@@ -140,6 +140,7 @@ export class Step implements StepSeed {
   readonly kind: StepWork["kind"];
   /** Its result is the input of another step. */
   isInput = false;
+  hasUndo = false;
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
 

@@ -6,21 +6,33 @@
  * no `catch` sees that.
  */
 import { nextTurn } from "../../../base/clock.ts";
+import { isAgain } from "../../../task/define/outcome.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
+import { currentKey, isUndoKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
+import { Answers } from "../kinds/answers.ts";
+import { Undos } from "../kinds/undo.ts";
 import { History } from "./history.ts";
 import type { Engine, StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { causesOf, LooseFailures } from "./loose-failures.ts";
 import { retriedBefore } from "./manual-retry.ts";
-import { changed, misuseBy, notAwaited, type StepNature, scopeClosed } from "./misuse.ts";
+import {
+  changed,
+  misuseBy,
+  notAwaited,
+  type StepNature,
+  scopeClosed,
+  sinceWithin,
+  withinUndo,
+} from "./misuse.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
-import { Step, type StepEvent, type StepWork } from "./step.ts";
+import { Step, type StepEvent, type StepSeed, type StepWork } from "./step.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
 const REFUSALS_MAX = 10_000;
@@ -37,11 +49,13 @@ export class Workflow implements Engine {
   readonly open: Set<Step> = new Set();
   readonly looseFailures: LooseFailures;
   readonly late: LateBranches;
+  readonly undos: Undos;
+  readonly answers: Answers = new Answers(this);
   readonly loop: Loop = new Loop(this);
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
   isClosed = false;
-  /** The handler has returned, and its last checks are under way. */
+  /** The handler has ended, and its last checks are under way. */
   hasReturned = false;
   /** See `heuristics/renamed.ts`. */
   hasCountedLap = false;
@@ -52,6 +66,8 @@ export class Workflow implements Engine {
   readonly #failed = new WeakMap<object, string>();
   /** How many events had been delivered when each step was requested. */
   readonly #turns = new Map<string, number>();
+  /** The results of `ctx.since` that this call has recorded. */
+  readonly #changes = new Map<string, boolean>();
   #refused = 0;
   #releaseContexts: (() => void) | undefined;
 
@@ -63,6 +79,7 @@ export class Workflow implements Engine {
     const { takenAt = clock.now() } = host.attempt.state;
     this.history = new History(clock, journal.recordsOf(prefix), takenAt);
     this.looseFailures = new LooseFailures(host.attempt);
+    this.undos = new Undos(this);
     this.late = new LateBranches(this.history, journal, (key) => {
       const race = this.#races.get(key);
       return race ? race.state.is !== "blocked" : this.steps.has(key);
@@ -94,11 +111,12 @@ export class Workflow implements Engine {
    */
   request(given: string, nature: StepNature, create: (step: Step) => StepWork): Promise<unknown> {
     const { kind, of } = nature;
-    const own = keyOfStep(given, kind);
+    const own = currentKey(this.host.spec, keyOfStep(given, kind));
     const [name, key] = [this.prefix + given, this.prefix + own];
+    const { call, history } = this;
+    if (call?.isUndo) throw withinUndo(call.step, name);
     const refused = this.refusal(`The step ${name}`);
     if (refused) return refused;
-    const { call, history } = this;
     const around = call && !call.isSource ? call.step : undefined;
     const misuse = misuseBy({ name, key }, around, this.steps, history.records);
     if (misuse) {
@@ -128,7 +146,7 @@ export class Workflow implements Engine {
   requestRace(identity: string, create: (step: Step) => StepWork): Promise<unknown> {
     const count = this.#raceCounts.get(identity) ?? 0;
     this.#raceCounts.set(identity, count + 1);
-    const key = `${this.prefix}${RACE_MARK}${identity}-${count}`;
+    const key = this.#markedKey(`${identity}-${count}`);
     const stored = this.history.records.get(key);
     const facts: StepFacts = { kind: "function" };
     const race = new Step(
@@ -139,8 +157,35 @@ export class Workflow implements Engine {
     return this.#add(race);
   }
 
+  /** Creates a step that the handler has not requested. It belongs to no branch. */
+  internal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step {
+    return new Step({ ...seed, engine: this, scope: this.#root }, create);
+  }
+
+  /** Lets such a step run, unless it has ended. */
+  admit(step: Step): void {
+    if (step.state.is !== "closed") this.#add(step);
+  }
+
+  /** Rule 13: whether the code that a deploy has added at this point applies to the workflow. */
+  since(name: string): boolean {
+    const { call, history } = this;
+    const key = this.#markedKey(`since.${keyOfStep(name, "function")}`);
+    if (call && !call.isSource) throw sinceWithin(call.step, name);
+    const known = this.#changes.get(key) ?? history.records.get(key)?.record.result;
+    if (known !== undefined) return known === true;
+    // After I/O of its own, the steps that the handler has requested already prove nothing.
+    const isLate = this.whereNow().late !== 0;
+    const result = !history.hasPassed((step) => !isLate || !this.steps.has(stepOfRecord(step)));
+    this.#changes.set(key, result);
+    const facts = { kind: "function", late: 0, askedAfter: history.last, result } as const;
+    if (!this.isClosed) this.journal.note(key, facts);
+    return result;
+  }
+
   /** The promise for a request from a closed scope (rule 7); `undefined` if the scope is open. */
   refusal(what: string): Promise<never> | undefined {
+    if (this.undos.phase === "undo") return new Promise(() => {});
     const { closed } = this.scope;
     if (!closed) return undefined;
     // A loop that catches every error would otherwise block the process.
@@ -188,7 +233,9 @@ export class Workflow implements Engine {
    * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
    *   the failure of a branch that it did not await.
    */
-  async returned(): Promise<void> {
+  async returned(result?: unknown): Promise<void> {
+    const { losersUndone } = this.undos;
+    if (losersUndone) await losersUndone;
     this.hasReturned = true;
     // Node reports unhandled rejections only when no code is running.
     if (this.looseFailures.mayExist) await nextTurn(this.host.world.clock);
@@ -198,7 +245,14 @@ export class Workflow implements Engine {
       if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
     this.review(true);
+    if (isAgain(result)) this.answers.refuseRest();
     this.close(false);
+  }
+
+  /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
+  fails(): Promise<unknown> {
+    this.hasReturned = true;
+    return this.undos.stop();
   }
 
   /** Called when this error has ended the workflow, so that a retry runs its cause again. */
@@ -225,6 +279,7 @@ export class Workflow implements Engine {
 
   /** Reports recorded steps that the handler no longer requests; `isOver`: it has ended. */
   review(isOver: boolean): void {
+    if (this.undos.phase) return;
     const misuse = reportRenamed(this, this.#turns, isOver);
     if (!isOver) this.misuse ??= misuse;
   }
@@ -244,14 +299,24 @@ export class Workflow implements Engine {
       if ("error" in result) this.looseFailures.gives(error);
       this.open.delete(step);
       this.host.delivers();
-      step.work.delivering?.();
-      step.settle(result);
+      const before = step.work.delivering?.();
+      if (!before) return step.settle(result);
+      step.state = { is: "closed" };
+      before.then(
+        () => step.settle(result),
+        (failure) => step.settle({ error: failure }),
+      );
     });
+  }
+
+  #markedKey(name: string): string {
+    return this.prefix + currentKey(this.host.spec, `${RACE_MARK}${name}`);
   }
 
   #add(step: Step): Promise<unknown> {
     if (step.scope !== this.#root) step.scope.add(step);
-    this.open.add(step);
+    // The request that has completed the replay before an undo must not start.
+    if (this.undos.phase !== "undo" || isUndoKey(step.key)) this.open.add(step);
     this.loop.stir();
     this.history.moved();
     return step.promise;

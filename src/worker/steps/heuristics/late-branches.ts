@@ -7,10 +7,12 @@
  * about twice as long as that took the first time. If the time runs out, the code has changed, or
  * a failure now succeeds; that is recorded, so that no later replay waits again.
  */
+
+import { compare, endOf } from "../../../task/history-position.ts";
 import { type Position, racesIn } from "../../../task/step-record.ts";
+import { undosIn } from "../../../task/undo.ts";
 import type { History } from "../engine/history.ts";
 import type { Journal } from "../engine/journal.ts";
-import { compare, endOf } from "../engine/position.ts";
 
 /** Extra time for code outside of steps, besides twice the time that it took at first. */
 const SLACK_MS = 1_000;
@@ -29,7 +31,12 @@ export class LateBranches {
   constructor(history: History, journal: Journal, isRequested: (key: string) => boolean) {
     this.#journal = journal;
     this.#isRequested = isRequested;
-    const lost = losersIn(history);
+    // The undos of a loser are known only once it has requested their steps.
+    const undos = undosIn(history.records);
+    const races = racesIn(history.records).filter(
+      ({ lost }) => !lost.some((key) => undos.has(key)),
+    );
+    const lost = new Set(races.flatMap((race) => race.lost));
     for (const [key, { record, created }] of history.records) {
       // Fence 0: started by the end of another step, and recorded by the worker that ended it.
       const late = record.late ?? (record.fence === 0 ? 0 : UNKNOWN_LATE_MS);

@@ -1,12 +1,13 @@
 /** `ctx.step`: a function that runs in this process, and whose result is recorded. */
 import { AsyncResource } from "node:async_hooks";
-import { isRetryAt, isSnooze, type Snooze } from "../../../task/define/outcome.ts";
+import { isAgain, isRetryAt, isSnooze, type Snooze } from "../../../task/define/outcome.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
 import { idOfFunction } from "../../../task/step-names.ts";
+import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import { Tries } from "./tries.ts";
@@ -17,6 +18,8 @@ type Work = (step: StepContext) => unknown;
 export class FunctionWork implements StepWork {
   readonly step: Step;
   readonly kind = "function";
+  /** Resolves when the running try has ended and is recorded. */
+  running: Promise<void> | undefined;
   readonly #work: Work;
   readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
@@ -41,8 +44,13 @@ export class FunctionWork implements StepWork {
   start(): void {
     const mayTry = this.#tries.claim();
     this.step.state = { is: mayTry ? "working" : "deferred" };
-    if (mayTry)
-      this.#around?.runInAsyncScope(() => this.step.engine.loop.during(() => this.#run()));
+    const run = () => {
+      this.running = this.#run().finally(() => {
+        this.running = undefined;
+      });
+      return this.running;
+    };
+    if (mayTry) this.#around?.runInAsyncScope(() => this.step.engine.loop.during(run));
   }
 
   abort(reason: AbortReason): void {
@@ -54,8 +62,13 @@ export class FunctionWork implements StepWork {
   }
 
   async #run(): Promise<void> {
-    const { host, journal } = this.step.engine;
+    const { host, journal, undos } = this.step.engine;
     const since = host.world.clock.now();
+    const declared = undos.begins(this.step);
+    if (declared && (await declared.then(() => host.cancel ?? host.isStopping))) {
+      this.step.state = { is: "deferred" };
+      return;
+    }
     const end = await this.#tries.once(
       (call) => this.#call(call),
       () => ({}),
@@ -87,6 +100,7 @@ export class FunctionWork implements StepWork {
     });
     if (isSnooze(returned)) return returned;
     if (isRetryAt(returned)) throw returned;
+    if (isAgain(returned)) throw againWithin(this.step.name);
     return resultOf(`step ${this.step.name} of ${spec.name}`, returned, resultBytesMax);
   }
 

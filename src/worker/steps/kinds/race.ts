@@ -6,6 +6,7 @@ import { digestOf } from "../../../base/digest.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { publish } from "../../../base/events.ts";
 import { shown } from "../../../base/options.ts";
+import { ownKey } from "../../../task/forgotten-steps.ts";
 import {
   type Position,
   type RaceRecord,
@@ -50,7 +51,7 @@ export class Races {
       this.#recent = undefined;
     };
     if (this.#recent === undefined) queueMicrotask(forget);
-    this.#recent = key;
+    this.#recent = ownKey(key);
   }
 
   race(parts: unknown): Promise<unknown> {
@@ -66,7 +67,7 @@ export class Races {
       : (parts as unknown[]).map((part, at) => ({ name: `${at}`, part, step: this.#stepOf(part) }));
     // A race has no name of its own. The names of its steps identify it, in whatever order
     // concurrent code gets to its races.
-    const keys = branches.flatMap((branch: Branch) => branch.step?.key ?? []);
+    const keys = branches.flatMap((branch: Branch) => branch.step?.key ?? []).map(ownKey);
     const identity = digestOf([branches.map(({ name }) => name), keys, this.#recent ?? ""]);
     return flow.requestRace(identity, (step) => new RaceWork(step, branches));
   }
@@ -127,8 +128,15 @@ class RaceWork implements StepWork {
     if (isFirstWarning) publish("etask:task:loser-continues", { id: attempt.id, name: spec.name });
   }
 
-  /** Closes the losers' scopes before the code after the race continues. */
-  delivering(): void {
+  /**
+   * Closes the losers' scopes, and undoes their steps, before the code after the race continues.
+   */
+  delivering(): Promise<void> | undefined {
+    this.#closeLosers();
+    return this.step.engine.undos.ofLosers(this.#losers.flatMap(({ scope }) => scope?.steps ?? []));
+  }
+
+  #closeLosers(): void {
     const { engine } = this.step;
     for (const { scope } of this.#losers) {
       scope?.close();

@@ -1,3 +1,4 @@
+import { digestOf } from "../../../base/digest.ts";
 import { redrivePart } from "../../../broker/moves/redrive.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
@@ -28,13 +29,17 @@ export function redriveChild(
   const { store, world, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
   const own = kindOf(task.spec.name) === task.spec.name ? limits : undefined;
-  const edit = { input: { value: input, limits: own } };
-  const redrive = async () => {
+  // A task that has started over continues in its round, unless the handler's input has changed.
+  const edit =
+    task.spec.origin === digestOf([input]) ? {} : { input: { value: input, limits: own } };
+  const redrive = async (): Promise<Revision> => {
+    const { attempt } = host;
     const facts = { clock: world.clock, sequence: host.nextSequence(), expiresAt };
     const part = await redrivePart(store, task, edit, facts, parentRecord(host));
-    const guards = [...part.guards, attemptHolds(host.attempt)];
+    const guards = [...part.guards, attemptHolds(attempt)];
     const [result] = await commitUntilKnown(store, [{ ...part, guards }], world, giveUp);
     if (result?.applied) return result.revision;
+    if (!(await host.lostBy(attempt))) return redrive();
     const now = await readRecords(store, task.id);
     requireSince(result?.revision ?? 0, now.readRevision);
     if (now.stateRevision !== task.stateRevision) return now.readRevision;

@@ -223,8 +223,10 @@ export class TaskWork implements StepWork {
   }
 
   async #prepare(): Promise<void> {
-    const { host, journal } = this.step.engine;
+    const { host, journal, undos } = this.step.engine;
     const input = this.step.state.is === "ready" ? this.#input : undefined;
+    const declared = input && undos.begins(this.step);
+    if (declared) await declared;
     if (this.#failed) {
       const draft = this.#draft?.() as EnqueueRequest;
       const revision = input && (await redriveChild(host, this.#failed, input, draft));
@@ -269,6 +271,8 @@ export class TaskWork implements StepWork {
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
     // The worker that ends the step before may be too old to store it in its form.
     if (spec.atMostOnce) return false;
+    // Or too old to read this workflow's state. And an undo is recorded before its step starts.
+    if (host.spec.round || host.attempt.state.undo || this.step.hasUndo) return false;
     const { kind: _kind, of: _of, ...asked } = this.step.facts;
     const running = steps.filter(({ step }) => step.state.is === "open");
     const next = { after: steps.map((step) => step.#id), asked, ...joined, spec };

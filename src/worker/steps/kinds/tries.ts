@@ -9,6 +9,7 @@ import {
   type TaskFailure,
   TimeoutError,
 } from "../../../task/failure.ts";
+import { isUndoKey } from "../../../task/forgotten-steps.ts";
 import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.ts";
 import type { StepRecord } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
@@ -24,17 +25,19 @@ class Try implements RunningTry {
   readonly attempt: number;
   readonly retries: number;
   readonly isSource: boolean;
+  readonly isUndo: boolean;
   isOver = false;
   readonly abort = new AttemptAbort();
   /** Rejects when the workflow stops waiting for the call. */
   readonly cutOff = createDeferred<never>();
   readonly timers: CancelTimer[] = [];
 
-  constructor({ name, kind, facts }: Step, attempt: number) {
+  constructor({ name, key, kind, facts }: Step, attempt: number) {
     this.step = name;
     this.attempt = attempt;
     this.retries = (facts.retried ?? 0) + attempt - 1;
     this.isSource = kind === "tasks";
+    this.isUndo = isUndoKey(key);
   }
 
   get signal(): AbortSignal {

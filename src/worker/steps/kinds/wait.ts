@@ -74,9 +74,9 @@ export class WaitWork implements StepWork {
   async record(cause: "timer" | "arrival", position: Position | undefined): Promise<void> {
     const mail = cause === "arrival" ? this.#mail : undefined;
     // A signal without a value must differ from a timeout.
-    const { value = true, at = this.#since } = (mail && readOr(mail, decodeMail)) ?? {};
+    const { value = true, at = this.#since, ask } = (mail && readOr(mail, decodeMail)) ?? {};
     const end = mail
-      ? { result: value, time: at }
+      ? { result: value, time: at, ...(ask !== undefined && { ask }) }
       : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
     const facts = { since: this.#since, done: 1, ...end, ...(position && { position }) };
     const stored = await this.step.save(facts, mail ? [del(mail.key)] : []);
@@ -85,6 +85,12 @@ export class WaitWork implements StepWork {
       const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
       if (hasSame && other.state.is === "arrived") other.state = UNREAD;
     }
+  }
+
+  delivering(): undefined {
+    const { engine, key } = this.step;
+    const hasSignal = engine.journal.get(key)?.record.result !== undefined;
+    if (hasSignal) engine.answers.received(this.step, this.#signal as string);
   }
 
   waitsOn(waits: Waits): void {

@@ -20,13 +20,14 @@ import { encodeJson } from "../../../base/json.ts";
 import { inLanes } from "../../../base/lanes.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Write } from "../../../store/part.ts";
-import { isRetryAt, isSnooze } from "../../../task/define/outcome.ts";
+import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
 import { CHUNK_STEP, type Remembered } from "../../../task/step-record.ts";
 import type { AttemptSteps as Steps } from "../attempt-steps.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { CANCELLED } from "../engine/loop.ts";
+import { notInChunk } from "../engine/misuse.ts";
 import type { Workflow } from "../engine/workflow.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { type ChunkItem, failureIn, itemWrite, STORED_SEPARATELY } from "./chunk-items.ts";
@@ -147,7 +148,7 @@ async function endOf(
     const returned = await run();
     if (steps.workflow) await steps.workflow.returned();
     const end = await readOut(returned);
-    if (isSnooze(end) || isRetryAt(end)) return { instead: end };
+    if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };
     const result = resultOf(NAME, end, steps.resultBytesMax);
     return result === undefined ? [] : [result];
   } catch (error) {

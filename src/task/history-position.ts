@@ -5,7 +5,7 @@
  * breaks ties. Timers, signals, maps and races are recorded only when their turn has come, which
  * may be hours after later events were stored. So their records say which event they follow.
  */
-import type { Position, Remembered } from "../../../task/step-record.ts";
+import type { Position, Remembered } from "./step-record.ts";
 
 /** Before all events. */
 export const START: Position = [0, "", 0];

@@ -1,0 +1,65 @@
+/**
+ * Puts off the end of a workflow that has steps to undo (rule 11).
+ *
+ * Whoever would end it, a worker, a caller of `cancel`, a rescuer or the Beat, makes it wait in its
+ * queue instead, with the intended end in its spec. Its steps are closed as after an end
+ * (`task/over.ts`). A worker then undoes them, and records that end.
+ */
+import { del, type Write } from "../../store/part.ts";
+import { UndoFailedError } from "../../task/define/steps.ts";
+import { failureOf } from "../../task/failure.ts";
+import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { overWrite } from "../../task/over.ts";
+import { positionOf } from "../../task/records/position.ts";
+import {
+  type Counts,
+  countsOf,
+  type SpecRecord,
+  type StateRecord,
+} from "../../task/records/records.ts";
+import type { TaskState } from "../../task/records/state.ts";
+import { UNDO } from "../../task/undo.ts";
+
+/** Whether a task with these counts undoes its steps before it ends in that state. */
+export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
+  return undo === UNDO.declared && (end === "failed" || end === "cancelled");
+}
+
+/** What to store in place of the final state `end`, whose other writes are `also`. */
+export function beginUndo(
+  spec: SpecRecord,
+  from: StateRecord,
+  end: StateRecord,
+  also: readonly Write[],
+): { readonly spec: SpecRecord; readonly state: StateRecord; readonly also: readonly Write[] } {
+  const { at, generation = 1, error, reason, cancel } = end;
+  const ending = {
+    ...(end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } }),
+    ...{ at, generation },
+  };
+  // The undo continues the last attempt, with all retries of the task's policy.
+  const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
+  const fresh = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
+  const counts = countsOf({ ...end, ...fresh, ...(from.kept && { kept: from.kept }) });
+  const answered = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
+  const open = answered.filter((key) => !also.some((write) => write.key === key));
+  return {
+    spec: { ...withoutDeadlines(spec), round: spec.round ?? 1, ending },
+    state: { ...counts, state: "pending", at, ...positionOf(spec, from) },
+    also: [...also, ...open.map(del), overWrite(spec.id, at)],
+  };
+}
+
+/** The spec of a task that no deadline ends. */
+export function withoutDeadlines(spec: SpecRecord): SpecRecord {
+  const { expiresAt: _start, deadlineAt: _end, ...rest } = spec;
+  return rest;
+}
+
+/** The end of a task whose undo was not completed, whatever has stopped that. */
+export function undoFailed(id: string, end: StateRecord): StateRecord {
+  const { error: cause } = end;
+  if (cause?.code === "UNDO_FAILED") return end;
+  const { stack: _ours, ...error } = failureOf(new UndoFailedError(id, "its steps", cause));
+  return { ...end, state: "failed", reason: end.reason ?? "error", error };
+}

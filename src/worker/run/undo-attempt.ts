@@ -1,0 +1,47 @@
+/** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
+
+import { undoesFirst } from "../../broker/moves/begin-undo.ts";
+import type { Outcome } from "../../broker/moves/finish.ts";
+import { getSince } from "../../store/read-since.ts";
+import { failureOf } from "../../task/failure.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
+import type { EndingRecord, StateRecord } from "../../task/records/records.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import { checkAgainMs } from "../steps/kinds/undo.ts";
+
+/** Whether the functions that still run should record their results before this outcome. */
+export function needsResults(state: StateRecord, outcome: Outcome): boolean {
+  return undoesFirst(state, outcome.kind) && !("cancel" in outcome && outcome.cancel.forced);
+}
+
+/**
+ * Undoes the steps, and returns the end that was put off. `call` calls the handler, and `judge`
+ * applies the task's retry policy to what that throws.
+ */
+export async function undoAttempt(
+  { host, journal, undos }: Workflow,
+  call: () => Promise<unknown>,
+  judge: (error: unknown) => Outcome,
+): Promise<Outcome> {
+  const { store, attempt, spec, world } = host;
+  const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
+  // The Beat deletes this key when all of the workflow's tasks have ended.
+  const isOver = () => journal.patiently(() => getSince(store, overKey(attempt.id), attempt.fence));
+  if (!journal.areTasksOver && (await isOver())) {
+    const delayMs = checkAgainMs(world.clock.now() - at);
+    return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
+  }
+  try {
+    if (!undos.areGiven) await Promise.race([undos.replayed, call()]);
+  } catch (thrown) {
+    const outcome = judge(thrown);
+    if (!undos.areGiven && outcome.kind !== "failed") return outcome;
+  }
+  try {
+    await undos.all();
+  } catch (failed) {
+    return { kind: "failed", error: failureOf(failed), reason: "error" };
+  }
+  if (error) return { kind: "failed", error, reason, undone: true };
+  return { kind: "cancelled", cancel: cancel ?? { at }, undone: true };
+}

@@ -1,0 +1,82 @@
+/**
+ * Removes what forgotten steps have left (`task/forgotten-steps.ts`), so that an endless loop needs
+ * no more room than one round. A record goes last: until then, the next attempt finds the rest.
+ */
+import { cancelTask } from "../../../broker/moves/cancel.ts";
+import { commitBulk } from "../../../coordination/commit-bulk.ts";
+import { listAll } from "../../../coordination/follower.ts";
+import { deleteRange } from "../../../store/delete-range.ts";
+import { del, type Part } from "../../../store/part.ts";
+import { attemptHolds } from "../../../task/attempt.ts";
+import { stepEnded } from "../../../task/belongings.ts";
+import { removePart, taskAsRead } from "../../../task/change.ts";
+import { stepOfTask } from "../../../task/forgotten-steps.ts";
+import { inputsRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import { tasksBelow } from "../../../task/read/steps-of.ts";
+import { removeSteps } from "../../../task/remove-steps.ts";
+import type { Remembered } from "../../../task/step-record.ts";
+import type { StepsHost } from "./host.ts";
+
+/** A loop keeps the ids and answers of this many signals; it checks that in every n-th round. */
+const SENT_KEPT = 1_000;
+const SENT_ROUNDS = 64;
+
+/** Returns whether all is gone. Tasks that have not ended are cancelled, and stay for now. */
+export async function removeForgotten(
+  host: StepsHost,
+  forgotten: ReadonlyMap<string, Remembered>,
+): Promise<boolean> {
+  const { store, attempt, spec } = host;
+  const guards = [attemptHolds(attempt)];
+  const kinds = [...forgotten.values()].map(({ record }) => record.kind);
+  const hasTasks = kinds.includes("task") || kinds.includes("tasks");
+  const left = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
+  const keys = [];
+  for (const [key, { record }] of forgotten) {
+    if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
+    if (!left.has(key)) keys.push(recordKey(attempt.id, key));
+  }
+  if ((spec.round ?? 1) % SENT_ROUNDS === 0) {
+    const { entries } = await listAll(store, sentRange(attempt.id));
+    const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
+    for (const { key } of newestFirst.slice(SENT_KEPT)) keys.push(key);
+  }
+  await commitAll(
+    host,
+    keys.map((key) => ({ guards: [], writes: [del(key)] })),
+  );
+  return left.size === 0;
+}
+
+/** Returns the keys of the steps that still have tasks. */
+async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remembered>) {
+  const { store, world, attempt } = host;
+  const left = new Set<string>();
+  const removals: { readonly key: string; readonly part: Part }[] = [];
+  for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
+    const { task } = below;
+    const key = stepOfTask(task.id.slice(attempt.id.length + 1), forgotten);
+    if (!forgotten.has(key)) continue;
+    const guards = [attemptHolds(attempt), ...taskAsRead(task)];
+    const ended = { id: task.id, since: task.stateRevision, guards };
+    const reason = `Task ${attempt.id} has forgotten this step`;
+    if (!stepEnded(below)) await cancelTask(store, world, task.id, { reason });
+    const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
+    if (stepEnded(below) && (await isEmpty())) removals.push({ key, part: removePart(task) });
+    else left.add(key);
+  }
+  const applied = await commitAll(
+    host,
+    removals.map(({ part }) => part),
+  );
+  for (const [index, { key }] of removals.entries()) if (!applied[index]) left.add(key);
+  return left;
+}
+
+/** Commits the parts under the attempt's fence, and returns which of them were applied. */
+async function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
+  const held = parts.map((part) => ({ ...part, guards: [attemptHolds(attempt), ...part.guards] }));
+  const { outcomes, error } = await commitBulk(store, held);
+  if (error !== undefined) throw error;
+  return outcomes.map((outcome) => outcome.kind === "done" && outcome.result.applied);
+}

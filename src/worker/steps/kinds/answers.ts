@@ -1,0 +1,73 @@
+/**
+ * `ctx.answer` (rule 14). The answer is written where the sender waits for it, together with a
+ * record that keeps a replay from writing it again.
+ */
+import { put } from "../../../store/part.ts";
+import { StepMisusedError } from "../../../task/define/steps.ts";
+import { failureOf } from "../../../task/failure.ts";
+import { attachedKey } from "../../../task/forgotten-steps.ts";
+import { START } from "../../../task/history-position.ts";
+import { sentKey } from "../../../task/keys/step-keys.ts";
+import { answerOf } from "../../../task/read/task-payloads.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
+import type { SentRecord } from "../../../task/records/mail.ts";
+import type { Engine } from "../engine/host.ts";
+import type { Step } from "../engine/step.ts";
+
+/** The signals that one call of a handler has received. */
+export class Answers {
+  readonly #engine: Engine;
+  /** Their waits, in the order of delivery. */
+  readonly #received: { readonly step: Step; readonly signal: string }[] = [];
+  readonly #answered = new Set<Step>();
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  /** Called when the handler receives a signal. */
+  received(step: Step, signal: string): void {
+    this.#received.push({ step, signal });
+  }
+
+  /**
+   * Answers the last signal of that name, or the one of the wait `as`.
+   *
+   * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
+   */
+  give(signal: string, given: unknown, as: string | undefined): void {
+    const { step } =
+      this.#received.findLast(
+        (each) => each.signal === signal && (as === undefined || each.step.name === as),
+      ) ?? {};
+    if (!step || this.#answered.has(step)) {
+      const why = step ? "has been answered already" : "has not been received";
+      throw new StepMisusedError(
+        `The signal ${as ?? signal} ${why}. Call ctx.answer once for each signal that ` +
+          "ctx.waitFor has returned, and not after a timeout.",
+      );
+    }
+    const { resultBytesMax } = this.#engine.host;
+    if (given instanceof Error) this.#write(step, { error: failureOf(given) });
+    else this.#write(step, { value: answerOf(signal, given, resultBytesMax) });
+  }
+
+  /** Called before the workflow starts over: tells the senders that still wait. */
+  refuseRest(): void {
+    const error = { name: "Error", message: "The workflow started over without answering." };
+    for (const { step } of this.#received)
+      if (!this.#answered.has(step)) this.#write(step, { error });
+  }
+
+  #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {
+    const { host, journal, isClosed } = this.#engine;
+    const key = attachedKey(step.key, "answer");
+    const { ask } = journal.get(step.key)?.record ?? {};
+    this.#answered.add(step);
+    if (ask === undefined || journal.get(key) || isClosed) return;
+    const sent: SentRecord = { at: host.world.clock.now(), answer };
+    const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
+    // If this fails, the attempt has lost its task, and the next one answers.
+    journal.write(key, { kind: "function", late: 0, askedAfter: START }, [reply]).catch(() => {});
+  }
+}
