@@ -42,7 +42,7 @@ export interface Ctx<Task = unknown> {
   race(parts: readonly unknown[] | Branches): Promise<unknown>;
   now(): number;
   since(name: string): boolean;
-  answer(signal: { name: string }, value: unknown, options: { as: string }): void;
+  answer(signal: { name: string }, value: unknown, options: { as?: string }): void;
 }
 
 /** How a workflow has ended, or that it has not. */

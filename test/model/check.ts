@@ -108,7 +108,7 @@ async function twistOf(fate: Twist, program: Program, next: () => number) {
   const { awake, cancelAt } = settingOf("cancel", calm, next) as Required<Setting>;
   switch (fate) {
     case "totalTimeout":
-      return { awake, totalTimeout: cancelAt };
+      return { awake, totalTimeout: Math.max(1_000, cancelAt) };
     case "cancel and retry": {
       const { state, lastAt } = await play({ cancelAt });
       const retryAt = Math.max(cancelAt, lastAt) + pick([700, 2_000]);

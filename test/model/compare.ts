@@ -52,20 +52,19 @@ export function compare(
   const optional = mayNotStart(model);
   const repeats = crashAt === undefined ? new Set() : runningAt(engine, crashAt);
   const aborted = new Set(model.filter(({ what }) => what === "abort").map(({ id }) => id));
-  const unsure = new Set(model.filter(optional).map(({ id }) => id));
   const differences: string[] = [];
   for (const key of new Set([...model, ...engine].map(keyOf))) {
     const expected = model.filter((line) => keyOf(line) === key);
     const found = engine.filter((line) => keyOf(line) === key);
     const { id, what } = (expected[0] ?? found[0]) as Line;
-    // Work that may not have started has perhaps never seen its id.
-    if (what === "reuse" && found.length === 0 && unsure.has(id)) continue;
     const replayed = REPEATED.includes(what);
     const disturbed = repeats.has(id) && what !== "saw";
     const lax = disturbed || expected.some(optional);
     // After a crash nobody is left to finish a function that had been told to stop.
     const mayLack = expected.some(optional) || (disturbed && aborted.has(id));
-    for (const line of mayLack && !replayed ? [] : expected.slice(found.length)) {
+    for (const line of mayLack && (!replayed || what === "reuse")
+      ? []
+      : expected.slice(found.length)) {
       differences.push(`only in the model: ${lineText(line)}`);
     }
     const most = replayed ? Number.POSITIVE_INFINITY : expected.length + (disturbed ? 1 : 0);

@@ -117,6 +117,7 @@ class Generator {
       id: this.id("n"),
       kind: this.chance(0.25) ? "refuse" : "answer",
       signal,
+      ...(this.chance(0.3) && { as: id }),
     });
     const nodes: Node[] = [{ id, name: id, kind: "wait", signal, ...timeout }];
     if (this.chance(0.4)) nodes.push(this.node(depth - 1));
@@ -150,7 +151,9 @@ class Generator {
     switch (kind) {
       case "step":
       case "run": {
-        const snooze = this.chance(0.08) && { snooze: this.ms() };
+        // A task that is stopped at once may not have begun its snooze before the retry.
+        const { shares, failing } = this.#flavour;
+        const snooze = !(shares && failing) && this.chance(0.08) && { snooze: this.ms() };
         const work = { ...this.work(id, 0.25), ...snooze };
         return { ...base, kind, work, options: this.tryOptions(work), ...this.undo(id) };
       }

@@ -1,7 +1,7 @@
 /** Runs a program as the handler of a workflow, the same way on the model and on the engine. */
 
 import { type Ctx, type MapResults, names, type StepOptions, type Try } from "./api.ts";
-import type { Canvas, Leaf, ListRace, Node, Part, Work } from "./program.ts";
+import type { Answer, Canvas, Leaf, ListRace, Node, Part, Work } from "./program.ts";
 import { inLap, plainId } from "./program.ts";
 
 /** Something that was observed. */
@@ -106,12 +106,17 @@ async function perform(host: Host, work: Work, text: string, one: Try) {
   return undefined;
 }
 
-/** Rule 12: notes it if a function has the id that it had in another lap or before a retry. */
-function noteId({ owners, round, note }: Host, { id }: Work, one: Try): void {
-  const self = `${id} in round ${round()}`;
-  const owner = owners?.get(one.id) ?? self;
-  owners?.set(one.id, owner);
-  if (owner !== self) note(id, "reuse", `of the id of ${owner}`);
+/** A function step. Rule 12: it notes if it has its id from another lap, or from before a retry. */
+async function runFunction(host: Host, work: Work, text: string, one: Try): Promise<unknown> {
+  const self = `${work.id} in round ${host.round()}`;
+  const owner = host.owners?.get(one.id) ?? self;
+  if (owner !== self) host.note(work.id, "reuse", `of the id of ${owner}`);
+  try {
+    return (await perform(host, work, text, one))?.snoozed ?? work.id;
+  } finally {
+    // A function that is cut off may leave no record, and then keeps its id.
+    if (!one.signal.aborted) host.owners?.set(one.id, owner);
+  }
 }
 
 /** The undo of a step. Its input says how many others have ended, which shows their order. */
@@ -151,8 +156,6 @@ async function shown(value: unknown): Promise<string> {
 class Call {
   readonly #host: Host;
   readonly #ctx: Ctx;
-  /** The names of the signals that it has received. */
-  readonly #received = new Set<string>();
   #seen = 0;
 
   constructor(host: Host, ctx: Ctx) {
@@ -162,7 +165,7 @@ class Call {
 
   async evaluate(node: Node, text: string): Promise<string> {
     const [host, ctx] = [this.#host, this.#ctx];
-    if ("name" in node) return this.#step(node, text);
+    if ("name" in node) return this.#observe(node.id, this.#request(node, text));
     switch (node.kind) {
       case "value":
         return node.id;
@@ -202,12 +205,8 @@ class Call {
           ? await this.evaluate(node.body, text)
           : text;
       case "answer":
-      case "refuse": {
-        const value = node.kind === "answer" ? `${node.id} ${text}` : new Error(`boom ${node.id}`);
-        const as = plainId(node.id);
-        if (this.#received.has(node.signal)) ctx.answer({ name: node.signal }, value, { as });
-        return text;
-      }
+      case "refuse":
+        return this.#answer(node, text);
       case "branches": {
         const branches = node.nodes.map((each) => [
           plainId(each.id),
@@ -229,12 +228,17 @@ class Call {
     }
   }
 
-  #step(leaf: Leaf, text: string): Promise<string> {
-    const seen = this.#observe(leaf.id, this.#request(leaf, text));
-    if (leaf.kind !== "wait") return seen;
-    const onValue = (value: string) => value !== "undefined" && this.#received.add(leaf.signal);
-    seen.then(onValue, () => {});
-    return seen;
+  /** Notes whether the answer was accepted: there may be no signal, or it may have an answer. */
+  #answer({ id, kind, signal, as }: Answer, text: string): string {
+    const value = kind === "answer" ? `${id} ${text}` : new Error(`boom ${id}`);
+    let detail = "accepted";
+    try {
+      this.#ctx.answer({ name: signal }, value, as === undefined ? {} : { as });
+    } catch (error) {
+      detail = Object(error).code;
+    }
+    if (this.#host.round() === 0) this.#host.note(id, "saw", detail, this.#ctx.now());
+    return text;
   }
 
   async #listRace(node: ListRace & { id: string }, text: string): Promise<string> {
@@ -286,10 +290,7 @@ class Call {
     const undo = undoOf(host, leaf);
     switch (leaf.kind) {
       case "step": {
-        const work = async (one: Try) => {
-          noteId(host, leaf.work, one);
-          return (await perform(host, leaf.work, text, one))?.snoozed ?? leaf.id;
-        };
+        const work = (one: Try) => runFunction(host, leaf.work, text, one);
         return ctx.step(as, work, { ...leaf.options, ...undo });
       }
       case "run":

@@ -1,12 +1,17 @@
 /** Rules 4 and 14: the signals of one workflow, and their answers. */
 
+import { coded } from "./model-work.ts";
 import type { Letter, Simulation } from "./simulation.ts";
 
 export class Mailbox {
   readonly #sim: Simulation;
   readonly #unread: Letter[] = [];
   readonly #byId = new Map<string, Letter>();
-  #received: Letter[] = [];
+  /** What this call of the handler has received, by the names of the waits. */
+  readonly #received = new Map<string, Letter>();
+  readonly #answered = new Set<Letter>();
+  /** All that has been received, also before a manual retry. */
+  readonly #read = new Set<Letter>();
 
   constructor(sim: Simulation) {
     this.#sim = sim;
@@ -39,23 +44,31 @@ export class Mailbox {
   }
 
   /** Delivering a signal consumes it. A replay delivers it again. */
-  receive(letter: Letter): void {
+  receive(wait: string, letter: Letter): void {
     if (this.#unread.includes(letter)) this.#unread.splice(this.#unread.indexOf(letter), 1);
-    this.#received.push(letter);
+    this.#received.set(wait, letter);
+    this.#read.add(letter);
   }
 
-  answer(name: string, value: unknown): void {
-    const letter = this.#received.filter((each) => each.name === name).at(-1);
-    letter?.reply(value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
+  /** A call of the handler begins, which has received nothing. */
+  rewind(): void {
+    this.#received.clear();
+    this.#answered.clear();
+  }
+
+  answer(name: string, value: unknown, as: string | undefined): void {
+    const waits = [...this.#received].filter(([wait]) => as === undefined || wait === as);
+    const [, letter] = waits.filter(([, each]) => each.name === name).at(-1) ?? [];
+    if (!letter || this.#answered.has(letter)) throw coded("STEP_MISUSED");
+    this.#answered.add(letter);
+    letter.reply(value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
   }
 
   startOver(): void {
-    for (const { reply } of this.#received) reply("SIGNAL_REFUSED");
-    this.#received = [];
+    for (const { reply } of this.#read) reply("SIGNAL_REFUSED");
   }
 
   end(): void {
-    for (const { reply } of [...this.#received, ...this.#unread]) reply("TASK_ENDED");
-    this.#received = [];
+    for (const { reply } of [...this.#read, ...this.#unread]) reply("TASK_ENDED");
   }
 }

@@ -7,6 +7,9 @@ import type { Fact, Simulation } from "./simulation.ts";
 /** An engine that polls pauses for half the time that it has waited, and at least so long. */
 const POLL_MS_MIN = 50;
 
+/** The Beat checks this often whether the tasks of a map have ended. */
+const BEAT_MS = 1_000;
+
 const isRunning = ({ tries, child }: Fact) => tries.size > 0 || (child && !child.ending);
 
 /** An undo is a function that nothing stops. */
@@ -34,13 +37,19 @@ export function undoOf(
 }
 
 /** Resolves once these steps, which have been told to stop, have ended. */
-export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<void> {
+export async function stopped(
+  sim: Simulation,
+  facts: readonly Fact[],
+  needsBeat = false,
+): Promise<void> {
   const { agenda } = sim;
   const open = facts.filter((fact) => !fact.outcome || isRunning(fact));
-  if (open.length === 0) return;
+  const beat =
+    needsBeat || facts.some(({ kind, result }) => kind === "map" && !result) ? BEAT_MS : 0;
+  if (open.length === 0 && beat === 0) return;
   const from = agenda.now;
   await sim.until(() => !open.some(isRunning));
-  await agenda.lag(Math.max(POLL_MS_MIN, (agenda.now + agenda.slack - from) / 2));
+  await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.slack + beat - from) / 2));
 }
 
 /** Undoes the steps from the last to the first. Returns whether an undo has failed for good. */

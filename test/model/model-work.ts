@@ -47,6 +47,9 @@ export interface Place {
   /** The id of the step, and its tries that are running. */
   readonly id: string;
   readonly tries: Set<AbortSignal>;
+  readonly onTryEnd?: () => void;
+  /** The end of the `totalTimeout`. A try that would be due after it is not waited for. */
+  readonly deadline?: number | undefined;
 }
 
 /**
@@ -55,7 +58,7 @@ export interface Place {
  */
 export function runTries(
   agenda: Agenda,
-  { admit, running, id, tries }: Place,
+  { admit, running, id, tries, onTryEnd, deadline = Number.POSITIVE_INFINITY }: Place,
   work: (one: Try) => unknown,
   { retry, timeout }: TryOptions,
   stop: AbortSignal,
@@ -83,10 +86,12 @@ export function runTries(
     const finish = (outcome: Outcome) => {
       if (over) return;
       leave();
+      if (!stop.aborted) onTryEnd?.();
       if ("value" in outcome && !(outcome.value instanceof Snooze)) end(outcome);
       else if (stop.aborted) return;
       else if ("value" in outcome) later((outcome.value as Snooze).ms, attempt);
-      else if (retry && attempt < retry.attempts) later(retry.delay, attempt + 1);
+      else if (retry && attempt < retry.attempts && agenda.now + retry.delay < deadline)
+        later(retry.delay, attempt + 1);
       else end(outcome);
     };
     tries.add(signal);

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type Branches, type Ctx, type Ending, names, type StepOptions } from "./api.ts";
 import { Mailbox } from "./model-mail.ts";
 import { causes, errorOf, forget, inputsOfMap } from "./model-retry.ts";
+import { hasRecord, Traces } from "./model-since.ts";
 import { stopped, undoAll, undoOf } from "./model-undo.ts";
 import {
   Again,
@@ -43,12 +44,14 @@ export class Workflow {
   /** The ending that a failed undo has replaced. */
   #intended: Ending | undefined;
   #cancelled = false;
+  /** Whether `again` has cancelled tasks. */
+  #hasForgotten = false;
+  #deadline: number | undefined;
   #beganAt: number | undefined;
   #now = 0;
   /** The last event that this call has received. */
   #last: Fact | undefined;
-  /** What earlier calls had requested and received. */
-  #earlier: { readonly event: Fact | undefined; readonly place: number | undefined }[] = [];
+  #earlier = new Traces([]);
   /** The failures that the handler is responding to. The end of a race only adds to them. */
   #turn: readonly unknown[] = [];
   #onEnd: (ending: Ending) => void = () => {};
@@ -77,7 +80,7 @@ export class Workflow {
 
   /** The names of the steps from which it can be retried. */
   get retryPoints(): string[] {
-    const names = [...this.#facts].filter(([, fact]) => fact.began && !fact.lostIn);
+    const names = [...this.#facts].filter(([, fact]) => fact.began && fact.outcome && !fact.lostIn);
     return names.map(([name]) => name);
   }
 
@@ -88,14 +91,23 @@ export class Workflow {
 
   /** New code takes over: the handler is called again, and finds its open steps. */
   replay(): void {
-    if (this.#isLive && this.#beganAt !== undefined) this.#call(this.#steps);
+    if (!this.#isLive || this.#beganAt === undefined) return;
+    const { reached } = new Traces([...this.#facts.values()]);
+    for (const { kind, fact, stop, promise } of this.#steps) {
+      if ((fact.place ?? 0) > reached) fact.place = undefined;
+      if (kind !== "function" || hasRecord(fact)) continue;
+      stop.abort();
+      this.#facts.delete(names.get(promise) as string);
+    }
+    this.#call(this.#steps);
   }
 
   #call(inherited: Step[] = []): void {
     const { agenda } = this.#sim;
     const steps: Step[] = [];
     [this.#isLive, this.#steps, this.#inherited, this.#last] = [true, steps, inherited, undefined];
-    this.#earlier = [...this.#facts.values()].map(({ event, place }) => ({ event, place }));
+    this.#earlier = new Traces([...this.#facts.values()]);
+    this.#mail.rewind();
     const call = async () => {
       // A child that is stopped in the moment in which it starts may have begun, or not.
       if (!this.#isLive) agenda.ambiguous = true;
@@ -121,6 +133,7 @@ export class Workflow {
   /** Rule 12: only the unread signals are left. */
   async #startOver(input: unknown): Promise<void> {
     this.#leave();
+    this.#hasForgotten = this.#steps.some(({ isTask, fact }) => isTask && !fact.outcome);
     this.#facts.clear();
     this.#since.clear();
     this.#mail.startOver();
@@ -132,11 +145,7 @@ export class Workflow {
 
   /** Rule 13. */
   #isNew(name: string): boolean {
-    const last = this.#last;
-    const hadPassed = this.#earlier.some(
-      ({ event, place = 0 }) => event === last || place > (last?.place ?? 0),
-    );
-    if (!this.#since.has(name)) this.#since.set(name, !hadPassed);
+    if (!this.#since.has(name)) this.#since.set(name, !this.#earlier.havePassed(this.#last));
     return this.#since.get(name) as boolean;
   }
 
@@ -146,9 +155,12 @@ export class Workflow {
     for (const step of this.#steps) this.#stop(step);
   }
 
-  /** Its `totalTimeout` has passed. */
-  expire(): void {
-    if (this.#isLive) this.#finish({ state: "failed", error: coded("ATTEMPT_TIMEOUT") });
+  /** Gives it a `totalTimeout`. */
+  expireAt(deadline: number): void {
+    this.#deadline = deadline;
+    this.#sim.agenda.at(deadline, () => {
+      if (this.#isLive) this.#finish({ state: "failed", error: coded("ATTEMPT_TIMEOUT") });
+    });
   }
 
   /** The worker dies: returns what begins the running functions again on the next one. */
@@ -176,7 +188,7 @@ export class Workflow {
       Object.assign(fact, { outcome: { value: letter.value }, at: letter.at, stamp, letter });
       step.stop.abort();
     }
-    if (fact.letter) this.#mail.receive(fact.letter);
+    if (fact.letter) this.#mail.receive(names.get(step.promise) as string, fact.letter);
     this.#last = fact;
     fact.place ??= this.#sim.stamp();
     this.#now = Math.max(this.#now, fact.at ?? 0);
@@ -216,10 +228,12 @@ export class Workflow {
   /** Rule 11. */
   async #unwind(ending: Ending): Promise<void> {
     const sim = this.#sim;
-    const tasks = this.#steps.filter(({ kind }) => kind === "task").map(({ fact }) => fact);
+    const tasks = this.#steps.filter(({ isTask }) => isTask).map(({ fact }) => fact);
+    const steps = this.#steps;
+    const functions = steps.filter(({ kind, fact }) => kind === "function" && fact.undo);
+    await sim.until(() => functions.every(({ fact }) => fact.tries.size === 0));
     await sim.agenda.lag(REQUEUE_MS);
-    await stopped(sim, tasks);
-    const steps = this.#steps.filter(({ kind, fact }) => kind === "task" || fact.result);
+    await stopped(sim, tasks, this.#hasForgotten);
     const hasFailed = await undoAll(
       sim,
       steps.map(({ fact }) => fact),
@@ -236,7 +250,7 @@ export class Workflow {
 
   #stop(step: Step): void {
     const { agenda } = this.#sim;
-    const works = step.kind === "function" || step.kind === "task";
+    const works = step.kind === "function" || step.isTask;
     if (works && !step.fact.outcome && !step.stop.signal.aborted) agenda.needsQuiet(agenda.delay);
     step.stop.abort();
   }
@@ -246,12 +260,13 @@ export class Workflow {
     const scope = scopes.getStore() as Scope;
     const fact: Fact = this.#facts.get(name) ?? {
       id: `${this.#sim.stamp()}`,
+      kind,
       event: this.#last,
       after: this.#turn,
       results: new Map(),
       tries: new Set(),
     };
-    const step = new Step(kind, fact, scope);
+    const step = new Step(fact, scope);
     names.set(step.promise, name);
     if (scope.closed) return step.fail(coded("SCOPE_CLOSED"));
     if (!this.#isLive) return step;
@@ -271,10 +286,9 @@ export class Workflow {
   }
 
   #record(step: Step, outcome: Outcome, at = this.#sim.agenda.now): void {
-    // Rule 11: the store has the result of a task, but that of a function needs the handler.
-    if ("value" in outcome && (this.#isLive || step.kind === "task")) step.fact.result = outcome;
+    if ("value" in outcome && !this.ending) step.fact.result = outcome;
     if (!step.open || !this.#isLive || step.fact.outcome) return;
-    const isWork = step.kind === "function" || step.kind === "task";
+    const isWork = step.kind === "function" || step.isTask;
     const wraps = "error" in outcome && isWork && !step.passesOn(outcome.error);
     step.fact.outcome = wraps ? { error: coded("STEP_FAILED", outcome.error) } : outcome;
     Object.assign(step.fact, { at, stamp: this.#sim.stamp() });
@@ -310,15 +324,15 @@ export class Workflow {
     return {
       now: () => this.#now,
       since: (name) => this.#isNew(name),
-      answer: ({ name }, value) => {
-        const isOpen = this.#isLive && !this.#cancelled && !scopes.getStore()?.closed;
-        if (isOpen) this.#mail.answer(name, value);
-      },
+      answer: ({ name }, value, { as }) => this.#mail.answer(name, value, as),
       all: (parts) => Promise.all(parts),
       sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
       step: (name, work, options = {}) => {
-        const begin = (step: Step) =>
-          runTries(agenda, this.#here(step.fact), work, options, step.stop.signal, ended(step));
+        const begin = (step: Step) => {
+          const onTryEnd = () => Object.assign(step.fact, { hasTried: true });
+          const place = { ...this.#here(step.fact), deadline: this.#deadline, onTryEnd };
+          runTries(agenda, place, work, options, step.stop.signal, ended(step));
+        };
         return this.#withUndo(this.#request("function", name, begin), options);
       },
       waitFor: (signal, { as, timeout }) =>
@@ -328,7 +342,7 @@ export class Workflow {
           if (timeout !== undefined) this.#timer(step, timeout);
         }).promise,
       map: (task, given, options) =>
-        this.#request("task", options.as, (step) => {
+        this.#request("map", options.as, (step) => {
           if (!("work" in task)) throw new Error("The model has no maps of workflows.");
           const inputs = inputsOfMap(step.fact, given);
           runMap(agenda, task, inputs, options, step.fact, step.stop.signal, ended(step));
@@ -435,7 +449,7 @@ export class Workflow {
       for (const loser of losers()) loser.fact.races?.push(fact);
       for (const loser of losers().filter(({ awaited }) => !awaited)) {
         loser.resting = true;
-        if (loser.kind !== "task") continue;
+        if (!loser.isTask) continue;
         loser.fact.lostIn ??= fact;
         this.#stop(loser);
         loser.open = false;

@@ -188,8 +188,8 @@ export async function playEngine(
     // If it has not ended, the comparison says so.
     if (!ended) return;
     [stage.round, ended] = [1, false];
-    await handle.retry(setting.from === undefined ? {} : { from: setting.from });
-    await follow();
+    const retried = handle.retry(setting.from === undefined ? {} : { from: setting.from });
+    await retried.then(follow, ({ message }) => stage.note("workflow", "outcome", message));
   });
   at(stopAt, async () => {
     const from = stage.now;

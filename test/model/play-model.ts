@@ -134,7 +134,7 @@ export async function playModel(
   start();
   sendAll(agenda, root, program, host);
   if (cancelAt !== undefined) agenda.at(cancelAt, () => root.cancel());
-  if (totalTimeout !== undefined) agenda.at(totalTimeout, () => root.expire());
+  if (totalTimeout !== undefined) root.expireAt(totalTimeout);
   if (retryAt !== undefined) {
     agenda.at(retryAt, () => {
       round = 1;

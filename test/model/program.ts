@@ -48,8 +48,18 @@ export interface ListRace {
   readonly again?: { readonly part: number; readonly between: Node; readonly early: boolean };
 }
 
+/** Answers with the text before it, or with an error. */
+export interface Answer {
+  readonly id: string;
+  readonly kind: "answer" | "refuse";
+  readonly signal: string;
+  /** The wait whose signal it answers; otherwise the last signal of that name. */
+  readonly as?: string;
+}
+
 export type Node =
   | Leaf
+  | Answer
   | ({ readonly id: string } & (
       | { readonly kind: "value" | "throw" }
       | { readonly kind: "plain"; readonly ms: number }
@@ -58,8 +68,6 @@ export type Node =
       | { readonly kind: "wrap"; readonly body: Node }
       /** Code that a deploy adds, behind `ctx.since`. */
       | { readonly kind: "since"; readonly body: Node }
-      /** Answers with the text before it, if the handler has received such a signal. */
-      | { readonly kind: "answer" | "refuse"; readonly signal: string }
       | { readonly kind: Combinator; readonly parts: readonly Part[] }
       | { readonly kind: "branches"; readonly nodes: readonly Node[] }
       | ListRace
@@ -124,7 +132,7 @@ function linesOf(node: Node): string[] {
   }
   if (node.kind === "since") return block(head, linesOf(node.body));
   if ("body" in node) return block(`${head} errors as a cause`, linesOf(node.body));
-  if ("signal" in node) return [`${head} ${node.signal}`];
+  if ("signal" in node) return [`${head} ${node.signal} ${node.as ?? ""}`.trim()];
   if (!("parts" in node)) return ["ms" in node ? `${head} wait of ${node.ms} ms` : head];
   const lines = block(head, node.parts.flatMap(linesOfPart));
   if (!("again" in node) || node.again === undefined) return lines;

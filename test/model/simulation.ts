@@ -4,9 +4,15 @@ import type { Agenda } from "./agenda.ts";
 import type { Workflow } from "./model.ts";
 import type { Outcome } from "./model-work.ts";
 
+/** `cleanup`: the undos of the losers of a race. */
+export type Kind = "function" | "task" | "map" | "sleep" | "wait" | "race" | "cleanup";
+
 /** What is known of a step for good. */
 export interface Fact {
   readonly id: string;
+  readonly kind: Kind;
+  /** For a function: a try has ended, so the step has a record. */
+  hasTried?: true;
   /** The event after which it was requested, and the stamp of its start. */
   readonly event: Fact | undefined;
   began?: number;
@@ -85,7 +91,7 @@ const stepsByPromise = new WeakMap<object, Step>();
 
 /** A step as one call of the handler knows it. */
 export class Step {
-  readonly kind: "function" | "task" | "sleep" | "wait" | "race" | "cleanup";
+  readonly kind: Kind;
   readonly fact: Fact;
   readonly scope: Scope;
   stop = new AbortController();
@@ -107,8 +113,8 @@ export class Step {
   #source: Step | undefined;
   #resolve: (outcome: Outcome) => void = () => {};
 
-  constructor(kind: Step["kind"], fact: Fact, scope: Scope) {
-    [this.kind, this.fact, this.scope] = [kind, fact, scope];
+  constructor(fact: Fact, scope: Scope) {
+    [this.kind, this.fact, this.scope] = [fact.kind, fact, scope];
     this.quiet = new Promise((resolve, reject) => {
       this.#resolve = (outcome) =>
         "value" in outcome ? resolve(outcome.value) : reject(outcome.error);
@@ -144,6 +150,11 @@ export class Step {
     const { outcome } = this.#source.fact;
     if (outcome) follow(outcome);
     else this.#source.followers.push(follow);
+  }
+
+  /** Whether other workers run it. */
+  get isTask(): boolean {
+    return this.kind === "task" || this.kind === "map";
   }
 
   get isChained(): boolean {

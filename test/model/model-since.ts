@@ -1,0 +1,31 @@
+/** Rule 13: what the history shows of the earlier calls of a handler. */
+
+import type { Fact } from "./simulation.ts";
+
+/** A function without an undo has no record until a try has ended. A race has none until its end. */
+export function hasRecord({ kind, undo, hasTried, outcome }: Fact): boolean {
+  if (kind === "function") return Boolean(undo ?? hasTried ?? outcome);
+  return kind !== "cleanup" && (kind !== "race" || outcome !== undefined);
+}
+
+/** Where in the history earlier calls are known to have been. */
+export class Traces {
+  /** The place of the last event that they are known to have received. */
+  readonly reached: number;
+  /** The events after which they have requested a step; `undefined` is the start. */
+  readonly #requestedAfter: ReadonlySet<Fact | undefined>;
+
+  constructor(facts: readonly Fact[]) {
+    const recorded = facts.filter(hasRecord);
+    const requested = recorded.filter(({ kind }) => kind !== "race").map(({ event }) => event);
+    // The end of a function or a task is stored whether or not the handler receives it.
+    const received = recorded.filter(({ kind }) => kind !== "function" && kind !== "task");
+    this.reached = Math.max(0, ...[...requested, ...received].map((fact) => fact?.place ?? 0));
+    this.#requestedAfter = new Set(requested);
+  }
+
+  /** Whether they had got past the point that directly follows this event. */
+  havePassed(event: Fact | undefined): boolean {
+    return this.#requestedAfter.has(event) || this.reached > (event?.place ?? 0);
+  }
+}
