@@ -84,6 +84,11 @@ class Client:
         fields = {"id": id, "signal": signal, **_given(value=value), **options}
         return self._send("tasks.signal", fields, repeat=bool(options.get("signalId")))
 
+    def ask(self, id, signal, value=None, **options):
+        """Sends a signal and returns its answer. With `signalId`, it is safe to repeat."""
+        fields = {"id": id, "signal": signal, **_given(value=value), **options}
+        return self._send("tasks.ask", fields, repeat=bool(options.get("signalId"))).get("answer")
+
     def watch(self, prefix, after):
         """Yields every change after a revision, such as that of a "tasks.list", without end.
 

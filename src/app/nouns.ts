@@ -6,6 +6,7 @@
 import type { Backend, BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
 import type { WholeTree } from "../backend/task-tree.ts";
 import type { TaskChange } from "../backend/watch-tasks.ts";
+import type { Arrived } from "../base/arrived.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/options.ts";
@@ -33,7 +34,7 @@ import type {
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
 import type { Enqueuer } from "../task/define/enqueuer.ts";
-import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
@@ -231,6 +232,16 @@ export class Tasks {
     options?: SendSignalOptions,
   ): Promise<Revision> {
     return this.#app.broker.signal(id, signal, value, options);
+  }
+
+  /** Sends a signal, and waits for its answer; see `TaskHandle.ask`. */
+  ask<Answer>(
+    id: string,
+    signal: Signal<unknown, Answer> | string,
+    value?: unknown,
+    options?: AskOptions,
+  ): Promise<Arrived<Answer>> {
+    return this.handle(id).ask(signal as Signal<unknown, Answer>, value, options);
   }
 
   /**

@@ -11,6 +11,7 @@ import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import { stepOfTask, takeForgotten } from "../task/forgotten-steps.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
@@ -23,7 +24,6 @@ import { isFinal, type TaskState } from "../task/records/state.ts";
 import {
   CHUNK_STEP,
   type PassedSteps,
-  type RaceRecord,
   type Remembered,
   racesIn,
   readJournal,
@@ -31,6 +31,7 @@ import {
   type StepKind,
   type StepRecord,
 } from "../task/step-record.ts";
+import { undosIn } from "../task/undo.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;
@@ -73,6 +74,8 @@ export interface StepView {
   readonly until: Date | undefined;
   /** Why it has failed; while a function waits for its next try, why the last one did. */
   readonly error: TaskFailure | undefined;
+  /** It is the undo of the step with this name. */
+  readonly undoes?: string;
   /** It has lost a race, and was stopped unless it had ended. */
   readonly lost?: true;
   /**
@@ -92,7 +95,8 @@ interface Node {
   steps: ReadonlyMap<string, Remembered>;
   passed: PassedSteps["steps"];
   unread: readonly string[];
-  races?: readonly RaceRecord[];
+  /** The records of its races and undos. */
+  marked?: ReadonlyMap<string, Remembered>;
 }
 
 /** Reads a task with its steps; `undefined` if it does not exist. */
@@ -122,8 +126,13 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
       unreadOf(store, id, revision),
       readRaces(store, id, revision),
     ]);
-    const races = racesIn(raced.steps);
-    Object.assign(node, { steps, passed: passed.steps, unread, races });
+    const [own, marked] = [new Map(steps), new Map(raced.steps)];
+    const forgotten = new Map(takeForgotten(node.stored.spec, own));
+    takeForgotten(node.stored.spec, marked);
+    const isKept = ({ stored }: Node) =>
+      !forgotten.has(stepOfTask(stored.id.slice(id.length + 1), steps));
+    const below = node.below.filter(isKept);
+    Object.assign(node, { steps: own, passed: passed.steps, unread, marked, below });
   });
   const tree = await withPayloads(treeOf(root), (shown) =>
     large.has(shown.id) ? readView(store, shown, revision) : shown,
@@ -172,12 +181,12 @@ function parentOf({ spec }: TaskBelow["task"]): string {
 }
 
 function treeOf(node: Node): TaskTree {
-  const { stored, below, steps, races = [] } = node;
+  const { stored, below, steps, marked = new Map() } = node;
+  const races = racesIn(marked);
   const lost = new Set(races.flatMap((race) => race.lost));
   const byName = new Map<string, Node[]>();
   for (const each of below) {
-    const own = each.stored.id.slice(stored.id.length + 1);
-    const name = steps.has(own) ? own : own.replace(/\.\d{5}$/, "");
+    const name = stepOfTask(each.stored.id.slice(stored.id.length + 1), steps);
     const same = byName.get(name);
     if (same) same.push(each);
     else byName.set(name, [each]);
@@ -204,8 +213,32 @@ function treeOf(node: Node): TaskTree {
     task: viewOf(stored),
     unread: node.unread,
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
-    steps: views.toSorted((a, b) => a.at.getTime() - b.at.getTime()),
+    steps: [...views, ...undoViews(stored, marked)].sort((a, b) => a.at.getTime() - b.at.getTime()),
   };
+}
+
+const CUT_OFF: TaskFailure = {
+  name: "NotUndone",
+  message: "The step was stopped without a result. Check manually what it has done.",
+};
+
+/** The undos that have something to do, or have had; the next one of them first. */
+function undoViews({ spec }: StoredTask, marked: ReadonlyMap<string, Remembered>): StepView[] {
+  const undos = [...undosIn(marked).values()];
+  const rank = ({ record, revision, created }: Remembered) =>
+    record.done ? revision : Number.MAX_SAFE_INTEGER - created;
+  const lastAt = Math.max(spec.ending?.at ?? 0, ...undos.map(({ record }) => record.at));
+  return undos
+    .filter(({ record }) =>
+      record.done ? record.result !== "needless" : (spec.ending ?? record.until),
+    )
+    .sort((one, other) => rank(one) - rank(other))
+    .map((stored) => {
+      const { name: undoes = "", done, result } = stored.record;
+      const more = done ? result === "cut-off" && { error: CUT_OFF } : { since: lastAt };
+      const record = { ...stored.record, name: `undo of ${undoes}`, ...more };
+      return { ...stepOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
+    });
 }
 
 function stepOf(

@@ -11,7 +11,7 @@ import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireBoolean, requireInteger, requireKnownKeys, requireOneOf } from "../base/options.ts";
 import type { Store } from "../store/store.ts";
-import type { ManualRetryOptions } from "../task/define/control.ts";
+import type { EditOptions } from "../task/define/control.ts";
 import { actOnMany, type ManyProgress } from "../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../task/query/filter.ts";
 import { placeIn } from "../task/query/listing.ts";
@@ -28,7 +28,7 @@ export interface RetryManyOptions extends DeadLetterFilter {
   /** Only reports which tasks would be retried. */
   readonly dryRun?: boolean;
   /** Changes to each retried task. */
-  readonly change?: ManualRetryOptions;
+  readonly change?: EditOptions;
 }
 
 /** The result of a call of `retryMany`. */
@@ -66,7 +66,7 @@ const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "chang
  */
 export async function retryMany(
   { store, clock }: { readonly store: Store; readonly clock: Clock },
-  retry: (id: string, change: ManualRetryOptions) => Promise<unknown>,
+  retry: (id: string, change: EditOptions) => Promise<unknown>,
   options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);

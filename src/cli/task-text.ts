@@ -114,6 +114,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
     worker: task.worker,
     agent: task.agent,
     generation: task.generation === 1 ? undefined : String(task.generation),
+    round: task.round?.toString(),
     snoozed: task.snoozed === 0 ? undefined : `${task.snoozed} times`,
     attempt: String(task.attempt),
   };

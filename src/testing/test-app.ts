@@ -175,7 +175,9 @@ export class TestApp implements AsyncDisposable {
     if (!tree) throw new TaskNotFoundError(id);
     const journal = await readJournal(this.app.store, id, tree.revision);
     const results = new Map(
-      [...journal.steps].map(([key, { record }]) => [record.name ?? key, record.result]),
+      [...journal.steps]
+        .sort(([, one], [, other]) => one.created - other.created)
+        .map(([key, { record }]) => [record.name ?? key, record.result]),
     );
     return tree.steps.map((step) => {
       const [own] = step.tasks;

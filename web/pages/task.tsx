@@ -15,6 +15,7 @@ import { Workflow } from "../parts/workflow.tsx";
 import { linkTo, may, past } from "../state.ts";
 import { linkToTask } from "../steps.ts";
 import { Edit } from "./edit.tsx";
+import { RetryFrom } from "./retry-from.tsx";
 import { SendSignal } from "./signal.tsx";
 
 type Task = TaskAnswer["task"];
@@ -73,6 +74,7 @@ export function TaskPage({
               <Workflow of={found} hasSteps={hasSteps} answer={tree} />
             )}
             {hasSteps && <SendSignal to={found} steps={own?.steps} />}
+            {hasSteps && <RetryFrom of={found} steps={own?.steps} />}
             <Attempts of={found} />
             {found.error && <Failure of={found.error} />}
             <div class="columns">

@@ -13,7 +13,7 @@ import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
 import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
 import type { Revision } from "../../store/store.ts";
-import type { TaskHandle } from "../../task/define/handle.ts";
+import type { AskOptions, TaskHandle } from "../../task/define/handle.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import type { Page } from "../../task/read/page.ts";
 import type { TaskView } from "../../task/read/view.ts";
@@ -69,6 +69,11 @@ const CANCEL = {
   grace: field("duration", "how long a running handler has to stop (default: 10s)"),
 };
 const POLL = { timeout: field("duration", "how long to wait, at most 5m (default: 30s)") };
+const SIGNAL = { ...TASK, signal: textField("signal", "signal name") };
+const SENT = {
+  value: payloadField("signal value"),
+  signalId: textField("text", "idempotency key: a signal with this id is accepted only once"),
+};
 const KEY = { key: textField("key", "only tasks with this key") };
 
 const PAGE = "A page: { items, cursor, revision }.";
@@ -186,11 +191,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "tasks.signal": operation({
     help: "Sends a signal to a workflow.",
     right: "edit",
-    args: { ...TASK, signal: textField("signal", "signal name") },
-    options: {
-      value: payloadField("signal value"),
-      signalId: textField("text", "idempotency key: a signal with this id is accepted only once"),
-    },
+    args: SIGNAL,
+    options: SENT,
     returns: "{ id, signal, revision }",
     run: async (
       { tasks },
@@ -199,6 +201,23 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       const once = signalId === undefined ? {} : { id: signalId };
       return { id, signal, revision: await tasks.signal(id, signal, value, once) };
     },
+  }),
+  "tasks.ask": operation({
+    help: "Sends a signal to a workflow, and waits for its answer.",
+    right: "edit",
+    // An answer is a payload.
+    args: { ...SIGNAL, signal: { ...SIGNAL.signal, right: "payloads" } },
+    options: { ...SENT, ...POLL },
+    returns: "{ id, signal, answer }",
+    run: async (
+      { tasks },
+      { id, signal, value, signalId, ...rest }: Given<keyof typeof SIGNAL | keyof typeof SENT>,
+      caller,
+    ) => {
+      const options = { id: signalId, timeout: pollMs(rest as PollOptions), signal: caller.signal };
+      return { id, signal, answer: await tasks.ask(id, signal, value, options as AskOptions) };
+    },
+    redact: false,
   }),
   "tasks.cancel": operation({
     help: "Cancels unfinished tasks.",
@@ -238,7 +257,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Retries failed or other finished tasks.",
     right: "retry",
     args: TASK,
-    options: { ...CHANGE, ...SEEN },
+    options: {
+      from: textField("step", "run this step again, and all later ones"),
+      ...CHANGE,
+      ...SEEN,
+    },
     returns: "{ id, revision, generation }",
     run: ({ tasks }, { id, ...options }) => tasks.retry(id, options),
   }),

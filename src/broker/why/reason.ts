@@ -33,6 +33,7 @@ export type WhyCode =
   | "beat-outdated"
   // It has steps.
   | "steps-passed-by"
+  | "undo"
   // It runs.
   | "running"
   | "at-node"

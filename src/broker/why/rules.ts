@@ -119,6 +119,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   // A workflow is reported through the step that it waits for.
   steps: undefined,
   "steps-passed-by": undefined,
+  // An undo that waits for a retry, or has failed, is reported like any other work.
+  undo: undefined,
   "parent-ended": undefined,
   "due-later": undefined,
   "put-off": undefined,

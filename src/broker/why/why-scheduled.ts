@@ -6,7 +6,7 @@ import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.t
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
-import { mayTouch } from "../../task/records/may-touch.ts";
+import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { because, type WhyReason } from "./reason.ts";
@@ -49,7 +49,7 @@ function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): rea
     return [because("no-beat", text, "etask beat")];
   }
   if (mayTouch(readOr(leader, decodeLeader) ?? {}, spec, state)) return [];
-  const lacks = spec.limits === undefined ? "steps" : "limits";
+  const lacks = newestFeature(spec, state);
   const text =
     `The Beat leader runs an etask version without support for ${lacks}, so this task will ` +
     "not become due";

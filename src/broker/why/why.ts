@@ -20,6 +20,7 @@ import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
+import { whyUndo } from "./why-undo.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
 /** Most steps within steps whose reasons are read. */
@@ -37,7 +38,11 @@ export async function whyOf(
   for (let look = 1; ; look += 1) {
     const task = await readTask(store, id);
     const reasons = task
-      ? [...(await reasonsOf(store, clock.now(), task, see)), ...(await whyPassed(store, task))]
+      ? [
+          ...(await reasonsOf(store, clock.now(), task, see)),
+          ...(await whyUndo(store, task)),
+          ...(await whyPassed(store, task)),
+        ]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);
     if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;

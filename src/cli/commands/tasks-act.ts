@@ -61,6 +61,7 @@ export const CHANGE_COMMANDS: Presentations = {
     notes: RETRY_NOTES,
     examples: [
       `node-7/sdb --input '{"device":"/dev/sdc"}'`,
+      "order-7 --from ship",
       "--queue mail --error TimeoutError --limit 1000 --dry-run",
       "--state failed expired --since 2h",
     ],
@@ -83,9 +84,11 @@ function outcomeText({ outcome, state }: CancelReceipt): string {
     case "cancelled":
       return "cancelled";
     case "requested":
-      return "is running; cancellation requested";
+      return state === "running"
+        ? "is running; cancellation requested"
+        : "will be cancelled once its steps are undone";
     case "already-requested":
-      return "is running; cancellation was already requested, nothing changed";
+      return `is ${state}; cancellation was already requested, nothing changed`;
     case "ended":
       return `has already finished (${state}); nothing changed`;
   }

@@ -61,6 +61,13 @@ export function addTasks(program: Command, cli: Cli): void {
       say: ({ output }, { id, signal }: { id: string; signal: string }) =>
         output.line(`Sent signal ${signal} to ${id}`),
     },
+    ask: {
+      notes: "Prints the answer as JSON. After a timeout, repeat the command with the same --id.",
+      examples: [`order-7 add-item --value '{"sku":"A1"}' --timeout 10s`],
+      flags: { signalId: "--id" },
+      say: ({ output }, { answer = null }: { answer?: unknown }) =>
+        output.line(JSON.stringify(answer)),
+    },
     ...CHANGE_COMMANDS,
   });
 }

@@ -1,7 +1,7 @@
 /** Whether any live worker could ever take a task. `why`, the findings and the log ask here. */
 import { canRun, kindOf } from "../keys/canvas-names.ts";
 import { takesFrom } from "../keys/names.ts";
-import { mayTouch } from "../records/may-touch.ts";
+import { mayTouch, newestFeature } from "../records/may-touch.ts";
 import { positionOf } from "../records/position.ts";
 import type { LiveWorker } from "./live-workers.ts";
 import type { StoredTask } from "./task-reader.ts";
@@ -41,9 +41,9 @@ export function workersFor(
         "in createApp({ tasks }), or export it from the worker's app module",
     );
   }
-  const [has, feature] = spec.limits
-    ? ["has limits", "limits"]
-    : ["has steps or is a step", "steps"];
+  const feature = newestFeature(spec, state);
+  const has =
+    { steps: "has steps or is a step", limits: "has limits" }[feature] ?? `uses ${feature}`;
   const versions = [...new Set(knowing.map(({ version }) => version))].join(", ");
   return lacks(
     "workers-outdated",

@@ -14,6 +14,7 @@ import type {
   TaskSettings,
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
+import { isUndoing } from "../undo.ts";
 
 /** Settings that a task and a schedule's tasks have in common. */
 export interface SettingsView {
@@ -43,6 +44,10 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly attempt: number;
   /** 1, plus the number of retries by hand after it had ended. */
   readonly generation: number;
+  /** 1, plus the number of times that it has started over with `again`; absent: 1. */
+  readonly round?: number;
+  /** It has failed or was cancelled, and ends once its steps are undone. */
+  readonly undoing?: true;
   /** How often its handler snoozed it. */
   readonly snoozed: number;
   /** While it is snoozed: the reason, if its handler gave one. */
@@ -146,6 +151,8 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     ...settingsView(spec),
     attempt: current.attempt,
     generation: current.generation ?? 1,
+    ...(spec.round !== undefined && spec.round > 1 && { round: spec.round }),
+    ...(isUndoing(current) && !isFinal(current.state) && { undoing: true as const }),
     snoozed: current.snoozed ?? 0,
     waitsFor: current.state === "scheduled" ? current.waitsFor : undefined,
     ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
@@ -158,7 +165,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     ...(progress?.late && { lateResult: progress.late }),
     error: current.asleep?.failing?.error ?? current.error,
     reason: current.reason,
-    cancel: cancelView(current.cancel ?? cancel),
+    cancel: cancelView(current.cancel ?? cancel ?? spec.ending?.cancel),
     parent: spec.parent?.id,
     schedule: spec.schedule && { name: spec.schedule.name, tick: new Date(spec.schedule.tick) },
     ...claimViews(spec),

@@ -14,6 +14,14 @@ export function mayTouch(knowledge: Knowledge, task: TaskNeeds, counts?: Partial
   return knowledgeIn(knowledge) >= neededLevel(task, counts);
 }
 
+/** The feature of a task that older processes are most likely to lack, for messages. */
+export function newestFeature(task: TaskNeeds, counts?: Partial<Counts>): string {
+  if (counts?.undo) return "undo";
+  if (task.round) return "again() or a retry from a step";
+  if (task.atMostOnce) return "atMostOnce";
+  return task.limits ? "limits" : "steps";
+}
+
 /** Whether a worker with this knowledge takes tasks from a shard. */
 export function mayTakeFrom(knowledge: Knowledge, shard: number): boolean {
   const first = firstShardLike(shard);

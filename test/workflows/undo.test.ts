@@ -1,0 +1,231 @@
+import { expect, test } from "vitest";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { runHandler } from "../../src/testing/run-handler.ts";
+import { dropSessions } from "../support/sessions.ts";
+import { createWorld } from "../support/world.ts";
+
+const go = defineSignal("go");
+
+/** A world with the workflow `flow`, which is started as task `f`. `did` lists all effects. */
+async function started(
+  run: (ctx: TaskContext, tools: Tools) => Promise<unknown>,
+  options: object = {},
+) {
+  const world = createWorld();
+  const did: string[] = [];
+  const book = (ctx: TaskContext, name: string, more: object = {}) =>
+    ctx.step(name, () => (did.push(name), `${name}!`), {
+      undo: (result) => void did.push(`undo ${result}`),
+      ...more,
+    });
+  const tools = { did, book, sleep: (ms: number, signal?: AbortSignal) => world.clock.sleep(ms, signal) };
+  const job = defineTask({
+    name: "job",
+    run: async (ms: number, ctx) => {
+      await world.clock.sleep(Math.abs(ms), ms < 0 ? undefined : ctx.signal);
+      did.push(`job ${ms}`);
+      return ms;
+    },
+  });
+  const inner = defineTask({
+    name: "inner",
+    run: async (_: undefined, ctx) => [await book(ctx, "inner"), await ctx.waitFor(go)],
+  });
+  const all = { ...tools, job, inner };
+  const flow = defineTask({ name: "flow", ...options, run: (_: undefined, ctx) => run(ctx, all) });
+  const app = await world.app([flow, job, inner]);
+  const worker = app.createWorker({ concurrency: 5 });
+  await worker.start();
+  const task = await flow.delay(undefined, { id: "f" });
+  const end = () => world.drive(task.settle());
+  const asleep = () => world.until(async () => (await task.state()).asleep === true);
+  const tree = async () => (await app.tasks.tree("f"))?.steps.map((s) => `${s.name} ${s.state}`);
+  const why = async () => (await app.tasks.why("f")).reasons.map(({ text }) => text).join("\n");
+  const close = { [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
+  return { world, app, worker, task, did, end, asleep, tree, why, ...close };
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the helpers above
+type Tools = any;
+
+const fail = (message: string) => () => Promise.reject(new Error(message));
+
+test("undo: a failure undoes functions and tasks in reverse order, and a retry runs them anew", async () => {
+  const ids: string[] = [];
+  let isBroken = true;
+  await using t = await started(async (ctx, { book, did, job }) => {
+    await book(ctx, "room");
+    await ctx.step("note", () => void did.push("note"));
+    await ctx.run(job, 5, { undo: (ms) => void did.push(`undo job ${ms}`) });
+    await ctx.step("card", ({ id }) => ids.push(id), { undo: () => void did.push("undo card") });
+    return ctx.step("ship", () => (isBroken ? fail("no van")() : "shipped"));
+  });
+  expect(await t.end()).toMatchObject({ state: "failed", error: { code: "STEP_FAILED" } });
+  expect(t.did.splice(0)).toEqual(["room", "note", "job 5", "undo card", "undo job 5", "undo room!"]);
+  expect((await t.tree())?.slice(-3)).toEqual(
+    ["card", "job", "room"].map((name) => `undo of ${name} done`),
+  );
+  expect(await t.why()).toContain("Undone: card, job, room");
+  isBroken = false;
+  await t.task.retry();
+  expect(await t.end()).toEqual({ state: "succeeded", result: "shipped" });
+  expect(t.did).toEqual(["room", "job 5"]);
+  expect(new Set(ids).size).toBe(2);
+  expect((await t.tree())?.join()).not.toContain("undo");
+});
+
+test("undo: a cancel ends the task only after the undo, and a second one changes nothing", async () => {
+  await using t = await started(async (ctx, { book, did, sleep }) => {
+    await book(ctx, "room", { undo: () => sleep(5_000).then(() => did.push("freed")) });
+    await ctx.waitFor(go).catch(() => did.push("caught"));
+  });
+  await t.asleep();
+  expect(await t.task.cancel({ reason: "no show" })).toMatchObject({ outcome: "requested" });
+  await t.world.clock.advance(1_000);
+  expect(await t.task.state()).toMatchObject({ state: "running", undoing: true });
+  expect(await t.why()).toContain("ends once its steps are undone. Not undone yet: room");
+  expect(await t.task.cancel()).toMatchObject({ outcome: "already-requested" });
+  expect(await t.end()).toEqual({ state: "cancelled" });
+  expect(t.did).toEqual(["room", "freed"]);
+  expect((await t.task.state()).cancel).toMatchObject({ reason: "no show" });
+});
+
+test.each(["2s", "1m"])("undo: totalTimeout %s undoes, for longer than itself", async (totalTimeout) => {
+  let tries = 0;
+  await using t = await started(
+    async (ctx, { book }) => {
+      const undo = () => (++tries < 3 ? fail("busy")() : undefined);
+      await book(ctx, "room", { undo, undoRetry: { attempts: 3, delay: "5m" } });
+      await ctx.waitFor(go);
+    },
+    { totalTimeout },
+  );
+  expect(await t.end()).toMatchObject({ state: "failed", error: { code: "ATTEMPT_TIMEOUT" } });
+  expect(tries).toBe(3);
+});
+
+test("undo: one that fails is loud, the others run, and a retry resumes it", async () => {
+  let isBroken = true;
+  await using t = await started(async (ctx, { book, did }) => {
+    await book(ctx, "room");
+    await book(ctx, "card", { undo: () => (isBroken ? fail("bank down")() : did.push("refund")) });
+    await ctx.waitFor(go);
+  });
+  await t.asleep();
+  await t.task.cancel();
+  const error = { code: "UNDO_FAILED", message: expect.stringContaining("could not undo card") };
+  expect(await t.end()).toMatchObject({ state: "failed", error });
+  expect(await t.why()).toContain("Undone: room. Could not be undone: card");
+  expect((await t.app.tasks.failed()).items).toHaveLength(1);
+  isBroken = false;
+  await t.task.retry();
+  expect(await t.end()).toEqual({ state: "cancelled" });
+  expect(t.did).toEqual(["room", "card", "undo room!", "refund"]);
+});
+
+test("undo: work that ends after the failure is undone, and work that is cut off is reported", async () => {
+  await using t = await started(async (ctx, { did, sleep, job }) => {
+    const undo = (name: string) => ({ undo: () => void did.push(`undo ${name}`) });
+    await Promise.all([
+      ctx.step("late", () => sleep(2_000), undo("late")),
+      ctx.step("cut", ({ signal }) => sleep(60_000, signal), undo("cut")),
+      ctx.run(job, -4_000, undo("job")),
+      ctx.step("bad", () => sleep(100).then(fail("no")), undo("bad")),
+    ]);
+  });
+  expect(await t.end()).toMatchObject({ state: "failed", error: { code: "STEP_FAILED" } });
+  expect(t.did).toEqual(["job -4000", "undo job", "undo late"]);
+  expect(await t.why()).toContain("so check manually: cut");
+  expect(await t.tree()).toContain("undo of cut failed");
+});
+
+test("undo: a child workflow undoes its steps before its parent does", async () => {
+  await using t = await started(async (ctx, { book, inner }) => {
+    await book(ctx, "outer");
+    await ctx.run(inner);
+  });
+  await t.asleep();
+  await t.task.cancel();
+  expect(await t.end()).toEqual({ state: "cancelled" });
+  expect(t.did).toEqual(["outer", "inner", "undo inner!", "undo outer!"]);
+});
+
+test("undo: a race undoes its loser before it settles, once", async () => {
+  await using t = await started(async (ctx, { book, did, job }) => {
+    const undo = () => void did.push("undo job");
+    const { name } = await ctx.race({
+      slow: async () => [await book(ctx, "a"), await ctx.run(job, -2_000, { undo })],
+      quick: async () => [await book(ctx, "b"), await ctx.sleep("wait", "1s")],
+    });
+    await ctx.step("after", () => void did.push(name));
+    await ctx.sleep("rest", "1m");
+    throw new Error("late failure");
+  });
+  expect(await t.end()).toMatchObject({ state: "failed", error: { message: "late failure" } });
+  expect(t.did).toEqual(["a", "b", "job -2000", "undo job", "undo a!", "quick", "undo b!"]);
+});
+
+test("undo: it continues on another worker after a crash", async () => {
+  await using t = await started(async (ctx, { book, did, sleep }) => {
+    await book(ctx, "a");
+    const undo = (_: unknown, { signal }: { signal: AbortSignal }) =>
+      sleep(5_000, signal).then(() => did.push("undo b"));
+    await book(ctx, "b", { undo });
+    await book(ctx, "c");
+    throw new Error("no");
+  });
+  await t.world.until(() => t.did.includes("undo c!"));
+  await t.world.drive(dropSessions(t.world, t.worker.id));
+  expect(await t.end()).toMatchObject({ state: "failed", error: { message: "no" } });
+  expect(t.did).toEqual(["a", "b", "c", "undo c!", "undo b", "undo a!"]);
+});
+
+test("undo: an undo that requests a step, or that the code has lost, names the fix", async () => {
+  let isDeployed = false;
+  await using t = await started(async (ctx, { book }) => {
+    await book(ctx, "nested", { undo: () => ctx.step("refund", () => 1) });
+    if (!isDeployed) await book(ctx, "removed");
+    await ctx.waitFor(go);
+  });
+  await t.asleep();
+  isDeployed = true;
+  await t.task.cancel();
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED" } });
+  const errors = (await t.app.tasks.tree("f"))?.steps.flatMap(({ error }) => error?.message ?? []);
+  expect(errors).toEqual([
+    expect.stringContaining("no longer requests it with an undo. Deploy code that does"),
+    expect.stringContaining("an undo cannot have steps. Do the work in the undo function"),
+  ]);
+});
+
+test("undo: a task with one is stored where older versions do not look", async () => {
+  await using t = await started(async (ctx, { book, job }) => {
+    await ctx.step("plain", () => 1);
+    // The first undo moves the attempt's fence while the map starts its tasks.
+    await Promise.all([ctx.map(job, [1, 2, 3]), book(ctx, "room")]);
+    await ctx.waitFor(go);
+  }, { totalTimeout: "1h" });
+  await t.asleep();
+  expect((await t.task.state()).attempts.filter(({ outcome }) => outcome === "failed")).toEqual([]);
+  const { entries } = await t.world.store.range({ start: "d", end: "e" }, { limit: 100 });
+  expect(entries.map(({ key }) => key.split("/").at(-1))).toEqual(["-f", "-f"]);
+  expect(String(Buffer.from((await t.world.store.get("task/f#state"))?.value ?? []))).toMatch('"v":4');
+});
+
+test("undo: runHandler undoes, also steps whose results are given", async () => {
+  const undone: unknown[] = [];
+  const undo = (result: unknown) => void undone.push(result);
+  const other = defineTask({ name: "other", run: () => "real" });
+  const flow = defineTask({
+    name: "flow",
+    run: async (_: undefined, ctx) => {
+      await ctx.step("own", () => "own", { undo });
+      await ctx.run(other, undefined, { undo });
+      throw new Error("no");
+    },
+  });
+  await expect(runHandler(flow, undefined, { steps: { other: "given" } })).rejects.toThrow("no");
+  expect(undone).toEqual(["given", "own"]);
+});

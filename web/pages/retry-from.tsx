@@ -1,0 +1,45 @@
+import { useSignal } from "@preact/signals";
+import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
+import { notice } from "../acting.ts";
+import { confirm } from "../parts/confirm.tsx";
+import { client, may, past } from "../state.ts";
+
+/** Retries a workflow that has ended from one of its steps; a failed one is chosen at first. */
+export function RetryFrom({
+  of: { id, finishedAt, parent, revision },
+  steps = [],
+}: {
+  readonly of: TaskAnswer["task"];
+  readonly steps: TreeAnswer["steps"] | undefined;
+}) {
+  const chosen = useSignal<string | undefined>(undefined);
+  const own = steps.filter(({ lost, undoes }) => !lost && undoes === undefined);
+  const from = chosen.value ?? (own.find(({ state }) => state === "failed") ?? own.at(-1))?.name;
+  if (!finishedAt || parent || from === undefined) return null;
+  if (past.value !== undefined || !may("retry")) return null;
+  const retry = async () => {
+    const text = "This step runs again, and so does every step that started after it.";
+    if ((await confirm({ title: `Retry from ${from}?`, text, yes: "Retry" })) === undefined) return;
+    notice.value = await client.value.call("tasks.retry", { id, from, ifRevision: revision }).then(
+      () => ({ text: `Retried from ${from}.` }),
+      (error: Error) => ({ text: error.message, bad: true }),
+    );
+  };
+  const choose = ({ currentTarget }: { readonly currentTarget: HTMLSelectElement }) => {
+    chosen.value = currentTarget.value;
+  };
+  return (
+    <div class="actions">
+      <select aria-label="Step to retry from" value={from} onChange={choose}>
+        {own.map(({ name }) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
+        ))}
+      </select>
+      <button type="button" onClick={retry}>
+        Retry from this step
+      </button>
+    </div>
+  );
+}
