@@ -119,6 +119,8 @@ export interface RaceRecord {
   readonly lost: readonly string[];
   /** 1: their tasks have been cancelled. */
   readonly cancelled?: 1;
+  /** List form: the keys of the steps that have lost, but that it has not stopped. */
+  readonly spared?: readonly string[];
   /** If failed steps have won it: their keys, and those of all of its steps. */
   readonly failures?: readonly string[];
   readonly steps?: readonly string[];

@@ -72,7 +72,7 @@ async function stepsFrom(
     if (record.kind === "task" && created >= end.revision) return true;
     return compare(record.askedAfter ?? endOf(created - 1), end.position) >= 0;
   });
-  const losers = racesIn(new Map(later)).flatMap(({ lost }) => lost);
+  const losers = racesIn(new Map(later)).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);
   const ends = await inLanes(losers, endOfStep);
   const stopped = losers.filter((_, index) => !ends[index]?.hasSucceeded);
   return [first, ...later.map(([key]) => key), ...stopped.filter((key) => records.has(key))];

@@ -112,9 +112,11 @@ class RaceWork implements StepWork {
     const result = branch.result as Result;
     const failures = "error" in result ? engine.failuresIn(result.error) : [];
     const continues = losers.some(goesOn);
+    const spared = losers.filter((loser) => !loser.scope && !isCancelled(loser)).flatMap(keysIn);
     const race: RaceRecord = {
       winner: branch.name,
       lost: losers.flatMap((loser) => (loser.scope || isCancelled(loser) ? keysIn(loser) : [])),
+      ...(spared.length > 0 && { spared }),
       ...(failures.length > 0 && { failures, steps: this.#branches.flatMap(keysIn) }),
       ...(continues && { continues: 1 }),
     };
