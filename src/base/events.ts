@@ -1,4 +1,5 @@
 import { type Channel, channel } from "node:diagnostics_channel";
+import { SAID } from "./event-texts.ts";
 import { outside } from "./outside.ts";
 
 /**
@@ -271,66 +272,7 @@ export interface Failure {
  * subscriber may have made meanwhile.
  */
 const CHANNELS: ReadonlyMap<string, Channel> = new Map(
-  Object.keys({
-    "etask:store:hazard": true,
-    "etask:store:away": true,
-    "etask:store:back": true,
-    "etask:store:reconnecting": true,
-    "etask:store:resolving": true,
-    "etask:record:malformed": true,
-    "etask:watch:relisted": true,
-    "etask:worker:started": true,
-    "etask:worker:no-init": true,
-    "etask:worker:lease-lost": true,
-    "etask:worker:refused": true,
-    "etask:worker:queue-left": true,
-    "etask:worker:stopping": true,
-    "etask:worker:stopped": true,
-    "etask:worker:room": true,
-    "etask:worker:resized": true,
-    "etask:task:enqueued": true,
-    "etask:store:called": true,
-    "etask:task:taken": true,
-    "etask:task:finished": true,
-    "etask:task:unattended": true,
-    "etask:task:stray": true,
-    "etask:task:stale": true,
-    "etask:task:rescued": true,
-    "etask:task:kind-unknown": true,
-    "etask:task:several-apps": true,
-    "etask:task:defined-again": true,
-    "etask:task:never-retried": true,
-    "etask:beat:elected": true,
-    "etask:beat:finding": true,
-    "etask:beat:resigned": true,
-    "etask:beat:clock-ahead": true,
-    "etask:beat:compacted": true,
-    "etask:beat:compaction-denied": true,
-    "etask:store:space": true,
-    "etask:queue:changed": true,
-    "etask:task:zombie": true,
-    "etask:task:woken-late": true,
-    "etask:task:step-passed-by": true,
-    "etask:task:step-retry": true,
-    "etask:task:loser-continues": true,
-    "etask:task:overdue": true,
-    "etask:runner:started": true,
-    "etask:runner:ended": true,
-    "etask:schedule:ticked": true,
-    "etask:schedule:skipped": true,
-    "etask:limit:superseded": true,
-    "etask:limit:kind-changed": true,
-    "etask:schedule:dropped": true,
-    "etask:schedule:not-stored": true,
-    "etask:schedule:superseded": true,
-    "etask:schedule:zone-unclear": true,
-    "etask:agent:registered": true,
-    "etask:agent:lease-lost": true,
-    "etask:agent:replaced": true,
-    "etask:agent:stopped": true,
-    "etask:dashboard:acted": true,
-    "etask:loop:failed": true,
-  } satisfies Record<keyof Events, true>).map((name) => [name, channel(name)]),
+  Object.keys(SAID).map((name) => [name, channel(name)]),
 );
 
 /** Calls `tell` with each event of this name, until the returned function is called. */

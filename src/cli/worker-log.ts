@@ -1,4 +1,4 @@
-/** The log of `etask worker` and `etask beat`; `base/event-log.ts` defines its messages. */
+/** The log of `etask worker` and `etask beat`; `base/event-texts.ts` defines its messages. */
 
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
 import { type LogLevel as Level, type Logger, logText, withoutSaid } from "../base/event-log.ts";
