@@ -17,6 +17,12 @@ const ETCD_TARGET = new URL("../src/store/etcd/proto/generated/etcd.ts", import.
 const AGENT_SOURCE = new URL("../proto/etask/agent.proto", import.meta.url);
 const AGENT_TARGET = new URL("../src/tasks/rpc/proto/generated/agent.ts", import.meta.url);
 
+/** Requests and responses that travel only inside others, and so get no encoder or decoder. */
+export const NESTED_ONLY = [
+  ...["PutRequest", "PutResponse", "DeleteRangeRequest", "DeleteRangeResponse"],
+  ...["WatchCreateRequest", "WatchCancelRequest", "WatchProgressRequest"],
+];
+
 /** @returns {string} The TypeScript source of the descriptor of agent.proto's text. */
 export function generateDescriptor(text) {
   const { root } = protobuf.parse(text);
@@ -158,6 +164,12 @@ function tagOf(field, { wire }) {
   return (field.id << 3) | wire;
 }
 
+function printType(name, members) {
+  return members.length > 0
+    ? `export interface ${name} {\n${members.join("\n")}\n}`
+    : `export type ${name} = Readonly<Record<string, never>>;`;
+}
+
 function printWriter(type) {
   const { name, fieldsArray } = type;
   const members = fieldsArray.map((field) => {
@@ -186,13 +198,11 @@ function printWriter(type) {
   });
   const parameter = fieldsArray.length > 0 ? "message" : "_message";
   const chunks = [
-    members.length > 0
-      ? `export interface ${name} {\n${members.join("\n")}\n}`
-      : `export type ${name} = Readonly<Record<string, never>>;`,
+    printType(name, members),
     `function write${name}(writer: wire.Writer, ${parameter}: ${name}): wire.Writer {\n` +
       `${lines.map((line) => `${line}\n`).join("")}  return writer;\n}`,
   ];
-  if (name.endsWith("Request")) {
+  if (name.endsWith("Request") && !NESTED_ONLY.includes(name)) {
     chunks.push(
       `export function encode${name}(message: ${name}, namespace?: string): Uint8Array {\n` +
         `  return write${name}(wire.createWriter(namespace), message).finish();\n}`,
@@ -219,7 +229,7 @@ function printReader(type) {
   ]);
   const members = shapes.map((each) => `  ${each.name}: ${each.typed};`);
   const chunks = [
-    `export interface ${name} {\n${members.join("\n")}\n}`,
+    printType(name, members),
     [
       `function read${name}(reader: wire.Reader, end: number): ${name} {`,
       `  const message: ${name} = {`,
@@ -237,7 +247,7 @@ function printReader(type) {
       "}",
     ].join("\n"),
   ];
-  if (name.endsWith("Response")) {
+  if (name.endsWith("Response") && !NESTED_ONLY.includes(name)) {
     chunks.push(
       `export function decode${name}(bytes: Uint8Array, namespace?: string): ${name} {\n` +
         `  return read${name}(wire.createReader(bytes, namespace), bytes.length);\n}`,

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
-import { generateCodec } from "../../scripts/proto.mjs";
+import { generateCodec, NESTED_ONLY } from "../../scripts/proto.mjs";
 import * as codec from "../../src/store/etcd/proto/generated/etcd.ts";
 import * as wire from "../../src/store/etcd/proto/wire.ts";
 
@@ -100,7 +100,10 @@ function message(type: protobuf.Type, depth: number): fc.Arbitrary<Both> {
 }
 
 const types = root.lookup("etcdserverpb") as protobuf.Namespace;
-const names = types.nestedArray.map(({ name }) => name);
+// The others are tested inside these.
+const names = types.nestedArray
+  .map(({ name }) => name)
+  .filter((name) => !NESTED_ONLY.includes(name));
 const requests = names.filter((name) => name.endsWith("Request"));
 const responses = names.filter((name) => name.endsWith("Response"));
 const functions = codec as unknown as Record<string, (input: never) => unknown>;
@@ -118,7 +121,7 @@ function essential(value: unknown): unknown {
 }
 
 function isDefault(member: unknown): boolean {
-  const firsts = ["", "0", "false", "PUT", "NONE", "EQUAL", "VERSION", "GET"];
+  const firsts = ["", "0", "false", "PUT", "NONE", "EQUAL", "VERSION"];
   return firsts.includes(member as string) || (Array.isArray(member) && member.length === 0);
 }
 

@@ -25,9 +25,7 @@ import type { ResolvedEtcdOptions } from "./etcd-options.ts";
 import { isLeaseId, rangeRequest } from "./kv.ts";
 import { LeaseRenewals } from "./lease.ts";
 import {
-  decodeCompactionResponse,
   decodeLeaseGrantResponse,
-  decodeLeaseRevokeResponse,
   encodeCompactionRequest,
   encodeLeaseGrantRequest,
   encodeLeaseRevokeRequest,
@@ -177,7 +175,7 @@ export class EtcdStore implements Store, StoreUpkeep {
       await this.#caller.call({
         method: "Lease/LeaseRevoke",
         request: encodeLeaseRevokeRequest({ id: lease }),
-        decode: decodeLeaseRevokeResponse,
+        decode: () => {},
         purpose: "lease",
         repeatable: true,
         lease,
@@ -193,7 +191,7 @@ export class EtcdStore implements Store, StoreUpkeep {
       await this.#caller.call({
         method: "KV/Compact",
         request: encodeCompactionRequest({ revision }),
-        decode: decodeCompactionResponse,
+        decode: () => {},
         purpose: "kv",
         repeatable: true,
       });

@@ -155,7 +155,7 @@ export class ServerStatusReader {
     try {
       const { alarms } = await this.#caller.callAt(endpoint, {
         method: "Maintenance/Alarm",
-        request: encodeAlarmRequest({ action: "GET" }),
+        request: encodeAlarmRequest({}),
         decode: decodeAlarmResponse,
         purpose: "kv",
         repeatable: true,

@@ -4,13 +4,6 @@ import * as wire from "../wire.ts";
 
 const EMPTY = new Uint8Array();
 
-export type AlarmAction = "GET" | "ACTIVATE" | "DEACTIVATE";
-const alarmActions: Readonly<Record<AlarmAction, number>> = {
-  GET: 0,
-  ACTIVATE: 1,
-  DEACTIVATE: 2,
-};
-
 export type CompareResult = "EQUAL" | "GREATER" | "LESS" | "NOT_EQUAL";
 const compareResults: Readonly<Record<CompareResult, number>> = {
   EQUAL: 0,
@@ -94,10 +87,6 @@ function writePutRequest(writer: wire.Writer, message: PutRequest): wire.Writer 
   return writer;
 }
 
-export function encodePutRequest(message: PutRequest, namespace?: string): Uint8Array {
-  return writePutRequest(wire.createWriter(namespace), message).finish();
-}
-
 export interface DeleteRangeRequest {
   readonly key?: string | undefined;
 }
@@ -108,10 +97,6 @@ function writeDeleteRangeRequest(writer: wire.Writer, message: DeleteRangeReques
     wire.writeKey(writer, message.key);
   }
   return writer;
-}
-
-export function encodeDeleteRangeRequest(message: DeleteRangeRequest, namespace?: string): Uint8Array {
-  return writeDeleteRangeRequest(wire.createWriter(namespace), message).finish();
 }
 
 export interface RequestOp {
@@ -149,7 +134,6 @@ export interface Compare {
   readonly result?: CompareResult | undefined;
   readonly target?: CompareTarget | undefined;
   readonly key?: string | undefined;
-  readonly version?: number | undefined;
   readonly createRevision?: number | undefined;
   readonly modRevision?: number | undefined;
 }
@@ -166,10 +150,6 @@ function writeCompare(writer: wire.Writer, message: Compare): wire.Writer {
   if (message.key !== undefined && message.key !== "") {
     writer.uint32(26);
     wire.writeKey(writer, message.key);
-  }
-  if (message.version !== undefined) {
-    writer.uint32(32);
-    wire.writeSafeInteger(writer, message.version);
   }
   if (message.createRevision !== undefined) {
     writer.uint32(40);
@@ -213,17 +193,12 @@ export function encodeTxnRequest(message: TxnRequest, namespace?: string): Uint8
 
 export interface CompactionRequest {
   readonly revision?: number | undefined;
-  readonly physical?: boolean | undefined;
 }
 
 function writeCompactionRequest(writer: wire.Writer, message: CompactionRequest): wire.Writer {
   if (message.revision !== undefined && message.revision !== 0) {
     writer.uint32(8);
     wire.writeSafeInteger(writer, message.revision);
-  }
-  if (message.physical !== undefined && message.physical !== false) {
-    writer.uint32(16);
-    writer.bool(message.physical);
   }
   return writer;
 }
@@ -293,10 +268,6 @@ function writeWatchCreateRequest(writer: wire.Writer, message: WatchCreateReques
   return writer;
 }
 
-export function encodeWatchCreateRequest(message: WatchCreateRequest, namespace?: string): Uint8Array {
-  return writeWatchCreateRequest(wire.createWriter(namespace), message).finish();
-}
-
 export interface WatchCancelRequest {
   readonly watchId?: number | undefined;
 }
@@ -309,18 +280,10 @@ function writeWatchCancelRequest(writer: wire.Writer, message: WatchCancelReques
   return writer;
 }
 
-export function encodeWatchCancelRequest(message: WatchCancelRequest, namespace?: string): Uint8Array {
-  return writeWatchCancelRequest(wire.createWriter(namespace), message).finish();
-}
-
 export type WatchProgressRequest = Readonly<Record<string, never>>;
 
 function writeWatchProgressRequest(writer: wire.Writer, _message: WatchProgressRequest): wire.Writer {
   return writer;
-}
-
-export function encodeWatchProgressRequest(message: WatchProgressRequest, namespace?: string): Uint8Array {
-  return writeWatchProgressRequest(wire.createWriter(namespace), message).finish();
 }
 
 export interface LeaseGrantRequest {
@@ -396,15 +359,9 @@ export function encodeStatusRequest(message: StatusRequest, namespace?: string):
   return writeStatusRequest(wire.createWriter(namespace), message).finish();
 }
 
-export interface AlarmRequest {
-  readonly action?: AlarmAction | undefined;
-}
+export type AlarmRequest = Readonly<Record<string, never>>;
 
-function writeAlarmRequest(writer: wire.Writer, message: AlarmRequest): wire.Writer {
-  if (message.action !== undefined && message.action !== "GET") {
-    writer.uint32(8);
-    writer.int32(wire.enumNumber(alarmActions, message.action));
-  }
+function writeAlarmRequest(writer: wire.Writer, _message: AlarmRequest): wire.Writer {
   return writer;
 }
 
@@ -576,20 +533,14 @@ export function decodeRangeResponse(bytes: Uint8Array, namespace?: string): Rang
   return readRangeResponse(wire.createReader(bytes, namespace), bytes.length);
 }
 
-export interface PutResponse {
-  header: ResponseHeader | undefined;
-}
+export type PutResponse = Readonly<Record<string, never>>;
 
 function readPutResponse(reader: wire.Reader, end: number): PutResponse {
   const message: PutResponse = {
-    header: undefined,
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       default:
         reader.skipType(tag & 7);
     }
@@ -597,26 +548,17 @@ function readPutResponse(reader: wire.Reader, end: number): PutResponse {
   return message;
 }
 
-export function decodePutResponse(bytes: Uint8Array, namespace?: string): PutResponse {
-  return readPutResponse(wire.createReader(bytes, namespace), bytes.length);
-}
-
 export interface DeleteRangeResponse {
-  header: ResponseHeader | undefined;
   deleted: number;
 }
 
 function readDeleteRangeResponse(reader: wire.Reader, end: number): DeleteRangeResponse {
   const message: DeleteRangeResponse = {
-    header: undefined,
     deleted: 0,
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       case 16:
         message.deleted = wire.readSafeInteger(reader);
         break;
@@ -625,10 +567,6 @@ function readDeleteRangeResponse(reader: wire.Reader, end: number): DeleteRangeR
     }
   }
   return message;
-}
-
-export function decodeDeleteRangeResponse(bytes: Uint8Array, namespace?: string): DeleteRangeResponse {
-  return readDeleteRangeResponse(wire.createReader(bytes, namespace), bytes.length);
 }
 
 export interface ResponseOp {
@@ -732,31 +670,6 @@ export function decodeFlatTxnResponse(bytes: Uint8Array, namespace?: string): Fl
   return readFlatTxnResponse(wire.createReader(bytes, namespace), bytes.length);
 }
 
-export interface CompactionResponse {
-  header: ResponseHeader | undefined;
-}
-
-function readCompactionResponse(reader: wire.Reader, end: number): CompactionResponse {
-  const message: CompactionResponse = {
-    header: undefined,
-  };
-  while (reader.pos < end) {
-    const tag = reader.uint32();
-    switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
-      default:
-        reader.skipType(tag & 7);
-    }
-  }
-  return message;
-}
-
-export function decodeCompactionResponse(bytes: Uint8Array, namespace?: string): CompactionResponse {
-  return readCompactionResponse(wire.createReader(bytes, namespace), bytes.length);
-}
-
 export interface WatchResponse {
   header: ResponseHeader | undefined;
   watchId: number;
@@ -818,23 +731,18 @@ export function decodeWatchResponse(bytes: Uint8Array, namespace?: string): Watc
 }
 
 export interface LeaseGrantResponse {
-  header: ResponseHeader | undefined;
   id: string;
   ttl: number;
 }
 
 function readLeaseGrantResponse(reader: wire.Reader, end: number): LeaseGrantResponse {
   const message: LeaseGrantResponse = {
-    header: undefined,
     id: "0",
     ttl: 0,
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       case 16:
         message.id = wire.readInt64Text(reader);
         break;
@@ -852,49 +760,19 @@ export function decodeLeaseGrantResponse(bytes: Uint8Array, namespace?: string):
   return readLeaseGrantResponse(wire.createReader(bytes, namespace), bytes.length);
 }
 
-export interface LeaseRevokeResponse {
-  header: ResponseHeader | undefined;
-}
-
-function readLeaseRevokeResponse(reader: wire.Reader, end: number): LeaseRevokeResponse {
-  const message: LeaseRevokeResponse = {
-    header: undefined,
-  };
-  while (reader.pos < end) {
-    const tag = reader.uint32();
-    switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
-      default:
-        reader.skipType(tag & 7);
-    }
-  }
-  return message;
-}
-
-export function decodeLeaseRevokeResponse(bytes: Uint8Array, namespace?: string): LeaseRevokeResponse {
-  return readLeaseRevokeResponse(wire.createReader(bytes, namespace), bytes.length);
-}
-
 export interface LeaseKeepAliveResponse {
-  header: ResponseHeader | undefined;
   id: string;
   ttl: number;
 }
 
 function readLeaseKeepAliveResponse(reader: wire.Reader, end: number): LeaseKeepAliveResponse {
   const message: LeaseKeepAliveResponse = {
-    header: undefined,
     id: "0",
     ttl: 0,
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       case 16:
         message.id = wire.readInt64Text(reader);
         break;
@@ -1080,21 +958,16 @@ function readAlarmMember(reader: wire.Reader, end: number): AlarmMember {
 }
 
 export interface AlarmResponse {
-  header: ResponseHeader | undefined;
   alarms: AlarmMember[];
 }
 
 function readAlarmResponse(reader: wire.Reader, end: number): AlarmResponse {
   const message: AlarmResponse = {
-    header: undefined,
     alarms: [],
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       case 18:
         message.alarms.push(readAlarmMember(reader, reader.uint32() + reader.pos));
         break;
@@ -1110,21 +983,16 @@ export function decodeAlarmResponse(bytes: Uint8Array, namespace?: string): Alar
 }
 
 export interface AuthenticateResponse {
-  header: ResponseHeader | undefined;
   token: string;
 }
 
 function readAuthenticateResponse(reader: wire.Reader, end: number): AuthenticateResponse {
   const message: AuthenticateResponse = {
-    header: undefined,
     token: "",
   };
   while (reader.pos < end) {
     const tag = reader.uint32();
     switch (tag) {
-      case 10:
-        message.header = readResponseHeader(reader, reader.uint32() + reader.pos);
-        break;
       case 18:
         message.token = reader.string();
         break;
