@@ -1,7 +1,7 @@
 import { MINUTE_MS } from "../base/minute.ts";
 import { PageReader } from "../store/page-reader.ts";
-import { afterKey, type KeyRange } from "../store/range.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
+import { type KeyRange, pagesOf } from "../store/range.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { expireBetween, expireOf, expireRange, expireTime } from "../task/keys/keyspace.ts";
 
 /**
@@ -30,7 +30,8 @@ export async function* scanExpire(
     }
     let empty = true;
     for (const each of withSteps === undefined ? [range] : expireOf(at, withSteps)) {
-      for await (const entries of pages(store, each)) {
+      for await (const { entries } of pagesOf(new PageReader(store), each)) {
+        if (entries.length === 0) break;
         empty = false;
         yield entries;
       }
@@ -41,29 +42,11 @@ export async function* scanExpire(
 }
 
 async function firstMinute(store: Store, range: KeyRange): Promise<number | undefined> {
-  for await (const entries of pages(store, range)) {
+  for await (const { entries } of pagesOf(new PageReader(store), range)) {
     for (const { key } of entries) {
       const minute = expireTime(key);
       if (minute !== undefined) return minute;
     }
   }
   return undefined;
-}
-
-/** The entries of a range page by page: current ones, or as of a revision. */
-export async function* pages(
-  store: Store,
-  { start, end }: KeyRange,
-  revision?: Revision,
-): AsyncGenerator<readonly Entry[], void> {
-  const reader = new PageReader(store);
-  for (let from = start; ; ) {
-    const at = revision === undefined ? {} : { revision };
-    const { entries, more } = await reader.range({ start: from, end }, at);
-    const last = entries.at(-1);
-    if (!last) return;
-    yield entries;
-    if (!more) return;
-    from = afterKey(last.key);
-  }
 }

@@ -12,7 +12,7 @@ import { pause } from "../base/loop.ts";
 import { readLimit } from "../broker/limits/limit-settings.ts";
 import { commitBulk } from "../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
-import { afterKey } from "../store/range.ts";
+import { pagesOf } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
 import { PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -49,8 +49,7 @@ async function sweepPermits(
     ahead.set(start, first);
     return clock.monotonic() - first;
   };
-  for (let { start, end } = PERMITS_RANGE, more = true; more && !signal.aborted; ) {
-    const page = await store.range({ start, end });
+  for await (const page of pagesOf(store, PERMITS_RANGE)) {
     const parts: Part[] = [];
     for (const entry of page.entries) {
       const { name } = parsePermitKey(entry.key) ?? {};
@@ -64,9 +63,7 @@ async function sweepPermits(
     }
     const { error } = await commitBulk(store, parts);
     if (error !== undefined) throw error;
-    const last = page.entries.at(-1);
-    if (last) start = afterKey(last.key);
-    more = page.more;
+    if (signal.aborted) break;
   }
   return ahead;
 }

@@ -1,10 +1,10 @@
 import type { LoopWorld } from "../base/loop.ts";
 import { MINUTE_MS } from "../base/minute.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
-import { afterKey } from "../store/range.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { afterKey, pagesOf } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { expireBetween } from "../task/keys/keyspace.ts";
-import { pages } from "./expire-scan.ts";
 import { type Held, heldBy, type KeepLedger } from "./keep-ledger.ts";
 import { sweepEntries } from "./sweep.ts";
 
@@ -60,7 +60,8 @@ export class Trimmer {
     const cursor = this.#cursors.get(queue);
     const start = cursor?.minute === minute ? cursor.start : range.start;
     let left: Held | undefined = excess;
-    for await (const entries of pages(this.#store, { start, end: range.end })) {
+    for await (const { entries } of pagesOf(new PageReader(this.#store), { ...range, start })) {
+      if (entries.length === 0) break;
       const chosen: Entry[] = [];
       let last = "";
       for (const entry of entries) {
@@ -90,7 +91,7 @@ export class Trimmer {
     const range = expireBetween(minute, minute + MINUTE_MS);
     const { revision } = await this.#store.range(range, { limit: 1 });
     this.#ledger.recount(minute, revision);
-    for await (const entries of pages(this.#store, range, revision)) {
+    for await (const { entries } of pagesOf(new PageReader(this.#store), range, { revision })) {
       for (const entry of entries) this.#ledger.recounted(minute, entry);
     }
   }

@@ -14,7 +14,7 @@ import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { PageReader } from "../store/page-reader.ts";
-import { countIn, prefixRange } from "../store/range.ts";
+import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
 import { tasksAbove } from "../task/above.ts";
 import { failureText } from "../task/failure.ts";
@@ -123,20 +123,6 @@ async function explained(
   return reason ? [{ ...group, reason }] : [];
 }
 
-/** The first entry under each prefix of two segments, such as `call/node-7/`. */
-async function firstOfEach({ store }: Scene, { start, end }: typeof CALLS_RANGE): Promise<Entry[]> {
-  const reader = new PageReader(store);
-  const found: Entry[] = [];
-  for (let from = start; found.length < GROUPS_MAX && from < end; ) {
-    const [entry] = (await reader.range({ start: from, end }, { limit: 1 })).entries;
-    if (!entry) break;
-    found.push(entry);
-    from = prefixRange(`${entry.key.split("/", 2).join("/")}/`).end;
-    if (from <= entry.key) break;
-  }
-  return found;
-}
-
 /** Tasks that are ready. Those of several queues that wait for the same are one group. */
 async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
   const all = queues.flatMap(({ queue, held }) =>
@@ -155,7 +141,8 @@ async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
 /** Tasks that wait for an agent. */
 async function called(scene: Scene): Promise<Group[]> {
   const { store, see } = scene;
-  const groups = await inLanes(await firstOfEach(scene, CALLS_RANGE), async ({ key }) => {
+  const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
+  const groups = await inLanes(firsts, async ({ key }) => {
     const { id, callee = "" } = parseCallKey(key) ?? {};
     const task = id === undefined ? undefined : await readTask(store, id);
     if (!task?.state?.calls) return [];
@@ -239,7 +226,8 @@ async function retried({ store, now, see }: Scene, { running }: HeldWork): Promi
 async function ended(scene: Scene): Promise<Group[]> {
   const { store, now } = scene;
   const from = now - LATELY_MS;
-  const failed = (await firstOfEach(scene, failedRange())).flatMap(({ key }) => {
+  const firsts = await firstOfEach(new PageReader(store), failedRange(), GROUPS_MAX);
+  const failed = firsts.flatMap(({ key }) => {
     const { queue } = parseFailedKey(key) ?? {};
     return queue ? [{ start: failedKey(queue, from, ""), end: failedRange(queue).end }] : [];
   });

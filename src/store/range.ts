@@ -1,4 +1,4 @@
-import type { Store } from "./store.ts";
+import type { Entry, RangeOptions, RangePage, Store } from "./store.ts";
 
 /**
  * Keys from `start` (inclusive) to `end` (exclusive), in byte order. An empty `start` means from
@@ -50,4 +50,35 @@ export function overlap(one: KeyRange, other: KeyRange): KeyRange {
 /** How many keys a range has. Visits each of them. */
 export async function countIn(store: Store, range: KeyRange): Promise<number> {
   return (await store.range(range, { limit: 1, count: true })).count ?? 0;
+}
+
+/** All pages of a range, each read with `options` when it is asked for. The first may be empty. */
+export async function* pagesOf(
+  source: Pick<Store, "range">,
+  { start, end }: KeyRange,
+  options?: RangeOptions,
+): AsyncGenerator<RangePage, void> {
+  for (let from = start; ; ) {
+    const page = await source.range({ start: from, end }, options);
+    yield page;
+    const last = page.entries.at(-1);
+    if (!page.more || !last) return;
+    from = afterKey(last.key);
+  }
+}
+
+/** The first entry under each prefix of two segments, such as `failed/mail/`, at one read each. */
+export async function firstOfEach(
+  source: Pick<Store, "range">,
+  { start, end }: KeyRange,
+  most: number,
+): Promise<Entry[]> {
+  const found: Entry[] = [];
+  for (let from = start; found.length < most && from < end; ) {
+    const [entry] = (await source.range({ start: from, end }, { limit: 1 })).entries;
+    if (!entry) break;
+    found.push(entry);
+    from = prefixEnd(`${entry.key.split("/", 2).join("/")}/`);
+  }
+  return found;
 }

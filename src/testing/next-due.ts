@@ -1,6 +1,6 @@
 import type { App } from "../app/app.ts";
 import { nextRoomAt } from "../broker/limits/limit-view.ts";
-import { afterKey, type KeyRange } from "../store/range.ts";
+import { type KeyRange, pagesOf } from "../store/range.ts";
 import {
   deadlineRange,
   dueTime,
@@ -56,12 +56,8 @@ async function nextRun(app: App, now: number): Promise<number | undefined> {
   }
 }
 
-async function* keysOf({ store }: App, { start, end }: KeyRange): AsyncGenerator<string, void> {
-  for (let from = start; ; ) {
-    const { entries, more } = await store.range({ start: from, end }, { limit: 100 });
+async function* keysOf({ store }: App, range: KeyRange): AsyncGenerator<string, void> {
+  for await (const { entries } of pagesOf(store, range, { limit: 100 })) {
     for (const { key } of entries) yield key;
-    const last = entries.at(-1);
-    if (!more || !last) return;
-    from = afterKey(last.key);
   }
 }

@@ -15,7 +15,7 @@ import { inLanes } from "../../base/lanes.ts";
 import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
-import { afterKey, type KeyRange } from "../../store/range.ts";
+import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { changeTask, removePart } from "../../task/change.ts";
@@ -126,8 +126,8 @@ async function* purge(
     return stays ? { answer: false } : { part: removePart(task), answer: true };
   };
   const reader = new PageReader(store);
-  for (let { start } = range; ; ) {
-    const page = await pageAsOf(reader, { start, end: range.end }, revisionFrom?.(start));
+  const source = { range: (rest: KeyRange) => pageAsOf(reader, rest, revisionFrom?.(rest.start)) };
+  for await (const page of pagesOf(source, range)) {
     const entries = page.entries.filter(({ modRevision }) => modRevision <= begin);
     const waiting = entries.flatMap((entry) => waitingIn(entry) ?? []);
     const left = await removeFresh(store, waiting);
@@ -136,9 +136,6 @@ async function* purge(
       return answer;
     });
     yield waiting.length - left.length + done.filter(Boolean).length;
-    const last = page.entries.at(-1);
-    if (!page.more || !last) return;
-    start = afterKey(last.key);
   }
 }
 

@@ -1,6 +1,6 @@
 import { inLanes } from "../../base/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, countIn } from "../../store/range.ts";
+import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
 import { linesRange } from "../../task/keys/limit-keys.ts";
@@ -54,24 +54,19 @@ export async function startableSoon(
   queue: string,
   until: number,
 ): Promise<Startable> {
-  const reader = new PageReader(store);
   const queueOf = async (entry: Entry): Promise<string | undefined> => {
     const due = readOr(entry, decodeDue);
     if (!due || due.spec) return due?.spec?.queue;
     const task = await readTask(store, due.id);
     return task && viewOf(task).queue;
   };
-  let { start, end } = dueRange(until);
-  let count = 0;
-  for (let looked = 0; looked < SOON_READS_MAX; ) {
-    const { entries, more } = await reader.range({ start, end });
+  let [count, looked] = [0, 0];
+  for await (const { entries, more } of pagesOf(new PageReader(store), dueRange(until))) {
     count += (await inLanes(entries, queueOf)).filter((each) => each === queue).length;
-    const last = entries.at(-1);
-    if (!more || !last) return { count, exact: true };
     looked += entries.length;
-    start = afterKey(last.key);
+    if (more && looked >= SOON_READS_MAX) return { count, exact: false };
   }
-  return { count, exact: false };
+  return { count, exact: true };
 }
 
 /**

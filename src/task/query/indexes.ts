@@ -6,7 +6,14 @@ import { INSTANT_MS_MAX } from "../../base/date.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, inRange, type KeyRange, prefixEnd } from "../../store/range.ts";
+import {
+  afterKey,
+  firstOfEach,
+  inRange,
+  type KeyRange,
+  pagesOf,
+  prefixEnd,
+} from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
   dueRange,
@@ -123,7 +130,7 @@ async function* nextTakenFirst(listing: Listing): Parts {
 
 async function* newestFailureFirst({ store, clock, queue, limit, cursor }: Listing): Parts {
   const revision = await currentRevision(store);
-  const queues = queue === undefined ? await queuesIn(store, failedRange) : [queue];
+  const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
   for (let after = cursor; ; ) {
     const until = (placeIn(after)?.ms ?? clock.now() + FUTURE_MS) + 1;
     const found = await inLanes(queues, (each) => {
@@ -169,11 +176,9 @@ async function openWorkflows(
   store: Store,
 ): Promise<{ readonly ids: readonly string[]; readonly complete: boolean }> {
   const ids = new Set(await listHeld(store));
-  const reader = new PageReader(store);
-  let { start, end } = dueRange(INSTANT_MS_MAX);
-  let complete = false;
-  for (let looked = 0; looked < DUE_READS_MAX && !complete; ) {
-    const { entries, more } = await reader.range({ start, end }, { limit: DUE_PAGE });
+  const due = pagesOf(new PageReader(store), dueRange(INSTANT_MS_MAX), { limit: DUE_PAGE });
+  let [looked, complete] = [0, false];
+  for await (const { entries, more } of due) {
     for (const entry of entries) {
       // What has not begun brings its spec.
       if (!mayHaveSteps(entry.key) || readOr(entry, decodeDue)?.spec) continue;
@@ -181,9 +186,9 @@ async function openWorkflows(
     }
     looked += entries.length;
     complete = !more;
-    start = afterKey(entries.at(-1)?.key ?? start);
+    if (looked >= DUE_READS_MAX) break;
   }
-  const waiting = await inLanes(await queuesIn(store, readyRange), (queue) =>
+  const waiting = await inLanes(await queuesIn(store, readyRange()), (queue) =>
     store.range(rareRange(queue), { limit: DUE_PAGE }),
   );
   for (const entry of waiting.flatMap(({ entries }) => entries)) {
@@ -194,18 +199,9 @@ async function openWorkflows(
 }
 
 /** The queues that have entries in an index, found by skipping from one to the next. */
-async function queuesIn(store: Store, rangeOf: (queue?: string) => KeyRange): Promise<string[]> {
-  const queues: string[] = [];
-  const { end } = rangeOf();
-  let { start } = rangeOf();
-  while (queues.length < QUEUES_MAX) {
-    const { entries } = await store.range({ start, end }, { limit: 1 });
-    const queue = entries[0]?.key.split("/")[1];
-    if (queue === undefined) break;
-    queues.push(queue);
-    start = rangeOf(queue).end;
-  }
-  return queues;
+async function queuesIn(store: Store, index: KeyRange): Promise<string[]> {
+  const firsts = await firstOfEach(store, index, QUEUES_MAX);
+  return firsts.flatMap(({ key }) => key.split("/")[1] ?? []);
 }
 
 const SPAN_MS_FIRST = 60_000;

@@ -1,4 +1,4 @@
-import { afterKey } from "../../store/range.ts";
+import { pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import {
   minuteOfStatKey,
@@ -77,15 +77,10 @@ async function* recordsBetween(
   fromMs: number,
   toMs: number,
 ): AsyncGenerator<readonly [key: string, StatisticsRecord], void> {
-  let { start, end } = minuteStatRange(fromMs, toMs);
-  for (let more = true; more; ) {
-    const page = await store.range({ start, end }, { limit: PAGE });
+  for await (const page of pagesOf(store, minuteStatRange(fromMs, toMs), { limit: PAGE })) {
     for (const entry of page.entries) {
       const record = readOr(entry, decodeStatistics);
       if (record) yield [entry.key, record];
     }
-    const last = page.entries.at(-1);
-    more = page.more && last !== undefined;
-    if (last) start = afterKey(last.key);
   }
 }
