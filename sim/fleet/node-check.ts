@@ -1,8 +1,8 @@
 /** The invariants of calls, judged by what methods do and what the store records. */
+
 import type { WatchBatch } from "../../src/store/store.ts";
 import { acceptanceIn } from "../../src/task/acceptances.ts";
-import { agentOfKey } from "../../src/task/keys/keyspace.ts";
-import { nodeOfKey } from "../../src/task/keys/node-keys.ts";
+import { nameOfKey } from "../../src/task/keys/keyspace.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 import type { Finding } from "../oracle/finding.ts";
@@ -72,9 +72,9 @@ export class NodeCheck {
     for (const event of events) {
       const { key, type } = event;
       if (key.startsWith("drain/"))
-        this.#drained[type === "put" ? "add" : "delete"](nodeOfKey(key));
+        this.#drained[type === "put" ? "add" : "delete"](nameOfKey(key));
       if (type !== "put") continue;
-      if (/^agent\/\w/.test(key)) this.#registers(agentOfKey(key), event.entry.value);
+      if (/^agent\/\w/.test(key)) this.#registers(nameOfKey(key), event.entry.value);
       const { agent = "", id = "", record } = acceptanceIn(event.entry) ?? {};
       if (!record) continue;
       if (!record.end && this.#drained.has(agent)) this.#find("A9", id, `${agent} is drained`);

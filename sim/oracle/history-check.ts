@@ -7,10 +7,9 @@ import {
   idOfDueKey,
   idOfExpireKey,
   isHeartbeatKey,
+  nameOfKey,
   parseFailedKey,
   parseTaskKey,
-  queueOfKey,
-  workerOfKey,
 } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import {
@@ -138,14 +137,14 @@ export class HistoryCheck {
     if (isHeartbeatKey(key)) return;
     if (key.startsWith("accepted/")) this.#atNodes.add(parseAcceptanceKey(key)?.id ?? "");
     else if (key.startsWith("queue/")) {
-      const queue = queueOfKey(key);
+      const queue = nameOfKey(key);
       const record = event.type === "put" ? decodeQueue(event.entry.value) : undefined;
       if (record?.paused) this.#paused.add(queue);
       else this.#paused.delete(queue);
       if (record?.concurrency) this.#bounded.add(queue);
       else this.#bounded.delete(queue);
     } else if (key.startsWith("worker/")) {
-      const worker = workerOfKey(key);
+      const worker = nameOfKey(key);
       if (event.type === "put") this.#workers.set(worker, decodeWorker(event.entry.value));
       else this.#workers.delete(worker);
     }

@@ -1,5 +1,5 @@
 import type { Entry, WatchBatch } from "../../src/store/store.ts";
-import { parseTaskKey, scheduleOfKey } from "../../src/task/keys/keyspace.ts";
+import { nameOfKey, parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
@@ -97,7 +97,7 @@ export class IdentityCheck {
   #forgetSchedule(key: string): void {
     if (!key.startsWith("schedule/")) return;
     for (const id of this.#byTick.keys()) {
-      if (id.startsWith(`${scheduleOfKey(key)}@`)) this.#byTick.delete(id);
+      if (id.startsWith(`${nameOfKey(key)}@`)) this.#byTick.delete(id);
     }
   }
 

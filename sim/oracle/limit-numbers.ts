@@ -1,6 +1,6 @@
 import type { WatchEvent } from "../../src/store/store.ts";
-import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
-import { LIMITS_RANGE, limitOfKey } from "../../src/task/keys/limit-keys.ts";
+import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
+import { LIMITS_RANGE } from "../../src/task/keys/limit-keys.ts";
 import type { LimitNumber, LimitRecord, LimitSettings } from "../../src/task/limit-record.ts";
 import { decodeLimit } from "../../src/task/records/decode-limit.ts";
 
@@ -19,7 +19,7 @@ export class LimitNumbers {
   /** Applies an event if it concerns settings. */
   apply(revision: number, event: WatchEvent): void {
     if (!event.key.startsWith(LIMITS_RANGE.start) || isHeartbeatKey(event.key)) return;
-    const name = limitOfKey(event.key);
+    const name = nameOfKey(event.key);
     const settings = event.type === "put" ? decodeLimit(event.entry.value) : undefined;
     this.#told.set(name, [...(this.#told.get(name) ?? []), { revision, settings }]);
   }

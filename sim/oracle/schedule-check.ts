@@ -2,7 +2,7 @@ import { CLOCKS_APART_MS } from "../../src/base/clock.ts";
 import { tickId } from "../../src/schedule/run-part.ts";
 import { decodeSchedule, type ScheduleRecord } from "../../src/schedule/schedule-record.ts";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { isHeartbeatKey, parseTaskKey, scheduleOfKey } from "../../src/task/keys/keyspace.ts";
+import { isHeartbeatKey, nameOfKey, parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { Finding } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
@@ -48,7 +48,7 @@ export class ScheduleCheck {
   step({ revision, events }: WatchBatch): void {
     for (const event of events) {
       if (!event.key.startsWith("schedule/") || isHeartbeatKey(event.key)) continue;
-      const name = scheduleOfKey(event.key);
+      const name = nameOfKey(event.key);
       const before = this.#schedules.get(name);
       this.#schedules.delete(name);
       if (event.type === "delete") {

@@ -6,7 +6,7 @@
  * host is, tasks with limits (`limit-check.ts`), and those whose time to start may be over.
  */
 import type { WatchBatch } from "../../src/store/store.ts";
-import { isHeartbeatKey, queueOfKey, workerOfKey } from "../../src/task/keys/keyspace.ts";
+import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
 import { decodeWorker } from "../../src/task/records/decode-members.ts";
 import type { WorkerRecord } from "../../src/task/records/member-records.ts";
 import { decodeQueue, type QueueRecord } from "../../src/task/records/queue-record.ts";
@@ -65,11 +65,11 @@ export class StartCheck {
       const { key } = event;
       if (isHeartbeatKey(key)) continue;
       if (key.startsWith("worker/")) {
-        if (event.type === "delete") this.#workers.delete(workerOfKey(key));
-        else this.#workers.set(workerOfKey(key), decodeWorker(event.entry.value));
+        if (event.type === "delete") this.#workers.delete(nameOfKey(key));
+        else this.#workers.set(nameOfKey(key), decodeWorker(event.entry.value));
       } else if (key.startsWith("queue/")) {
-        if (event.type === "delete") this.#queues.delete(queueOfKey(key));
-        else this.#queues.set(queueOfKey(key), decodeQueue(event.entry.value));
+        if (event.type === "delete") this.#queues.delete(nameOfKey(key));
+        else this.#queues.set(nameOfKey(key), decodeQueue(event.entry.value));
       }
     }
     for (const step of steps) {

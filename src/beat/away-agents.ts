@@ -9,14 +9,8 @@ import { Wakeup } from "../base/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del, put, type Write } from "../store/part.ts";
 import type { Entry, WatchBatch } from "../store/store.ts";
-import {
-  AGENTS_RANGE,
-  AWAY_RANGE,
-  agentOfAway,
-  agentOfKey,
-  awayKey,
-} from "../task/keys/keyspace.ts";
-import { NODES_RANGE, nodeOfKey } from "../task/keys/node-keys.ts";
+import { AGENTS_RANGE, AWAY_RANGE, awayKey, nameOfKey } from "../task/keys/keyspace.ts";
+import { NODES_RANGE } from "../task/keys/node-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeAgent, decodeAway } from "../task/records/decode-members.ts";
 import type { AwayRecord } from "../task/records/member-records.ts";
@@ -47,7 +41,7 @@ class AwayAgents implements ActingSink {
   }
 
   reset(entries: readonly Entry[]): void {
-    const seen = new Set(entries.map(({ key }) => agentOfKey(key)));
+    const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
     for (const name of [...this.#hosts.keys()]) if (!seen.has(name)) this.#left(name);
     for (const entry of entries) this.#came(entry);
     this.#isNew = true;
@@ -57,7 +51,7 @@ class AwayAgents implements ActingSink {
   apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#came(event.entry);
-      else this.#left(agentOfKey(event.key));
+      else this.#left(nameOfKey(event.key));
     }
     if (this.#changes.size > 0) this.#wakeup.ring();
   }
@@ -77,7 +71,7 @@ class AwayAgents implements ActingSink {
   }
 
   #came(entry: Entry): void {
-    const name = agentOfKey(entry.key);
+    const name = nameOfKey(entry.key);
     // Nothing has changed for agents that were alive already.
     if (!this.#hosts.has(name)) this.#changes.set(name, undefined);
     const { host = "", labels = {} } = readOr(entry, decodeAgent) ?? {};
@@ -94,7 +88,7 @@ class AwayAgents implements ActingSink {
   async #tidy(): Promise<void> {
     const { entries } = await listAll(this.#beat.store, AWAY_RANGE);
     const known = entries.map((entry) => ({
-      name: agentOfAway(entry.key),
+      name: nameOfKey(entry.key),
       since: readOr(entry, decodeAway)?.since ?? 0,
     }));
     const names = new Set(known.map(({ name }) => name));
@@ -111,7 +105,7 @@ class AwayAgents implements ActingSink {
   /** Forgets the nodes that registered longest ago, if too many are off. */
   async #tidyNodes(): Promise<void> {
     const { entries } = await listAll(this.#beat.store, NODES_RANGE);
-    const off = entries.filter(({ key }) => !this.#hosts.has(nodeOfKey(key)));
+    const off = entries.filter(({ key }) => !this.#hosts.has(nameOfKey(key)));
     const newestFirst = off.toSorted((a, b) => b.modRevision - a.modRevision);
     for (const { key } of newestFirst.slice(KEPT_MAX)) await this.#write(del(key));
   }

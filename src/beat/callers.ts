@@ -24,8 +24,8 @@ import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { calleeOf, callRange, LABEL_CALLS_RANGE, parseCallKey } from "../task/keys/call-keys.ts";
-import { AGENTS_RANGE, agentOfKey } from "../task/keys/keyspace.ts";
-import { nodeOfKey, UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
+import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
+import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeCall } from "../task/records/decode.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
@@ -83,7 +83,7 @@ class Callers implements ActingSink {
   apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#see(event.entry);
-      else this.#forget(agentOfKey(event.key));
+      else this.#forget(nameOfKey(event.key));
     }
   }
 
@@ -111,7 +111,7 @@ class Callers implements ActingSink {
     const reports = new Map<string, Report>();
     for (const entry of entries) {
       const { key, modRevision: revision } = entry;
-      const name = nodeOfKey(key);
+      const name = nameOfKey(key);
       const known = this.#reports.get(name);
       const seenAt = known?.revision === revision ? known.seenAt : now;
       const incarnation = readOr(entry, decodeUnreachable)?.incarnation;
@@ -125,7 +125,7 @@ class Callers implements ActingSink {
   }
 
   #see(entry: Entry): void {
-    const name = agentOfKey(entry.key);
+    const name = nameOfKey(entry.key);
     const record = readOr(entry, decodeAgent);
     if (!record || record.leaving || record.free === 0) {
       this.#forget(name);

@@ -27,7 +27,7 @@ import { type FollowerSink, follow } from "../coordination/follower.ts";
 import { watchLive } from "../coordination/live-watch.ts";
 import { prefixRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
-import { QUEUES_RANGE, queueOfKey } from "../task/keys/keyspace.ts";
+import { nameOfKey, QUEUES_RANGE } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeQueue } from "../task/records/queue-record.ts";
@@ -73,7 +73,7 @@ class KeptQueues implements FollowerSink {
   apply({ events }: { readonly events: readonly WatchEvent[] }): void {
     const byQueue = new Map(this.byQueue);
     for (const event of events) {
-      byQueue.delete(queueOfKey(event.key));
+      byQueue.delete(nameOfKey(event.key));
       for (const [queue, keep] of event.type === "put" ? limitOf(event.entry) : []) {
         byQueue.set(queue, keep);
       }
@@ -91,7 +91,7 @@ class KeptQueues implements FollowerSink {
 
 function limitOf(entry: Entry): [string, Keep][] {
   const keep = readOr(entry, decodeQueue)?.keep;
-  return keep ? [[queueOfKey(entry.key), keep]] : [];
+  return keep ? [[nameOfKey(entry.key), keep]] : [];
 }
 
 function shape(limits: ReadonlyMap<string, Keep>): string {

@@ -44,17 +44,18 @@ export async function runLostCalls(beat: Household, signal: AbortSignal): Promis
     await pause(beat, ms, signal);
     const all = signal.aborted ? [] : await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
-    const agents = all.length > 0 ? await listLiveAgents(store) : [];
-    const lives = new Map(agents.map(({ name, record }) => [name, record.incarnation]));
+    const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
     const now = clock.monotonic();
-    const gone = all.filter(({ agent, record }) => lives.get(agent) !== record.incarnation);
+    const gone = all.filter(
+      ({ agent, record }) => lives?.get(agent)?.incarnation !== record.incarnation,
+    );
     absent = new Map(
       gone.map(({ record: { incarnation } }) => [incarnation, absent.get(incarnation) ?? now]),
     );
     await inLanes(all, async (call) => {
       const { end, incarnation, at } = call.record;
       const since = absent.get(incarnation);
-      const isReplaced = since !== undefined && lives.has(call.agent);
+      const isReplaced = since !== undefined && lives?.has(call.agent);
       const mayReturn = !isReplaced && clock.now() < at + LATE_MS;
       if (!end && since !== undefined) await judge(beat, call, now - since >= ABSENT_MS);
       else if (end && !(end.is === "lost" && mayReturn)) await tidy(store, call, clock.now());

@@ -55,7 +55,7 @@ import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/st
 import type { TaskHeaders } from "../task/define/headers.ts";
 import { aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
-import { SCHEDULES_RANGE, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { Household } from "./leadership.ts";
@@ -107,7 +107,7 @@ class Ticker implements ActingSink {
   apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#see(event.entry);
-      else this.#forget(scheduleOfKey(event.key), event.modRevision);
+      else this.#forget(nameOfKey(event.key), event.modRevision);
     }
     if (events.length > 0) this.#wakeup.ring();
   }
@@ -125,7 +125,7 @@ class Ticker implements ActingSink {
   }
 
   #see(entry: Entry): void {
-    const name = scheduleOfKey(entry.key);
+    const name = nameOfKey(entry.key);
     const known = this.#schedules.get(name);
     // The watch also delivers this ticker's own writes, later.
     if (!isScheduleName(name) || (known && known.stored.revision >= entry.modRevision)) return;

@@ -5,22 +5,16 @@
  * first is still in the future, either that clock was ahead or this one is behind. The store cannot
  * tell which, so this module only reads, and `etask doctor` leaves the decision to a person.
  */
+
 import { CLOCKS_APART_MS, isFromAhead } from "../base/clock.ts";
 import { INSTANT_MS_MAX } from "../base/date.ts";
 import { inLanes } from "../base/lanes.ts";
+import { readSchedules } from "../schedule/change-schedule.ts";
 import { setBack } from "../schedule/reckoning.ts";
-import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
-import { decodeSchedule, type ScheduleRecord } from "../schedule/schedule-record.ts";
+import type { ScheduleRecord } from "../schedule/schedule-record.ts";
 import type { Store } from "../store/store.ts";
-import {
-  idOfDueKey,
-  laterDueRange,
-  parseTaskKey,
-  SCHEDULES_RANGE,
-  scheduleOfKey,
-  tasksRange,
-} from "../task/keys/keyspace.ts";
+import { idOfDueKey, laterDueRange, parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { sequenceFloor } from "../task/keys/ready-keys.ts";
 import { readOr, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
@@ -70,12 +64,8 @@ function fromAhead({ id, spec, state }: StoredTask, now: number): TaskFromAhead 
 
 /** The names of running schedules whose next run would come sooner if it were computed now. */
 export async function schedulesFromAhead(store: Store, now: number): Promise<string[]> {
-  const { entries } = await store.range(SCHEDULES_RANGE, { limit: READ_MAX });
-  return entries.flatMap((entry) => {
-    const name = scheduleOfKey(entry.key);
-    const record = isScheduleName(name) ? readOr(entry, decodeSchedule) : undefined;
-    return record && !record.paused && canSetBack(record, now) ? name : [];
-  });
+  const running = (await readSchedules(store)).filter(({ record }) => !record.paused);
+  return running.filter(({ record }) => canSetBack(record, now)).map(({ name }) => name);
 }
 
 function canSetBack(record: ScheduleRecord, now: number): boolean {

@@ -4,28 +4,25 @@ import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
 import { firstFew } from "../base/first-few.ts";
 import { requireKnownKeys } from "../base/options.ts";
-import { listAll } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
-import type { KeyRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
-import { agentKey, awayKey } from "../task/keys/keyspace.ts";
+import { AWAY_RANGE, agentKey, awayKey } from "../task/keys/keyspace.ts";
 import { requireLabels, requireTaskName } from "../task/keys/names.ts";
 import {
   DRAINS_RANGE,
   drainKey,
   NODES_RANGE,
   nodeKey,
-  nodeOfKey,
   UNREACHABLE_RANGE,
 } from "../task/keys/node-keys.ts";
+import { type AgentRecord, agentIn, listLiveAgents } from "../task/read/live-agents.ts";
+import { readNamed } from "../task/read/task-reader.ts";
 import {
-  type AgentRecord,
-  agentIn,
-  listAwayAgents,
-  listLiveAgents,
-} from "../task/read/live-agents.ts";
-import { readOr } from "../task/read/task-reader.ts";
-import { decodeDrain, decodeNode, decodeUnreachable } from "../task/records/decode-members.ts";
+  decodeAway,
+  decodeDrain,
+  decodeNode,
+  decodeUnreachable,
+} from "../task/records/decode-members.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 
@@ -82,15 +79,12 @@ export interface DrainNodeOptions {
 export async function listNodes(store: Store, options: ListNodesOptions = {}): Promise<NodeView[]> {
   requireKnownKeys("agents.nodes", options, ["labels"]);
   const wanted = Object.entries(requireLabels("labels", options.labels ?? {}));
-  const byName = <T>(all: readonly { name: string; record: T }[]) =>
-    new Map(all.map(({ name, record }) => [name, record]));
-  // Live agents first: one that goes meanwhile is then in both lists, not in neither.
-  const live = byName(await listLiveAgents(store));
+  const live = await listLiveAgents(store);
   const [away, known, drains, reports] = await Promise.all([
-    listAwayAgents(store).then(byName),
-    recordsIn(store, NODES_RANGE, decodeNode),
-    recordsIn(store, DRAINS_RANGE, decodeDrain),
-    recordsIn(store, UNREACHABLE_RANGE, decodeUnreachable),
+    readNamed(store, AWAY_RANGE, decodeAway),
+    readNamed(store, NODES_RANGE, decodeNode),
+    readNamed(store, DRAINS_RANGE, decodeDrain),
+    readNamed(store, UNREACHABLE_RANGE, decodeUnreachable),
   ]);
   const names = [...new Set([...live.keys(), ...away.keys(), ...known.keys()])].sort();
   const nodes = names.map((name): NodeView => {
@@ -118,16 +112,6 @@ function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCut: bool
   if (agent.leaving) return "leaving";
   if (isDrained && agent.records) return agent.drained ? "drained" : "draining";
   return isCut ? "unreachable" : "open";
-}
-
-async function recordsIn<T>(store: Store, range: KeyRange, decode: (bytes: Uint8Array) => T) {
-  const { entries } = await listAll(store, range);
-  return new Map(
-    entries.flatMap((entry) => {
-      const record = readOr(entry, decode);
-      return record ? [[nodeOfKey(entry.key), record] as const] : [];
-    }),
-  );
 }
 
 /**

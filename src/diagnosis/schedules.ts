@@ -1,20 +1,12 @@
 /** Finds schedules whose runs do not take place, or should not. */
+
 import { byWhom } from "../base/by-whom.ts";
 import { counted } from "../base/counted.ts";
 import { ageText } from "../base/duration.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
-import { isScheduleName } from "../schedule/resolve-schedule.ts";
-import {
-  decodeSchedule,
-  type ScheduleRecord,
-  type SkipReason,
-} from "../schedule/schedule-record.ts";
-import { PageReader } from "../store/page-reader.ts";
-import { SCHEDULES_RANGE, scheduleOfKey } from "../task/keys/keyspace.ts";
-import { readOr } from "../task/read/task-reader.ts";
+import { readSchedules } from "../schedule/change-schedule.ts";
+import type { ScheduleRecord, SkipReason } from "../schedule/schedule-record.ts";
 import { type Finding, LATELY_MS, type Scene, warning } from "./finding.ts";
-
-const SCHEDULES_MAX = 1_000;
 
 const OVERLAP = "Its previous run had not ended";
 
@@ -31,11 +23,8 @@ const SKIPPED: Readonly<Record<SkipReason, string | undefined>> = {
 
 /** At most one finding for each of the first 1,000 schedules. */
 export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
-  const { entries } = await new PageReader(store).range(SCHEDULES_RANGE, { limit: SCHEDULES_MAX });
-  return entries.flatMap((entry) => {
-    const name = scheduleOfKey(entry.key);
-    const record = isScheduleName(name) && readOr(entry, decodeSchedule);
-    const problem = record && problemOf(name, record, now);
+  return (await readSchedules(store)).flatMap(({ name, record }) => {
+    const problem = problemOf(name, record, now);
     if (!problem) return [];
     const [since, message, advice] = problem;
     const finding = warning("schedules", `schedule ${name} ${message}`, advice);

@@ -2,12 +2,15 @@
 
 import type { LoopWorld } from "../base/loop.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
+import { PageReader } from "../store/page-reader.ts";
 import { del, keyPresent, keyUnchanged, put } from "../store/part.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { ChangedSinceError, type IfRevision, requireUnchanged } from "../task/if-revision.ts";
-import { scheduleKey } from "../task/keys/keyspace.ts";
+import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { isScheduleName } from "./resolve-schedule.ts";
 import { ScheduleConflictError, ScheduleNotFoundError } from "./schedule-errors.ts";
 import { decodeSchedule, encodeSchedule, type ScheduleRecord } from "./schedule-record.ts";
 
@@ -114,4 +117,18 @@ export async function removeSchedule(store: Store, name: string): Promise<boolea
   const key = scheduleKey(name);
   const [result] = await store.commit([{ guards: [keyPresent(key)], writes: [del(key)] }]);
   return result?.applied === true;
+}
+
+/** The schedules among these entries. Damaged ones are reported and left out. */
+export function schedulesIn(entries: readonly Entry[]): StoredSchedule[] {
+  return entries.flatMap((entry) => {
+    const name = nameOfKey(entry.key);
+    const record = isScheduleName(name) && readOr(entry, decodeSchedule);
+    return record ? [{ name, record, revision: entry.modRevision }] : [];
+  });
+}
+
+/** The first 1,000 schedules. */
+export async function readSchedules(store: Store): Promise<StoredSchedule[]> {
+  return schedulesIn((await new PageReader(store).range(SCHEDULES_RANGE)).entries);
 }

@@ -75,7 +75,10 @@ export async function declareSchedules(
 ): Promise<void> {
   const declarations = await resolveAll(app, requireDeclared(schedules), find);
   await Promise.all(
-    declarations.map(async (each) => requireOwn(each, await readSchedule(store, each.name))),
+    declarations.map(async (each) => {
+      const stored = await readSchedule(store, each.name);
+      if (stored) requireOwn(each, stored);
+    }),
   );
   await Promise.all(declarations.map((each) => declare(store, world, each, isNewest)));
   if (declarations.length === 0) return;
@@ -133,17 +136,7 @@ async function declare(
 }
 
 /** The stored declaration, with the app that owns it from now on. */
-function requireOwn(declaration: Declaration, stored: undefined): undefined;
-function requireOwn(declaration: Declaration, stored: StoredSchedule): DeclaredRecord;
-function requireOwn(
-  declaration: Declaration,
-  stored: StoredSchedule | undefined,
-): DeclaredRecord | undefined;
-function requireOwn(
-  declaration: Declaration,
-  stored: StoredSchedule | undefined,
-): DeclaredRecord | undefined {
-  if (!stored) return undefined;
+function requireOwn(declaration: Declaration, stored: StoredSchedule): DeclaredRecord {
   const { declared, definition } = stored.record;
   const app = declared && ownerOf(declaration, declared, definition);
   if (declared && app !== undefined) return { ...declared, app };

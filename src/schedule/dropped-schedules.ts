@@ -10,17 +10,11 @@
  */
 import { publish } from "../base/events.ts";
 import { commitBulk } from "../coordination/commit-bulk.ts";
-import { PageReader } from "../store/page-reader.ts";
 import { keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keys/keyspace.ts";
-import { readOr } from "../task/read/task-reader.ts";
-import { type StoredSchedule, storedOf } from "./change-schedule.ts";
-import { isScheduleName } from "./resolve-schedule.ts";
-import { decodeSchedule, encodeSchedule } from "./schedule-record.ts";
-
-/** Most schedules that are checked. */
-const READS_MAX = 1_000;
+import { scheduleKey } from "../task/keys/keyspace.ts";
+import { readSchedules, type StoredSchedule } from "./change-schedule.ts";
+import { encodeSchedule } from "./schedule-record.ts";
 
 /** Marks and reports the schedules for which `isDropped` is true. Does not delay their runs. */
 export async function noteDropped(
@@ -28,7 +22,7 @@ export async function noteDropped(
   now: number,
   isDropped: (schedule: StoredSchedule) => boolean,
 ): Promise<void> {
-  const dropped = (await readSome(store)).filter((each) => runs(each) && isDropped(each));
+  const dropped = (await readSchedules(store)).filter((each) => runs(each) && isDropped(each));
   const news = dropped.filter((each) => droppedAtOf(each) === undefined);
   // If a run has changed the record meanwhile, the next app that opens marks it.
   const { error } = await commitBulk(
@@ -39,14 +33,6 @@ export async function noteDropped(
   for (const { name: schedule, record } of dropped) {
     publish("etask:schedule:dropped", { schedule, app: record.declared?.app ?? "" });
   }
-}
-
-async function readSome(store: Store): Promise<StoredSchedule[]> {
-  const { entries } = await new PageReader(store).range(SCHEDULES_RANGE, { limit: READS_MAX });
-  return entries.flatMap((entry) => {
-    const name = scheduleOfKey(entry.key);
-    return isScheduleName(name) && readOr(entry, decodeSchedule) ? [storedOf(name, entry)] : [];
-  });
 }
 
 function runs({ record }: StoredSchedule): boolean {

@@ -15,17 +15,16 @@ import type { TaskHeaders } from "../task/define/headers.ts";
 import { aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import type { IfRevision } from "../task/if-revision.ts";
-import { SCHEDULES_RANGE, scheduleKey, scheduleOfKey } from "../task/keys/keyspace.ts";
+import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
-import { readOr } from "../task/read/task-reader.ts";
 import {
   changeSchedule,
   readSchedule,
   removeSchedule,
   type ScheduleChange,
   type StoredSchedule,
-  storedOf,
+  schedulesIn,
 } from "./change-schedule.ts";
 import { withDefinition } from "./declare-schedules.ts";
 import { withNextTick } from "./reckoning.ts";
@@ -45,7 +44,7 @@ import {
   ScheduleNotFoundError,
 } from "./schedule-errors.ts";
 import type { ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
-import { type DefinitionRecord, decodeSchedule } from "./schedule-record.ts";
+import type { DefinitionRecord } from "./schedule-record.ts";
 import { type ScheduleView, scheduleView } from "./schedule-view.ts";
 import { refuseAbbreviation } from "./zone-abbreviations.ts";
 
@@ -152,14 +151,10 @@ export class Schedules {
     const store = storeAsOf(this.#store, this.#world.clock, options.at);
     const reader = new PageReader(store);
     const page = await reader.range({ start, end: SCHEDULES_RANGE.end }, { limit });
-    const stored = page.entries.flatMap((entry) => {
-      const name = scheduleOfKey(entry.key);
-      const valid = isScheduleName(name) && readOr(entry, decodeSchedule);
-      return valid ? [storedOf(name, entry)] : [];
-    });
+    const stored = schedulesIn(page.entries);
     const last = page.more ? page.entries.at(-1) : undefined;
     const items = await Promise.all(stored.map((each) => viewed(store, each)));
-    const next = last && scheduleOfKey(last.key);
+    const next = last && nameOfKey(last.key);
     return { items, schedules: items, cursor: next, revision: page.revision };
   }
 

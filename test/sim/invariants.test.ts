@@ -8,7 +8,7 @@ import { del, put } from "../../src/store/part.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { handKey, WORKERS_RANGE, workerOfKey } from "../../src/task/keys/keyspace.ts";
+import { handKey, nameOfKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import { readyKey } from "../../src/task/keys/ready-keys.ts";
 import { decodeState } from "../../src/task/records/decode.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
@@ -170,7 +170,7 @@ class Chaos {
   async #drop(): Promise<void> {
     const { entries } = await this.#world.store.range(WORKERS_RANGE);
     const entry = entries[this.#below(entries.length)];
-    if (entry) await dropSessions(this.#world, workerOfKey(entry.key));
+    if (entry) await dropSessions(this.#world, nameOfKey(entry.key));
   }
 
   async #remove(app: App): Promise<void> {

@@ -8,7 +8,7 @@ import { put } from "../../src/store/part.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { claimKey } from "../../src/task/keys/claim-keys.ts";
-import { WORKERS_RANGE, workerOfKey } from "../../src/task/keys/keyspace.ts";
+import { nameOfKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -92,7 +92,7 @@ test("regressions: a rescuer that reads an old state does not forget what a dead
   const { revision } = await app.enqueue("echo", "hello", { id: "t" });
   await world.drive(app.broker.dequeue("t"));
   const [entry] = (await world.store.range(WORKERS_RANGE)).entries;
-  const who = { worker: workerOfKey(entry?.key ?? ""), by: "tester" };
+  const who = { worker: nameOfKey(entry?.key ?? ""), by: "tester" };
   await dropSessions(world);
   const reads = createStaleStore(world.storage.open());
   reads.stale("task/", revision);

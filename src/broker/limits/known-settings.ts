@@ -5,9 +5,11 @@
  * knows all permits up to that revision. Each change also writes the heartbeat key of the permits
  * (`limit-settings.ts`), so a watch of the permits gets there without waiting for other writes.
  */
+
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import { limitKey, limitOfKey } from "../../task/keys/limit-keys.ts";
+import { nameOfKey } from "../../task/keys/keyspace.ts";
+import { limitKey } from "../../task/keys/limit-keys.ts";
 import type { LimitSettings } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
@@ -59,6 +61,6 @@ export class KnownSettings {
     this.#settings.clear();
     this.#removedBy = removedBy;
     this.#newest = Math.max(this.#newest, removedBy);
-    for (const entry of entries) this.set(limitOfKey(entry.key), entry, entry.modRevision);
+    for (const entry of entries) this.set(nameOfKey(entry.key), entry, entry.modRevision);
   }
 }

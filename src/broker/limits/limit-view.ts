@@ -5,11 +5,10 @@ import { afterKey, countIn } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { storedLimitKey } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
-import { heartbeatKey } from "../../task/keys/keyspace.ts";
+import { heartbeatKey, nameOfKey } from "../../task/keys/keyspace.ts";
 import {
   LIMITS_RANGE,
   limitKey,
-  limitOfKey,
   linesOf,
   parsePermitKey,
   permitRange,
@@ -104,13 +103,13 @@ export async function viewLimits(
   const views = await inLanes(page.entries, async (entry) => {
     const settings = readOr(entry, decodeLimit);
     if (!settings) return [];
-    const name = limitOfKey(entry.key);
+    const name = nameOfKey(entry.key);
     const used = await usedOf(store, name, settings, now);
     const stored = { settings, revision: entry.modRevision };
     return [viewOf(name, stored, now, { ...used, waiting: waiting.get(name) ?? 0 })];
   });
   const last = page.more ? page.entries.at(-1) : undefined;
-  return { items: views.flat(), cursor: last && limitOfKey(last.key), revision: page.revision };
+  return { items: views.flat(), cursor: last && nameOfKey(last.key), revision: page.revision };
 }
 
 /** One limit with the holders of its permits; `undefined` if no app has declared it. */

@@ -4,7 +4,7 @@ import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
 import {
   idlePrefix,
@@ -168,11 +168,11 @@ function viewOne(
 /** The settings of all queues that ever had any. */
 async function readSettings(store: Store): Promise<Map<string, StoredSettings>> {
   const { entries } = await listAll(store, QUEUES_RANGE);
-  const queues = entries.filter(({ key }) => isQueue(queueOfKey(key)));
+  const queues = entries.filter(({ key }) => isQueue(nameOfKey(key)));
   return new Map(
     queues.map((entry) => {
       const record = readOr(entry, decodeQueue) ?? {};
-      return [queueOfKey(entry.key), { record, revision: entry.modRevision }];
+      return [nameOfKey(entry.key), { record, revision: entry.modRevision }];
     }),
   );
 }

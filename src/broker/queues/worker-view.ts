@@ -1,10 +1,9 @@
-import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { LOST_RANGE, workerOfLostKey } from "../../task/keys/keyspace.ts";
+import { LOST_RANGE } from "../../task/keys/keyspace.ts";
 import { nameInId } from "../../task/keys/worker-name.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
-import { readOr } from "../../task/read/task-reader.ts";
+import { readNamed } from "../../task/read/task-reader.ts";
 import { decodeLost } from "../../task/records/decode-members.ts";
 
 /**
@@ -97,14 +96,10 @@ export interface LostWorkerView {
 
 /** The workers that were lost in the last week, newest first. */
 export async function listLostWorkers(store: Store): Promise<LostWorkerView[]> {
-  const { entries } = await listAll(store, LOST_RANGE);
-  const lost = entries.flatMap((entry): LostWorkerView[] => {
-    const record = readOr(entry, decodeLost);
-    if (!record) return [];
-    const id = workerOfLostKey(entry.key);
-    const { host, pid, at, count, tasks, how } = record;
+  const records = await readNamed(store, LOST_RANGE, decodeLost);
+  const lost = [...records].map(([id, { host, pid, at, count, tasks, how }]) => {
     const name = nameInId(id) ?? host ?? id;
-    return [{ id, name, host, pid, at: new Date(at), count, tasks, how }];
+    return { id, name, host, pid, at: new Date(at), count, tasks, how };
   });
   return lost.sort((a, b) => b.at.getTime() - a.at.getTime());
 }

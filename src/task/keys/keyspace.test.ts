@@ -13,6 +13,7 @@ import {
   idOfDueKey,
   idOfExpireKey,
   laterDueRange,
+  nameOfKey,
   parseTaskKey,
   type TaskPart,
   taskKey,
@@ -21,7 +22,6 @@ import {
   WORKERS_RANGE,
   workerKey,
   workerOfHandKey,
-  workerOfKey,
 } from "./keyspace.ts";
 import { requireId, requireQueue } from "./names.ts";
 import {
@@ -199,6 +199,6 @@ test("keys: hands belong to their worker and sort by batch; workers to nobody", 
   expect(inRange(handRange("w1"), handKey("w1", 10))).toBe(true);
   expect(inRange(handRange("w1"), handKey("w11", 1))).toBe(false);
   expect(workerOfHandKey("hand/w1")).toBeUndefined();
-  expect(workerOfKey(workerKey("w1"))).toBe("w1");
+  expect(nameOfKey(workerKey("w1"))).toBe("w1");
   expect(inRange(WORKERS_RANGE, workerKey("w1"))).toBe(true);
 });

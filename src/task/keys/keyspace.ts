@@ -188,6 +188,11 @@ export function batchOfHandKey(key: string): number | undefined {
   return number === undefined ? undefined : Number(number);
 }
 
+/** The name in a key of two segments: of a worker, an agent, a queue, a schedule or a limit. */
+export function nameOfKey(key: string): string {
+  return key.slice(key.indexOf("/") + 1);
+}
+
 /** `worker/{worker}`: exists while the worker's lease lives. */
 export function workerKey(worker: string): string {
   return `worker/${worker}`;
@@ -196,11 +201,6 @@ export function workerKey(worker: string): string {
 /** All live workers. */
 export const WORKERS_RANGE: KeyRange = prefixRange("worker/");
 
-/** The worker in a worker key. */
-export function workerOfKey(key: string): string {
-  return key.slice("worker/".length);
-}
-
 /** `lost/{worker}`: this worker died while it ran tasks. */
 export function lostKey(worker: string): string {
   return `lost/${worker}`;
@@ -208,11 +208,6 @@ export function lostKey(worker: string): string {
 
 /** All workers that were lost in the last days. */
 export const LOST_RANGE: KeyRange = prefixRange("lost/");
-
-/** The worker in such a key. */
-export function workerOfLostKey(key: string): string {
-  return key.slice("lost/".length);
-}
 
 /** `agent/{name}`: exists while the agent's lease lives. */
 export function agentKey(name: string): string {
@@ -227,18 +222,8 @@ export function awayKey(name: string): string {
 /** All agents that are away. */
 export const AWAY_RANGE: KeyRange = prefixRange("away/");
 
-/** The name in such a key. */
-export function agentOfAway(key: string): string {
-  return key.slice("away/".length);
-}
-
 /** All live agents. */
 export const AGENTS_RANGE: KeyRange = prefixRange("agent/");
-
-/** The name in an agent's key. */
-export function agentOfKey(key: string): string {
-  return key.slice("agent/".length);
-}
 
 /**
  * `expire/{minute}/{id}`: an ended task to sweep from that minute on. With `#` and a name instead
@@ -333,11 +318,6 @@ export function queueKey(queue: string): string {
 /** The settings of all queues. */
 export const QUEUES_RANGE: KeyRange = prefixRange("queue/");
 
-/** The queue in a key of its settings. */
-export function queueOfKey(key: string): string {
-  return key.slice("queue/".length);
-}
-
 /** `schedule/{name}`: a schedule with its last and next run. */
 export function scheduleKey(name: string): string {
   return `schedule/${name}`;
@@ -345,11 +325,6 @@ export function scheduleKey(name: string): string {
 
 /** All schedules. */
 export const SCHEDULES_RANGE: KeyRange = prefixRange("schedule/");
-
-/** The name in a schedule's key. */
-export function scheduleOfKey(key: string): string {
-  return key.slice("schedule/".length);
-}
 
 /** Exists while a Beat leads; on its lease. */
 export const LEADER_KEY = "beat/leader";

@@ -31,11 +31,6 @@ export function limitKey(name: string): string {
   return `limit/${name}`;
 }
 
-/** The limit in a key of its settings. */
-export function limitOfKey(key: string): string {
-  return key.slice("limit/".length);
-}
-
 /** The pool to which a limit's permits belong: `{name}/{key}`. */
 export function poolOf({ name, key = "" }: Pick<LimitRecord, "name" | "key">): string {
   return `${name}/${key}`;

@@ -24,8 +24,3 @@ export function unreachableKey(name: string): string {
 
 /** All agents that are unreachable. */
 export const UNREACHABLE_RANGE: KeyRange = prefixRange(unreachableKey(""));
-
-/** The name in one of these keys. */
-export function nodeOfKey(key: string): string {
-  return key.slice(key.indexOf("/") + 1);
-}

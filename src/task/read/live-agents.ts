@@ -19,22 +19,16 @@ import {
   taskOfRestart,
   type WaitingCall,
 } from "../keys/call-keys.ts";
-import { AGENTS_RANGE, AWAY_RANGE, agentOfAway, agentOfKey, LEADER_KEY } from "../keys/keyspace.ts";
+import { AGENTS_RANGE, LEADER_KEY } from "../keys/keyspace.ts";
 import { isIdleOrder } from "../keys/ready-keys.ts";
-import { decodeAgent, decodeAway, decodeLeader, decodeRestart } from "../records/decode-members.ts";
-import type { AgentRecord, AwayRecord, RestartRecord } from "../records/member-records.ts";
+import { decodeAgent, decodeLeader, decodeRestart } from "../records/decode-members.ts";
+import type { AgentRecord, RestartRecord } from "../records/member-records.ts";
 import { encodeRecord } from "../records/records.ts";
-import { readOr } from "./task-reader.ts";
+import { readNamed, readOr } from "./task-reader.ts";
 
 export type { AgentChoice } from "../keys/call-keys.ts";
-export { agentKey, agentOfKey } from "../keys/keyspace.ts";
+export { agentKey } from "../keys/keyspace.ts";
 export type { AgentRecord, RestartRecord, RoomRecord } from "../records/member-records.ts";
-
-/** A record and the name of the agent that it is about. */
-interface OfAgent<T> {
-  readonly name: string;
-  readonly record: T;
-}
 
 /** Reads an agent's record; a damaged one is reported and read as `undefined`. */
 export function agentIn(entry: Entry): AgentRecord | undefined {
@@ -47,23 +41,8 @@ export function encodeAgent(record: AgentRecord): Uint8Array {
 }
 
 /** Every live agent, by name. */
-export async function listLiveAgents(store: Store): Promise<readonly OfAgent<AgentRecord>[]> {
-  const { entries } = await listAll(store, AGENTS_RANGE);
-  return entries.flatMap((entry) => {
-    const record = agentIn(entry);
-    return record ? [{ name: agentOfKey(entry.key), record }] : [];
-  });
-}
-
-/**
- * Agents that have disappeared while a Beat was leading, and not come back; kept for up to 30 days.
- */
-export async function listAwayAgents(store: Store): Promise<readonly OfAgent<AwayRecord>[]> {
-  const { entries } = await listAll(store, AWAY_RANGE);
-  return entries.flatMap((entry) => {
-    const record = readOr(entry, decodeAway);
-    return record ? [{ name: agentOfAway(entry.key), record }] : [];
-  });
+export function listLiveAgents(store: Store): Promise<Map<string, AgentRecord>> {
+  return readNamed(store, AGENTS_RANGE, decodeAgent);
 }
 
 /** Follows the keys of all agents, see {@link follow}. Does not keep the process alive. */

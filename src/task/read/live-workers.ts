@@ -1,6 +1,6 @@
 import { listAll } from "../../coordination/follower.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { WORKERS_RANGE, workerOfKey } from "../keys/keyspace.ts";
+import { nameOfKey, WORKERS_RANGE } from "../keys/keyspace.ts";
 import { takesFrom } from "../keys/names.ts";
 import { decodeWorker } from "../records/decode-members.ts";
 import type { WorkerRecord } from "../records/member-records.ts";
@@ -19,7 +19,7 @@ export async function readWorkers(store: Store): Promise<LiveWorker[]> {
     .flatMap((entry) => {
       const record = readOr(entry, decodeWorker);
       const { key, createRevision } = entry;
-      return record ? [{ ...record, id: workerOfKey(key), revision: createRevision }] : [];
+      return record ? [{ ...record, id: nameOfKey(key), revision: createRevision }] : [];
     })
     .sort((a, b) => a.revision - b.revision);
 }

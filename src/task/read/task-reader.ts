@@ -1,7 +1,9 @@
 import { RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events.ts";
+import { listAll } from "../../coordination/follower.ts";
+import type { KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { parseTaskKey, TASK_KEYS_MAX, taskKey, taskRange } from "../keys/keyspace.ts";
+import { nameOfKey, parseTaskKey, TASK_KEYS_MAX, taskKey, taskRange } from "../keys/keyspace.ts";
 import {
   decodeAttempt,
   decodeCancel,
@@ -133,4 +135,18 @@ export function readOr<T>(
     publish("etask:record:malformed", { key: entry.key, reason: error.message });
     return undefined;
   }
+}
+
+/** The readable records of a small range whose keys end in a name, by that name. */
+export async function readNamed<T>(
+  store: Store,
+  range: KeyRange,
+  decode: (bytes: Uint8Array) => T,
+): Promise<Map<string, T>> {
+  const records = new Map<string, T>();
+  for (const entry of (await listAll(store, range)).entries) {
+    const record = readOr(entry, decode);
+    if (record) records.set(nameOfKey(entry.key), record);
+  }
+  return records;
 }

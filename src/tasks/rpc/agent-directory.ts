@@ -11,6 +11,7 @@
  * keeps its lease for a while, and calls under way do not need the store. When the store is closed,
  * the directory ends. Its watch and its timers do not keep a process alive.
  */
+
 import { type CancelTimer, systemClock } from "../../base/clock.ts";
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
 import { isEtaskError } from "../../base/errors.ts";
@@ -19,11 +20,11 @@ import { systemRandom } from "../../base/random.ts";
 import { within } from "../../base/within.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
+import { nameOfKey } from "../../task/keys/keyspace.ts";
 import {
   type AgentChoice,
   type AgentRecord,
   agentIn,
-  agentOfKey,
   followAgents,
 } from "../../task/read/live-agents.ts";
 import { type DialWorld, dialByGrpc } from "./agent-connection.ts";
@@ -173,7 +174,7 @@ export class AgentDirectory {
   }
 
   #reset(entries: readonly Entry[]): void {
-    const seen = new Set(entries.map(({ key }) => agentOfKey(key)));
+    const seen = new Set(entries.map(({ key }) => nameOfKey(key)));
     for (const name of [...this.#agents.keys()]) if (!seen.has(name)) this.#remove(name);
     for (const entry of entries) this.#put(entry);
     this.#known = true;
@@ -183,13 +184,13 @@ export class AgentDirectory {
   #apply({ events }: WatchBatch): void {
     for (const event of events) {
       if (event.type === "put") this.#put(event.entry);
-      else this.#remove(agentOfKey(event.key));
+      else this.#remove(nameOfKey(event.key));
     }
     if (events.length > 0) this.#tell();
   }
 
   #put(entry: Entry): void {
-    const name = agentOfKey(entry.key);
+    const name = nameOfKey(entry.key);
     const record = agentIn(entry);
     const known = this.#agents.get(name);
     if (record && known?.record.incarnation === record.incarnation) {

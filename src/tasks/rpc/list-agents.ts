@@ -62,7 +62,7 @@ export async function listAgents(
 
 /** All live agents of a store, sorted by name, without asking them. */
 export async function readAgents(store: Store): Promise<readonly AgentFacts[]> {
-  return (await listLiveAgents(store)).map(({ name, record }) => factsOf(name, record));
+  return [...(await listLiveAgents(store))].map(([name, record]) => factsOf(name, record));
 }
 
 async function runningAt(

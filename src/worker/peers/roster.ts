@@ -11,7 +11,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
-import { WORKERS_RANGE, workerOfKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { ALL_QUEUES, takesFrom } from "../../task/keys/names.ts";
 import { firstShardLike } from "../../task/keys/ready-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -138,7 +138,7 @@ export class Roster implements FollowerSink {
   apply({ events }: WatchBatch): void {
     let changed = false;
     for (const event of events) {
-      const worker = workerOfKey(event.key);
+      const worker = nameOfKey(event.key);
       const before = this.#workers.get(worker);
       if (event.type === "put") changed = this.#add(event.entry)?.text !== before?.text || changed;
       else if (before) {
@@ -157,7 +157,7 @@ export class Roster implements FollowerSink {
     const { queues, concurrency } = record;
     const text = [queues.join(" "), kindsText, concurrency > 0, knowledgeIn(record)].join("/");
     const rostered = { record, kindsText, text };
-    this.#workers.set(workerOfKey(entry.key), rostered);
+    this.#workers.set(nameOfKey(entry.key), rostered);
     return rostered;
   }
 

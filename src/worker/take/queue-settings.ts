@@ -11,7 +11,7 @@ import type { Clock } from "../../base/clock.ts";
 import { publish } from "../../base/events.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
-import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
@@ -65,7 +65,7 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
 
   reset(entries: readonly Entry[], revision: Revision): void {
     this.#seen = revision;
-    const found = new Map(entries.map((entry) => [queueOfKey(entry.key), entry]));
+    const found = new Map(entries.map((entry) => [nameOfKey(entry.key), entry]));
     for (const queue of [...this.#settings.keys(), ...found.keys()])
       this.#set(queue, found.get(queue));
     this.#changed();
@@ -77,8 +77,8 @@ export class QueueSettings implements FollowerSink, QueueSettingsView {
     for (const event of events) {
       const entry = event.type === "put" ? event.entry : undefined;
       // The view may be newer already, after a refused take.
-      if (event.modRevision < this.of(queueOfKey(event.key)).revision) continue;
-      changed = this.#set(queueOfKey(event.key), entry) || changed;
+      if (event.modRevision < this.of(nameOfKey(event.key)).revision) continue;
+      changed = this.#set(nameOfKey(event.key), entry) || changed;
     }
     if (changed) this.#changed();
   }

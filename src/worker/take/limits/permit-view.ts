@@ -6,6 +6,7 @@
  * is noted here. All permits of the store are followed: there are no more of them than tasks that
  * run or have started lately.
  */
+
 import type { Clock } from "../../../base/clock.ts";
 import { hash } from "../../../base/hash.ts";
 import {
@@ -20,9 +21,9 @@ import { heartbeatOf } from "../../../coordination/live-watch.ts";
 import { getSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
 import type { LentPermit } from "../../../task/attempt.ts";
+import { nameOfKey } from "../../../task/keys/keyspace.ts";
 import {
   LIMITS_RANGE,
-  limitOfKey,
   PERMITS_RANGE,
   parsePermitKey,
   poolOf,
@@ -89,7 +90,7 @@ export class PermitView {
       apply: ({ events, revision }: WatchBatch) => {
         this.#limitsSeen = revision;
         for (const event of events) {
-          const name = limitOfKey(event.key);
+          const name = nameOfKey(event.key);
           if (event.type === "put") this.#book.set(name, event.entry);
           else this.#book.set(name, undefined, event.modRevision);
         }
@@ -211,8 +212,8 @@ export class PermitView {
         if (entry) this.#book.taken(entry);
         else this.#tellFreed(this.#book.freed(key, revision));
       } else if (revision > (this.#limitsSeen ?? revision)) {
-        if (entry) this.#book.set(limitOfKey(key), entry);
-        else this.#book.missing(limitOfKey(key), revision);
+        if (entry) this.#book.set(nameOfKey(key), entry);
+        else this.#book.missing(nameOfKey(key), revision);
       }
     }
   }
