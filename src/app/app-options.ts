@@ -8,6 +8,7 @@ import { type Random, systemRandom } from "../base/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { type DeclaredSchedule, requireDeclared } from "../schedule/define-schedule.ts";
+import { requireStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
@@ -15,7 +16,7 @@ import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import type { App } from "./app.ts";
-import { programStoreWarning, requireStore, storeOfEnvironment } from "./default-store.ts";
+import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
 
 /** Options of {@link createApp}. */
 export interface AppOptions {

@@ -20,8 +20,8 @@ function openThen(
 }
 
 /** Calls `open` once, until it has failed. */
-export function onceOpen(open: () => Promise<App>): () => Promise<App> {
-  let opening: Promise<App> | undefined;
+export function onceOpen<T>(open: () => Promise<T>): () => Promise<T> {
+  let opening: Promise<T> | undefined;
   return () => {
     opening ??= open().catch((error: unknown) => {
       opening = undefined;

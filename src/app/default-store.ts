@@ -2,11 +2,9 @@
 
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, isAbsolute, resolve, sep } from "node:path";
-import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { messageOf } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
-import type { Store } from "../store/store.ts";
 import { parseStoreUrl, StoreUrlError } from "../store/store-url.ts";
 
 /**
@@ -86,16 +84,7 @@ export function storeOfEnvironment(): string {
     parseStoreUrl(url);
     return url;
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new StoreUrlError(`In the environment variable ETASK_STORE: ${reason}`, { cause: error });
   }
-}
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a URL or an open store. */
-export function requireStore(store: unknown): string | Store {
-  if (typeof store === "string") return store;
-  if (typeof (store as Partial<Store> | null)?.commit === "function") return store as Store;
-  throw new InvalidOptionsError(
-    `store must be a store URL or an open store (see openStore); got ${shown(store)}.`,
-  );
 }

@@ -8,6 +8,7 @@ import { type Host, hostFor } from "../task/define/bindings.ts";
 import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { App } from "./app.ts";
+import { onceOpen } from "./app-promise.ts";
 
 /**
  * The access of tasks to an open app. A task does not name its app, so the caller may have opened
@@ -108,14 +109,7 @@ export function enqueuerOnFirstUse(
 
 /** A handle that opens the app when it is asked something. */
 function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHandle {
-  let found: Promise<TaskHandle> | undefined;
-  const handle = () => {
-    found ??= find().catch((error: unknown) => {
-      found = undefined;
-      throw error;
-    });
-    return found;
-  };
+  const handle = onceOpen(find);
   return {
     ...{ id, revision: 0, created: false, enqueued: "joined", toJSON: () => id },
     result: async (...given) => (await handle()).result(...given),

@@ -124,3 +124,8 @@ export class WaitTimeoutError extends EtaskError {
 export class RecordMalformedError extends EtaskError {
   readonly code = "RECORD_MALFORMED";
 }
+
+/** The message of whatever was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -6,7 +6,7 @@
  * are logged as they were thrown.
  */
 
-import { isEtaskError } from "./errors.ts";
+import { isEtaskError, messageOf } from "./errors.ts";
 import { SAID, type Said } from "./event-texts.ts";
 import { type Events, type Failure, listen } from "./events.ts";
 import { Outage } from "./outage.ts";
@@ -102,7 +102,7 @@ function factsOf(event: keyof Events, given: unknown): LogFacts {
 
 function errorFacts(error: unknown): LogFacts {
   const code = isEtaskError(error) ? { code: error.code } : undefined;
-  return { ...code, error: error instanceof Error ? error.message : String(error) };
+  return { ...code, error: messageOf(error) };
 }
 
 function failureFacts({ code, ...failure }: Failure): LogFacts {

@@ -67,3 +67,12 @@ function rejectProto(record: unknown): void {
     for (const member of Object.values(value)) left.push(member);
   }
 }
+
+/** The fields of a record that is read without a check; none if it is missing or damaged. */
+export function fieldsIn(bytes: Uint8Array | undefined): Readonly<Record<string, unknown>> {
+  try {
+    return Object(bytes && decodeJson(bytes));
+  } catch {
+    return {};
+  }
+}

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "./clock.ts";
-import { InvalidOptionsError } from "./errors.ts";
+import { InvalidOptionsError, messageOf } from "./errors.ts";
 import { requireKnownKeys } from "./options.ts";
 
 /** The files for TLS, all of them PEM. */
@@ -100,8 +100,4 @@ function readPem(option: string, file: string): Buffer {
       cause: error,
     });
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

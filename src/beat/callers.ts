@@ -18,7 +18,7 @@
  */
 import { Wakeup } from "../base/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
-import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
@@ -189,12 +189,8 @@ class Callers implements ActingSink {
     for (let index = 0; index < entries.length; index += READS_AT_ONCE) {
       const some = entries.slice(index, index + READS_AT_ONCE);
       const parts = await Promise.all(some.map((entry) => partOf(store, entry, clock.now())));
-      const { outcomes, error } = await commitBulk(
-        store,
-        parts.filter((part) => part !== undefined),
-      );
-      if (error !== undefined) throw error;
-      changed ||= !outcomes.every(isApplied);
+      const wanted = parts.filter((part) => part !== undefined);
+      if ((await commitEach(store, wanted)).includes(false)) changed = true;
     }
     return changed ? most : entries.length;
   }

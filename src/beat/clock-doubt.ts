@@ -15,7 +15,7 @@
  */
 import { hostname } from "node:os";
 import { CLOCKS_APART_MS, type Clock, isSystemClock, uptimeMs } from "../base/clock.ts";
-import { decodeJson } from "../base/json.ts";
+import { fieldsIn } from "../base/json.ts";
 import { type LoopWorld, pause } from "../base/loop.ts";
 import { readKernelFile } from "../host/meter/read-text.ts";
 import { put } from "../store/part.ts";
@@ -53,7 +53,7 @@ export async function aheadOfOthers(
 ): Promise<number> {
   const { clock, random } = world;
   const last = await store.get(heartbeatKey("task/"));
-  const { at, boot, upMs = 0 } = last ? membersOf(last.value) : {};
+  const { at, boot, upMs = 0 }: BootTime & { at?: number } = fieldsIn(last?.value);
   const gapMs = at === undefined ? 0 : clock.now() - at;
   if (gapMs <= LEAP_MS) return 0;
   const here = bootTime(clock);
@@ -95,12 +95,4 @@ export async function noteDoubt(store: Store, aheadMs: number): Promise<void> {
   const { id } = await store.grant(DOUBT_MS);
   const value = encodeRecord({ host: hostname(), pid: process.pid, aheadMs });
   await store.commit([{ guards: [], writes: [put(DOUBT_KEY, value, id)] }]);
-}
-
-function membersOf(value: Uint8Array): BootTime & { readonly at?: number } {
-  try {
-    return Object(decodeJson(value));
-  } catch {
-    return {};
-  }
 }

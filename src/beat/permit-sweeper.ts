@@ -10,7 +10,7 @@
 import { isFromAhead } from "../base/clock.ts";
 import { pause } from "../base/loop.ts";
 import { readLimit } from "../broker/limits/limit-settings.ts";
-import { commitBulk } from "../coordination/commit-bulk.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -61,8 +61,7 @@ async function sweepPermits(
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       parts.push({ guards, writes: [del(entry.key)] });
     }
-    const { error } = await commitBulk(store, parts);
-    if (error !== undefined) throw error;
+    await commitEach(store, parts);
     if (signal.aborted) break;
   }
   return ahead;

@@ -15,7 +15,7 @@
 import { sleepOnPart } from "../broker/moves/forgotten.ts";
 import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
-import { commitBulk, isApplied } from "../coordination/commit-bulk.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -51,14 +51,9 @@ async function promote(store: Store, entries: readonly Entry[], now: number): Pr
     const task = { id: spec.id, spec, state: undefined, stateRevision: 0 };
     return [{ due, part: promotePart(due, task, now) }];
   });
-  const { outcomes, error } = await commitBulk(
-    store,
-    copied.map(({ part }) => part),
-  );
-  if (error !== undefined) throw error;
-  const promoted = new Set(
-    copied.filter((_, index) => isApplied(outcomes[index])).map(({ due }) => due),
-  );
+  const parts = copied.map(({ part }) => part);
+  const applied = await commitEach(store, parts);
+  const promoted = new Set(copied.filter((_, index) => applied[index]).map(({ due }) => due));
   const left = ours.filter((due) => !promoted.has(due));
   return promoteRead(store, left, now);
 }
@@ -77,9 +72,8 @@ async function promoteRead(store: Store, dues: readonly Entry[], now: number): P
     const found = await Promise.all(some.map((due) => partOf(store, due, now)));
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
-    const { outcomes, error } = await commitBulk(store, parts);
-    if (error !== undefined) throw error;
-    done &&= outcomes.every(isApplied) && !found.includes(false);
+    const applied = await commitEach(store, parts);
+    done &&= !applied.includes(false) && !found.includes(false);
   }
   return done;
 }

@@ -12,7 +12,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { App, AppOptions, Telemetry } from "../app/app.ts";
 import { DEFAULT_STORE, defaultStoreFor } from "../app/default-store.ts";
-import { InvalidOptionsError } from "../base/errors.ts";
+import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { firstFew } from "../base/first-few.ts";
 import { shown } from "../base/options.ts";
 import type { DeclaredSchedule, Middleware } from "../index.ts";
@@ -123,8 +123,7 @@ async function loadModule(path: string): Promise<Record<string, unknown>> {
   try {
     return await importModule(pathToFileURL(path).href);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new ModuleFailedError(`The app module ${path} could not be loaded: ${why}`, {
+    throw new ModuleFailedError(`The app module ${path} could not be loaded: ${messageOf(error)}`, {
       cause: error,
     });
   } finally {

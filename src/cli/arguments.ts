@@ -1,6 +1,6 @@
 import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
-import { InvalidOptionsError } from "../base/errors.ts";
+import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/home-path.ts";
 import { shown } from "../base/options.ts";
 import { wholeNumber } from "../base/whole-number.ts";
@@ -102,8 +102,7 @@ async function readFile(
     return await readAll(path, file.createReadStream({ autoClose: false }), bytesMax);
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;
-    const why = error instanceof Error ? error.message : String(error);
-    throw new InvalidOptionsError(`Cannot read the ${flag} file ${path} (${why}).`, {
+    throw new InvalidOptionsError(`Cannot read the ${flag} file ${path} (${messageOf(error)}).`, {
       cause: error,
     });
   }

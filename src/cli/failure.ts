@@ -1,4 +1,4 @@
-import { type ErrorCode, isEtaskError } from "../base/errors.ts";
+import { type ErrorCode, isEtaskError, messageOf } from "../base/errors.ts";
 import type { TaskFailure } from "../index.ts";
 import type { Cli } from "./cli.ts";
 import type { Output } from "./output.ts";
@@ -162,11 +162,6 @@ export async function actOnEach(
 /** Exit code and hint for an error of etask; `undefined` for all others. */
 export function remedyOf(error: unknown): Remedy | undefined {
   return isEtaskError(error) ? REMEDIES[error.code] : undefined;
-}
-
-/** The message of whatever was thrown. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function failureIn(error: unknown, withStack: boolean): unknown {

@@ -16,7 +16,9 @@
  * key `selftest/{nonce}`, expires with its lease, and the next selftest removes all keys below a
  * missing mark.
  */
+
 import type { Clock } from "../base/clock.ts";
+import { messageOf } from "../base/errors.ts";
 import type { Random } from "../base/random.ts";
 import { within } from "../base/within.ts";
 import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
@@ -31,7 +33,6 @@ import {
 import { put } from "../store/part.ts";
 import { prefixRange } from "../store/range.ts";
 import { SELFTEST_RANGE, selftestKey } from "../task/keys/diagnosis-keys.ts";
-import { messageOf } from "./failure.ts";
 
 const CASE_MS_MAX = 30_000;
 const SELFTEST_MS_MAX = 300_000;

@@ -2,6 +2,7 @@
 
 import { byWhom } from "../base/by-whom.ts";
 import { ageText, durationText } from "../base/duration.ts";
+import { shortened } from "../base/printable.ts";
 import type { AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
@@ -61,11 +62,6 @@ export function noneText(
   );
   const where = `No ${what} in ${redactStoreUrl(store)}`;
   return given.length === 0 ? `${where}.` : `${where} match ${given.join(" ")}.`;
-}
-
-/** Shortens a text to at most `lengthMax` characters. */
-export function shortened(text: string, lengthMax: number): string {
-  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`;
 }
 
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */

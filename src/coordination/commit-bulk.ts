@@ -83,3 +83,10 @@ function* chunksOf(parts: readonly Part[]): Generator<{ from: number; to: number
   }
   if (from < parts.length) yield { from, to: parts.length };
 }
+
+/** Like {@link commitBulk}, but throws the first error. Returns which parts were applied. */
+export async function commitEach(store: Store, parts: readonly Part[]): Promise<boolean[]> {
+  const { outcomes, error } = await commitBulk(store, parts);
+  if (error !== undefined) throw error;
+  return outcomes.map(isApplied);
+}

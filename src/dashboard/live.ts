@@ -7,8 +7,10 @@
  * adapter watches its server and cuts the stream. A `fetch` handler cannot see its server, so its
  * streams are short, and the client reconnects for as long as the server accepts connections.
  */
+
 import type { Clock } from "../base/clock.ts";
 import { publish } from "../base/events.ts";
+import { printableJson } from "../base/printable.ts";
 import { within } from "../base/within.ts";
 import { refusedWith } from "./refusal.ts";
 import type { Viewed } from "./viewer.ts";
@@ -57,7 +59,8 @@ export function eventStream(say: Say, clock: Clock, ended: () => void): Readable
           if (stop.signal.aborted) return;
           if (found) next = undefined;
           if (!found?.done) {
-            const text = found ? `data: ${oneLine(found.value)}` : ": nothing new";
+            // Some clients take characters for a line break that JSON allows in a text.
+            const text = found ? `data: ${printableJson(found.value)}` : ": nothing new";
             controller.enqueue(encoder.encode(`${text}\n\n`));
             return;
           }
@@ -90,14 +93,6 @@ export function shortLived(say: Say, clock: Clock): Say {
       cancel?.();
     }
   };
-}
-
-/** Escapes the characters that JSON allows in a text, but some clients take for a line break. */
-function oneLine(json: string): string {
-  return json.replace(
-    /[\u0085\u2028\u2029]/g,
-    (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
 }
 
 /**

@@ -1,5 +1,5 @@
 import { ageText } from "../base/duration.ts";
-import { beatFields } from "../beat/beat-view.ts";
+import { fieldsIn } from "../base/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
@@ -16,16 +16,16 @@ const LATE_MS_MAX = 10_000;
  */
 export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
   const leader = await store.get(LEADER_KEY);
-  const { at, leader: of } = beatFields(await store.get(heartbeatKey("task/")));
+  const { at, leader: of } = fieldsIn((await store.get(heartbeatKey("task/")))?.value);
   // What an earlier leader wrote says nothing of this one.
-  const isOwn = typeof at === "number" && of === beatFields(leader).id;
+  const isOwn = typeof at === "number" && of === fieldsIn(leader?.value).id;
   const leads = leaderFinding(leader, isOwn ? now() - at : 0);
   const doubted = await store.get(DOUBT_KEY);
   if (!doubted) return [leads];
   const doubt = warning(
     "beat",
     `the Beat on ${nameOf(doubted)} is not the leader: its clock seems to be ahead by ` +
-      ageText(Number(beatFields(doubted).aheadMs)),
+      ageText(Number(fieldsIn(doubted.value).aheadMs)),
     "Sync all hosts with NTP. If that clock is correct, the Beat can lead again within a minute.",
   );
   return [leads, doubt];
@@ -59,6 +59,6 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
 }
 
 function nameOf(entry: Entry): string {
-  const { host = "an unknown host", pid = "unknown" } = beatFields(entry);
+  const { host = "an unknown host", pid = "unknown" } = fieldsIn(entry.value);
   return `${host} (process ${pid})`;
 }

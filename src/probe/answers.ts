@@ -7,7 +7,7 @@
  */
 import type { App } from "../app/app.ts";
 import type { Clock } from "../base/clock.ts";
-import { isEtaskError } from "../base/errors.ts";
+import { isEtaskError, messageOf } from "../base/errors.ts";
 import { remember } from "../base/remember.ts";
 import { SparingReader } from "../base/sparing-reader.ts";
 import { within } from "../base/within.ts";
@@ -104,7 +104,7 @@ export class Answers implements Disposable {
       }
       return answerText(503, "The store has not responded yet.");
     } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
+      const message = messageOf(error);
       const isAsked = isEtaskError(error) && error.code === "INVALID_OPTIONS";
       return answerText(isAsked ? 400 : 503, message);
     }

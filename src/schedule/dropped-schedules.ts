@@ -9,7 +9,7 @@
  * because they may be another part of the same app, such as a web server.
  */
 import { publish } from "../base/events.ts";
-import { commitBulk } from "../coordination/commit-bulk.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
 import { keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { scheduleKey } from "../task/keys/keyspace.ts";
@@ -25,11 +25,8 @@ export async function noteDropped(
   const dropped = (await readSchedules(store)).filter((each) => runs(each) && isDropped(each));
   const news = dropped.filter((each) => droppedAtOf(each) === undefined);
   // If a run has changed the record meanwhile, the next app that opens marks it.
-  const { error } = await commitBulk(
-    store,
-    news.flatMap((each) => notePart(each, now)),
-  );
-  if (error !== undefined) throw error;
+  const parts = news.flatMap((each) => notePart(each, now));
+  await commitEach(store, parts);
   for (const { name: schedule, record } of dropped) {
     publish("etask:schedule:dropped", { schedule, app: record.declared?.app ?? "" });
   }

@@ -1,7 +1,13 @@
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
 import { keyText } from "../task/keys/key-text.ts";
-import { type SettingsView, settingsView, type TaskView, viewOf } from "../task/read/view.ts";
+import {
+  dateOf,
+  type SettingsView,
+  settingsView,
+  type TaskView,
+  viewOf,
+} from "../task/read/view.ts";
 import type { RetentionRecord, RetryRecord, TimeoutRecord } from "../task/records/records.ts";
 import type { TaskState } from "../task/records/state.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
@@ -128,10 +134,6 @@ export function scheduleView(
 
 function runView({ tick, id, state, triggered = false }: RunNow): RunView {
   return { tick: new Date(tick), id, state, triggered };
-}
-
-function dateOf(ms: number | undefined): Date | undefined {
-  return ms === undefined ? undefined : new Date(ms);
 }
 
 /** A claim with its key as the user gave it. */

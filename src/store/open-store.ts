@@ -1,6 +1,7 @@
 import { type Clock, systemClock } from "../base/clock.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
 import { type Events, isHeard, publish } from "../base/events.ts";
-import { requireKnownKeys } from "../base/options.ts";
+import { requireKnownKeys, shown } from "../base/options.ts";
 import { unloadable } from "../base/package-folder.ts";
 import { type Random, systemRandom } from "../base/random.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
@@ -120,4 +121,13 @@ class MeasuredStore extends PassingStore {
     );
     return answer;
   }
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a URL or an open store. */
+export function requireStore(store: unknown): string | Store {
+  if (typeof store === "string") return store;
+  if (typeof (store as Partial<Store> | null)?.commit === "function") return store as Store;
+  throw new InvalidOptionsError(
+    `store must be a store URL or an open store (see openStore); got ${shown(store)}.`,
+  );
 }

@@ -1,5 +1,6 @@
 import { types } from "node:util";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
+import { shortened } from "../base/printable.ts";
 
 /** An error of a handler as the store keeps it. All members are bounded in size. */
 export interface TaskFailure {
@@ -28,18 +29,19 @@ export function failureText({ name, message, cause, code = cause?.code }: TaskFa
 
 /** Converts whatever a handler threw; never throws itself, even for hostile values. */
 export function failureOf(thrown: unknown, depth = 0): TaskFailure {
-  if (!isError(thrown)) return { name: "Error", message: bounded(textOf(thrown)) };
+  if (!isError(thrown))
+    return { name: "Error", message: shortened(textOf(thrown), MESSAGE_LENGTH_MAX) };
   const code = memberOf(thrown, "code");
   const stack = memberOf(thrown, "stack");
   const cause = memberOf(thrown, "cause");
   const errors = depth < CAUSE_DEPTH_MAX ? errorsOf(thrown) : [];
   return {
-    name: bounded(textOf(memberOf(thrown, "name") ?? "Error"), 200),
-    message: bounded(textOf(memberOf(thrown, "message") ?? "")),
+    name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
+    message: shortened(textOf(memberOf(thrown, "message") ?? ""), MESSAGE_LENGTH_MAX),
     ...(typeof code === "string" || typeof code === "number"
-      ? { code: bounded(String(code), 200) }
+      ? { code: shortened(String(code), 200) }
       : undefined),
-    ...(typeof stack === "string" ? { stack: bounded(stack, STACK_LENGTH_MAX) } : undefined),
+    ...(typeof stack === "string" ? { stack: shortened(stack, STACK_LENGTH_MAX) } : undefined),
     ...(cause !== undefined && depth < CAUSE_DEPTH_MAX
       ? { cause: failureOf(depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause, depth + 1) }
       : undefined),
@@ -67,7 +69,7 @@ function errorsOf(thrown: Error): TaskFailure[] {
   );
   const kept = first.map((error): TaskFailure => {
     const { stack, ...failure } = failureOf(error, CAUSE_DEPTH_MAX);
-    const places = stack && { stack: bounded(stack, ERRORS_STACK_LENGTH_MAX) };
+    const places = stack && { stack: shortened(stack, ERRORS_STACK_LENGTH_MAX) };
     return { ...briefFailure(failure), ...places };
   });
   const left = errors.length - kept.length;
@@ -107,7 +109,7 @@ export function briefFailure({ name, code, message, cause }: TaskFailure): TaskF
   while (coded && coded.code === undefined) coded = coded.cause;
   return {
     name,
-    message: bounded(message, BRIEF_LENGTH_MAX),
+    message: shortened(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
     ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
   };
@@ -142,10 +144,6 @@ function textOf(value: unknown): string {
   } catch {
     return "a value that cannot be shown";
   }
-}
-
-function bounded(text: string, lengthMax = MESSAGE_LENGTH_MAX): string {
-  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`;
 }
 
 /** The task ended as failed. `failure` is what the store recorded of the last attempt. */

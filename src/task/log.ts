@@ -5,8 +5,10 @@
  * lines overwrite the oldest and no write is needed to remove them. Lines are numbered across
  * attempts, so a reader can continue where it was and notices gaps.
  */
+
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { shortened } from "../base/printable.ts";
 import type { Store } from "../store/store.ts";
 import { LOG_SLOTS, logRange } from "./keys/log-keys.ts";
 import { readOr } from "./read/task-reader.ts";
@@ -30,9 +32,7 @@ export function requireLogText(text: unknown): asserts text is string {
 export function logLines(text: string): string[] {
   const lines = text.split(/\r?\n/);
   if (lines.length > 1 && lines.at(-1) === "") lines.pop();
-  return lines.map((line) =>
-    line.length <= LOG_LINE_LENGTH_MAX ? line : `${line.slice(0, LOG_LINE_LENGTH_MAX - 1)}…`,
-  );
+  return lines.map((line) => shortened(line, LOG_LINE_LENGTH_MAX));
 }
 
 /**

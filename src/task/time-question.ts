@@ -4,7 +4,7 @@
  * Versions that do not know the question take it for a stray signal, and remove it.
  */
 
-import { decodeJson } from "../base/json.ts";
+import { fieldsIn } from "../base/json.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { del, keyCreatedAt, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
@@ -57,10 +57,6 @@ export async function askAhead(
 }
 
 function timeIn(value: Uint8Array): number | undefined {
-  try {
-    const { at } = Object(decodeJson(value)) as Record<string, unknown>;
-    return typeof at === "number" ? at : undefined;
-  } catch {
-    return undefined;
-  }
+  const { at } = fieldsIn(value);
+  return typeof at === "number" ? at : undefined;
 }

@@ -12,7 +12,7 @@
 import { CLOCKS_APART_MS, type Clock } from "../../base/clock.ts";
 import { INSTANT_MS_MAX } from "../../base/date.ts";
 import { inLanes } from "../../base/lanes.ts";
-import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
@@ -142,12 +142,9 @@ async function* purge(
 /** Removes unchanged tasks in bulk. Returns the tasks that are left. */
 async function removeFresh(store: Store, waiting: readonly WaitingTask[]): Promise<WaitingTask[]> {
   const fresh = waiting.filter(({ part }) => part !== undefined);
-  const { outcomes, error } = await commitBulk(
-    store,
-    fresh.flatMap(({ part }) => part ?? []),
-  );
-  if (error !== undefined) throw error;
-  const gone = new Set(fresh.filter((_, index) => isApplied(outcomes[index])));
+  const parts = fresh.flatMap(({ part }) => part ?? []);
+  const applied = await commitEach(store, parts);
+  const gone = new Set(fresh.filter((_, index) => applied[index]));
   return waiting.filter((task) => !gone.has(task));
 }
 

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
+import { messageOf } from "../../base/errors.ts";
 import { printable } from "../../base/printable.ts";
 import { error, type Finding, warning } from "../../diagnosis/finding.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
@@ -17,7 +18,7 @@ import {
   storeUrlOf,
   withStore,
 } from "../cli.ts";
-import { EXIT, messageOf, remedyOf } from "../failure.ts";
+import { EXIT, remedyOf } from "../failure.ts";
 import type { Colour } from "../output.ts";
 import { selftest } from "../selftest.ts";
 import { catchStopSignals } from "../stop-signal.ts";

@@ -1,9 +1,10 @@
 import type { Command } from "commander";
 import { ageText } from "../../base/duration.ts";
+import { shortened } from "../../base/printable.ts";
 import type { DeadLetter, Page, TaskItems, TaskView, TaskWhy } from "../../index.ts";
 import { type Cli, storeUrlOf } from "../cli.ts";
 import { addOperations, type CommandRun, perform, print } from "../operation-commands.ts";
-import { noneText, sayTask, shortened, taskTable } from "../task-text.ts";
+import { noneText, sayTask, taskTable } from "../task-text.ts";
 import { CHANGE_COMMANDS } from "./tasks-act.ts";
 import { SHOW_LOG } from "./tasks-log.ts";
 import { SHOW_TREE } from "./tasks-tree.ts";

@@ -1,3 +1,4 @@
+import { shortened } from "../../base/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import type { ViewWorld } from "./view.ts";
@@ -29,8 +30,4 @@ export function rowOf(view: TaskView, { redact }: ViewWorld): TaskRow {
 /** An error in one line. */
 export function shortError({ name, message }: Pick<TaskFailure, "name" | "message">): string {
   return shortened(message ? `${name}: ${message}` : name, ERROR_SHOWN_MAX);
-}
-
-function shortened(text: string, lengthMax: number): string {
-  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`;
 }

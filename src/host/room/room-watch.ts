@@ -12,7 +12,7 @@
  * Nothing here is written to the store; that is up to listeners. If the event loop is blocked, the
  * samples come late and show just that. When the process dies, nothing is left behind.
  */
-import { InvalidOptionsError } from "../../base/errors.ts";
+import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events.ts";
 import { type LoopWorld, pause } from "../../base/loop.ts";
 import { shown } from "../../base/options.ts";
@@ -161,7 +161,7 @@ export class RoomWatch {
 
   #fail(error: unknown): void {
     if (this.#failure === undefined) publish("etask:loop:failed", { loop: "idle probe", error });
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     this.#failure = message.slice(0, FAILURE_LENGTH_MAX);
   }
 

@@ -1,4 +1,4 @@
-import { EtaskError } from "../../base/errors.ts";
+import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { ResolvedClaim } from "../claim.ts";
 import type { ParentRecord } from "../records/records.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
@@ -83,7 +83,7 @@ export class EnqueueCutError extends EtaskError {
   readonly resume: (wait?: WaitOptions) => Promise<EnqueuedCount>;
 
   constructor(count: EnqueuedCount, cause: unknown, resume: EnqueueCutError["resume"]) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = messageOf(cause);
     super(`Enqueueing was interrupted after ${count.accepted} tasks were accepted. ${why}`, {
       cause,
     });
@@ -122,7 +122,7 @@ export class EnqueuePartialError extends EtaskError {
     resume: EnqueuePartialError["resume"],
   ) {
     const total = landed.length + missing.length;
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = messageOf(cause);
     super(`${landed.length} of ${total} tasks were accepted; call resume() for the rest. ${why}`, {
       cause,
     });

@@ -243,6 +243,7 @@ function agentOf(
   return (runs ? progress.agent : undefined) ?? agent;
 }
 
-function dateOf(ms: number | undefined): Date | undefined {
+/** A time that may be absent, as a date. */
+export function dateOf(ms: number | undefined): Date | undefined {
   return ms === undefined ? undefined : new Date(ms);
 }

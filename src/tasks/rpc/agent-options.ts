@@ -11,6 +11,7 @@ import {
   type ResolvedIdleOptions,
   resolveIdleOptions,
 } from "../../host/room/idle-room.ts";
+import { requireStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
 import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
 import type { AgentMethod } from "./agent-method.ts";
@@ -177,14 +178,6 @@ function readServerTls(given: AgentTlsOptions): TlsFiles {
     throw new InvalidOptionsError("An agent's tls option requires cert and key.");
   }
   return readTls(given);
-}
-
-function requireStore(store: unknown): string | Store {
-  if (typeof store === "string") return store;
-  if (typeof (store as Partial<Store> | null)?.commit === "function") return store as Store;
-  throw new InvalidOptionsError(
-    `store must be a store URL or an open store (see openStore); got ${shown(store)}.`,
-  );
 }
 
 function requireMethods(methods: unknown): ReadonlyMap<string, AgentMethod> {

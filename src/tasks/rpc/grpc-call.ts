@@ -8,6 +8,7 @@ import type {
 } from "@grpc/grpc-js";
 import type { Clock } from "../../base/clock.ts";
 import { createDeferred } from "../../base/deferred.ts";
+import { messageOf } from "../../base/errors.ts";
 import { PayloadTooLargeError } from "../../base/payload.ts";
 import { InvalidInputError, type TaskContext } from "../../task/define/task-kind.ts";
 import type { RequestRules } from "./grpc-fields.ts";
@@ -78,9 +79,8 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
   try {
     return method.requestSerialize(withKnownFields(method, request, rules) as GrpcMessage);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
     throw new InvalidInputError(
-      `The request for ${name} does not match the service definition: ${why}.`,
+      `The request for ${name} does not match the service definition: ${messageOf(error)}.`,
       {
         cause: error,
       },

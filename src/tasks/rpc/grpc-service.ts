@@ -9,7 +9,7 @@ import {
   type PackageDefinition,
   type ServiceDefinition,
 } from "@grpc/proto-loader";
-import { InvalidOptionsError } from "../../base/errors.ts";
+import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { requireText, shown } from "../../base/options.ts";
 
@@ -85,7 +85,7 @@ function load(given: GrpcServiceOptions): PackageDefinition {
     return loadFileDescriptorSetFromBuffer(Buffer.from(bytes), LOADING);
   } catch (error) {
     if (error instanceof InvalidOptionsError) throw error;
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     throw new InvalidOptionsError(`${option} cannot be read: ${why}.`, { cause: error });
   }
 }

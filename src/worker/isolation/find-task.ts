@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { APP_OVERRIDE } from "../../task/define/app-definition.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -54,8 +55,7 @@ async function loadTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
       );
     } catch (error) {
       cause ??= error;
-      const why = error instanceof Error ? error.message : String(error);
-      reasons.push(`module ${shownModule(module)} threw while loading: ${why}`);
+      reasons.push(`module ${shownModule(module)} threw while loading: ${messageOf(error)}`);
     }
   }
   if (reasons.length === 0) reasons.push("the module that defines it is unknown");
