@@ -109,16 +109,7 @@ export class App implements AsyncDisposable {
     const { enqueue, store: noted } = workforce;
     this.broker = new Broker(noted, this.#world, payloadBytesMax, registry, middleware, enqueue);
     this.backend = new Backend(store, this.#world, this.broker, () => workforce.workers);
-    this.tasks = new Tasks({
-      store,
-      clock,
-      broker: this.broker,
-      backend: this.backend,
-      registry,
-      enqueuer: () => this.host,
-      enqueue: (...given) => this.enqueue(...given),
-      handle: (id) => this.handle(id),
-    }) as App["tasks"];
+    this.tasks = new Tasks(this, clock) as App["tasks"];
     this.workers = new Workers(store, clock);
     this.agents = new Agents(store, clock);
     this.schedules = new Schedules(store, this.#world, {

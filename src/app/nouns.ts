@@ -3,13 +3,12 @@
  * commands and over HTTP. `Broker` and `Backend` do the work.
  */
 
-import type { Backend, BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
+import type { BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
 import type { WholeTree } from "../backend/task-tree.ts";
 import type { TaskChange } from "../backend/watch-tasks.ts";
 import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/options.ts";
-import type { Broker } from "../broker/broker.ts";
 import type { TakenTask } from "../broker/consumer.ts";
 import { resolveCancel } from "../broker/moves/cancel.ts";
 import { resolveEdit } from "../broker/moves/edit.ts";
@@ -32,9 +31,7 @@ import type {
 } from "../task/define/control.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
-import type { Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { Registry } from "../task/define/registry.ts";
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import type { IfRevision } from "../task/if-revision.ts";
@@ -57,27 +54,11 @@ import { currentRevision } from "../task/read/current-revision.ts";
 import type { Page } from "../task/read/page.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
+import type { App } from "./app.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
 export interface TaskItems extends Page<TaskView> {
   readonly partial?: true;
-}
-
-/** The parts of an app that {@link Tasks} uses. */
-export interface TasksParts {
-  readonly broker: Broker;
-  readonly backend: Backend;
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly registry: Registry;
-  enqueuer(): Enqueuer;
-  enqueue(
-    name: string,
-    input?: unknown,
-    options?: DelayOptions,
-    wait?: WaitOptions,
-  ): Promise<TaskHandle>;
-  handle(id: string): TaskHandle;
 }
 
 /** The tasks that a bulk operation applies to. */
@@ -98,10 +79,12 @@ const WAITING: Doable = {
 
 /** Operations on all tasks of a store, whichever program enqueued them. */
 export class Tasks {
-  readonly #app: TasksParts;
+  readonly #app: App;
+  readonly #clock: Clock;
 
-  constructor(app: TasksParts) {
+  constructor(app: App, clock: Clock) {
     this.#app = app;
+    this.#clock = clock;
   }
 
   /**
@@ -139,15 +122,15 @@ export class Tasks {
     if (!Array.isArray(items) || !items.every((item) => Object(item) === item)) {
       throw new InvalidOptionsError(`items must be a list of { input }; got ${shown(items)}.`);
     }
-    const { registry, enqueuer } = this.#app;
+    const { registry, host } = this.#app;
     const task = registry.find(requireTaskName(name)) ?? name;
-    const { payloadBytesMax } = enqueuer();
+    const { payloadBytesMax } = host;
     function* requests() {
       for (const [index, { input, ...own }] of items.entries()) {
         yield requestOf(task, input, payloadBytesMax, { ...options, ...own }, `[${index}]`);
       }
     }
-    return enqueuer().enqueueMany(requests());
+    return host.enqueueMany(requests());
   }
 
   /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */
@@ -290,7 +273,7 @@ export class Tasks {
     options: ManyOptions = {},
   ): Promise<ManyReport> {
     const { many } = splitManyOptions("editMany", options, []);
-    resolveEdit("editMany", change, this.#app.clock.now());
+    resolveEdit("editMany", change, this.#clock.now());
     return this.#many(filter, WAITING, many, async (id, seen) => {
       try {
         await this.edit(id, { ...change, ...seen });
@@ -309,7 +292,7 @@ export class Tasks {
     options: ManyOptions,
     act: (id: string, seen: IfRevision) => Promise<boolean>,
   ): Promise<ManyReport> {
-    const { store, clock } = this.#app;
+    const [{ store }, clock] = [this.#app, this.#clock];
     const selection = selectionOf({ state, ...requireFilter(filter) }, clock.now());
     return actOnMany({ store, clock, order: "id", ...selection, can, act }, options);
   }

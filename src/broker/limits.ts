@@ -107,7 +107,7 @@ export class Limits {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
   async set(limit: string, options: SetLimitOptions): Promise<LimitChange> {
-    const { key, ifRevision, ...numbers } = known("set", options, SET);
+    const { key, ifRevision: _seen, ...numbers } = known("set", options, SET);
     const name = requireName(limit);
     const of = key === undefined ? undefined : storedLimitKey("key", key);
     const taken = Object.values(numbers).every((number) => number === null);
@@ -122,7 +122,7 @@ export class Limits {
       const { kind: _kind, ...own } = number ?? { kind: undefined };
       return { ...before, keys: bounded(number ? { ...keys, [of]: own } : keys) } as LimitSettings;
     };
-    return changeLimit(this.#store, name, change, seenAt(ifRevision));
+    return changeLimit(this.#store, name, change, options);
   }
 
   /**
@@ -130,12 +130,12 @@ export class Limits {
    * go on. Use it to obey an HTTP 429, for example. A pause that already ends later is kept.
    */
   async pause(limit: string, options: Duration | PauseLimitOptions = {}): Promise<LimitChange> {
-    const given = typeof options === "object" ? options : { for: options };
-    const { key, for: time, ifRevision, ...said } = known("pause", given, PAUSE);
+    const given: PauseLimitOptions = typeof options === "object" ? options : { for: options };
+    const { key, for: time } = known("pause", given, PAUSE);
     const name = requireName(limit);
     const of = key === undefined ? "" : storedLimitKey("key", key);
     const ms = time === undefined ? undefined : durationMs("for", time, 1, TEN_YEARS_MS);
-    const why = whoAndWhy(said);
+    const why = whoAndWhy(given);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (of !== "") requireKeyed(name, of, before);
@@ -149,12 +149,12 @@ export class Limits {
       const pause = { at, ...(ms !== undefined && { until: at + ms }), ...why };
       return { ...before, paused: bounded({ ...others, [of]: pause }) };
     };
-    return changeLimit(this.#store, name, change, seenAt(ifRevision));
+    return changeLimit(this.#store, name, change, given);
   }
 
   /** Lets tasks with this limit start again. */
   async resume(limit: string, options: ResumeLimitOptions = {}): Promise<LimitChange> {
-    const { key, ifRevision } = known("resume", options, ["key", "ifRevision"]);
+    const { key } = known("resume", options, ["key", "ifRevision"]);
     const name = requireName(limit);
     const of = key === undefined ? "" : storedLimitKey("key", key);
     const change = (before: LimitSettings | undefined): LimitSettings => {
@@ -162,7 +162,7 @@ export class Limits {
       const { [of]: _over, ...others } = before.paused ?? {};
       return { ...before, paused: others };
     };
-    return changeLimit(this.#store, name, change, seenAt(ifRevision));
+    return changeLimit(this.#store, name, change, options);
   }
 
   /**
@@ -170,9 +170,9 @@ export class Limits {
    * next app that declares the limit stores it again.
    */
   async remove(limit: string, options: IfRevision = {}): Promise<LimitChange> {
-    const { ifRevision } = known("remove", options, ["ifRevision"]);
+    requireKnownKeys("remove", options, ["ifRevision"]);
     const forget = (): undefined => undefined;
-    return changeLimit(this.#store, requireName(limit), forget, seenAt(ifRevision));
+    return changeLimit(this.#store, requireName(limit), forget, options);
   }
 }
 
@@ -182,10 +182,6 @@ const PAUSE = ["key", "for", "reason", "by", "ifRevision"];
 function known<T extends object>(what: string, given: T, members: readonly string[]): T {
   requireKnownKeys(what, given, members);
   return given;
-}
-
-function seenAt(ifRevision: number | undefined): IfRevision {
-  return ifRevision === undefined ? {} : { ifRevision };
 }
 
 function requireName(limit: string): string {

@@ -182,13 +182,9 @@ export class Queues {
    */
   async set(queue: string, options: QueueOptions & IfRevision): Promise<QueueChange> {
     requireKnownKeys("set", options, [...QUEUE_OPTIONS, "ifRevision"]);
-    const { ifRevision, ...settings } = options;
+    const { ifRevision: _seen, ...settings } = options;
     const change = resolveQueueOptions(settings);
-    return this.#change(
-      requireQueue(queue),
-      change,
-      ifRevision === undefined ? {} : { ifRevision },
-    );
+    return this.#change(requireQueue(queue), change, options);
   }
 
   /** @deprecated The same as {@link Queues.set}. */

@@ -105,11 +105,11 @@ export async function viewQueues(
     ...workers.flatMap(({ queues }) => queues.filter(isQueue)),
     ...running.tasks.map(({ queue }) => queue),
   ]);
-  const around = aroundOf(workers, running);
+  const viewOne = queueViewer(workers, running);
   return [...names]
     .sort()
     .map((queue) =>
-      viewOne(queue, depths.get(queue) ?? NO_DEPTH, around, settings.get(queue) ?? NO_SETTINGS),
+      viewOne(queue, depths.get(queue) ?? NO_DEPTH, settings.get(queue) ?? NO_SETTINGS),
     );
 }
 
@@ -119,49 +119,25 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
   const running = await listRunning(store, { queue, looks: RUNNING_MAX });
   const settings = await readQueueSettings(store, queue);
   const depth = await readDepth(store, queue, mayStartAt(store, now));
-  return viewOne(queue, depth, aroundOf(workers, running), settings);
+  return queueViewer(workers, running)(queue, depth, settings);
 }
 
-/** Running tasks, workers and slots by queue, counted once for all queues. */
-interface Around {
-  readonly running: ReadonlyMap<string, number>;
-  readonly runningExact: boolean;
-  readonly workers: (queue: string) => number;
-  readonly slots: (queue: string) => number;
-}
-
-function aroundOf(workers: readonly LiveWorker[], running: RunningList): Around {
-  return {
-    running: countEach(running.tasks.map(({ queue }) => queue)),
-    runningExact: running.complete,
-    workers: (queue) => workers.filter(({ queues }) => takesFrom(queues, queue)).length,
-    slots: (queue) => slotsOf(workers, queue),
-  };
-}
-
-function countEach(names: readonly string[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
-  return counts;
-}
-
-function viewOne(
-  queue: string,
-  depth: Depth,
-  around: Around,
-  { record, revision }: StoredSettings,
-): QueueView {
-  const { paused, ...settings } = record;
-  return {
-    queue,
-    ...depth,
-    running: around.running.get(queue) ?? 0,
-    runningExact: around.runningExact,
-    workers: around.workers(queue),
-    slots: around.slots(queue),
-    paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
-    settings,
-    revision,
+/** Returns the function that makes the view of a queue with these workers and running tasks. */
+function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
+  const byQueue = groupBy(running.tasks, ({ queue }) => queue);
+  return (queue: string, depth: Depth, { record, revision }: StoredSettings): QueueView => {
+    const { paused, ...settings } = record;
+    return {
+      queue,
+      ...depth,
+      running: byQueue.get(queue)?.length ?? 0,
+      runningExact: running.complete,
+      workers: workers.filter(({ queues }) => takesFrom(queues, queue)).length,
+      slots: slotsOf(workers, queue),
+      paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
+      settings,
+      revision,
+    };
   };
 }
 

@@ -2,7 +2,6 @@
 import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
 import { requireInteger } from "../../base/options.ts";
 import type { KindList, KindRow, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
-import type { Store } from "../../index.ts";
 import { readEachMinute, readMinutes } from "../../task/read/read-statistics.ts";
 import {
   type KindStatistics,
@@ -10,7 +9,7 @@ import {
   TimeCounter,
   type TimeCounts,
 } from "../../task/records/statistics.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View } from "./view.ts";
 
 const MINUTES_MAX = 180;
 
@@ -41,10 +40,11 @@ export const KINDS: View = {
   right: "read",
   fresh: 5_000,
   read: async (world) => {
-    const hour = await kindsOf(world.store, world.now);
-    const { items: workers } = await world.app.workers.list(world.past);
+    const { app, store, now, past } = world;
+    const { kinds: hour } = await readMinutes(store, now - 60 * MINUTE_MS, now);
+    const { items: workers } = await app.workers.list(past);
     const known = workers.flatMap(({ kinds }) => kinds);
-    const names = new Set([...hour.map(({ name }) => name), ...known, ...ownNames(world)]);
+    const names = new Set([...hour.map(({ name }) => name), ...known, ...app.registry.names]);
     const rows = [...names].toSorted().map((name): KindRow => {
       const own = hour.filter((kind) => kind.name === name);
       return {
@@ -58,14 +58,6 @@ export const KINDS: View = {
     return { rows, ...momentOf(world) } satisfies KindList;
   },
 };
-
-async function kindsOf(store: Store, now: number): Promise<readonly KindStatistics[]> {
-  return (await readMinutes(store, now - 60 * MINUTE_MS, now)).kinds;
-}
-
-function ownNames({ app }: ViewWorld): readonly string[] {
-  return app.registry.names;
-}
 
 function sumOf(kinds: readonly KindStatistics[]): WorkDone {
   const sum = (of: (kind: KindStatistics) => number | undefined) =>

@@ -2,7 +2,7 @@ import { INSTANT_MS_MAX } from "../../base/date.ts";
 import { systemRandom } from "../../base/random.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
-import type { FailedCount, NameList, Overview } from "../../client/overview-answer.ts";
+import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";
 import type { QueueView } from "../../index.ts";
@@ -12,7 +12,6 @@ import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
 import { HISTORY } from "./history.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
-import { QUEUES } from "./queues.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { KINDS, STATS } from "./stats.ts";
 import { LOG, PAYLOAD, TASK } from "./task.ts";
@@ -42,6 +41,16 @@ const OVERVIEW: View = {
       queues: queues as unknown as Overview["queues"],
       ...momentOf(world),
     } satisfies Overview;
+  },
+};
+
+/** `GET api/queues` */
+export const QUEUES: View = {
+  right: "read",
+  fresh: 2_000,
+  read: async (world) => {
+    const { queues } = await viewHeldWork(world.store, world.now);
+    return { rows: queues as unknown as QueueList["rows"], ...momentOf(world) } satisfies QueueList;
   },
 };
 
