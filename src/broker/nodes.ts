@@ -79,6 +79,7 @@ export interface DrainNodeOptions {
 export async function listNodes(store: Store, options: ListNodesOptions = {}): Promise<NodeView[]> {
   requireKnownKeys("agents.nodes", options, ["labels"]);
   const wanted = Object.entries(requireLabels("labels", options.labels ?? {}));
+  // Live agents first: one that goes meanwhile is then in both lists, not in neither.
   const live = await listLiveAgents(store);
   const [away, known, drains, reports] = await Promise.all([
     readNamed(store, AWAY_RANGE, decodeAway),

@@ -1,6 +1,6 @@
 /** Turns the fields of an operation into flags, and the values of these into its input. */
 import { type Command, Option } from "commander";
-import type { Field, FieldType, InputFields } from "../app/operations/fields.ts";
+import type { Field, FieldType } from "../app/operations/fields.ts";
 import type { OperationInput } from "../app/operations/operation.ts";
 import { durationArgument, readInput, wholeNumber } from "./arguments.ts";
 import type { Cli } from "./cli.ts";
@@ -15,6 +15,17 @@ export type FlagReader = (given: GivenFlags, cli: Cli) => Promise<OperationInput
 export type FlagNames = Readonly<Record<string, string | false>>;
 
 type Reader = (text: string, flag: string, cli: Cli) => unknown;
+
+/** A field that only the command has, or that it reads in its own way. */
+export interface FlagField extends Field {
+  readonly read?: Reader;
+  /** The value `none` is read as `null`. */
+  readonly none?: true;
+  readonly fields?: FlagFields;
+}
+
+/** Such fields by their names. */
+export type FlagFields = Readonly<Record<string, FlagField>>;
 
 /** What help calls the value of each type, and how it is read. */
 const TYPES: Readonly<Record<FieldType, readonly [label: string, read?: Reader]>> = {
@@ -31,7 +42,7 @@ const TYPES: Readonly<Record<FieldType, readonly [label: string, read?: Reader]>
 /** Adds a flag for each field; those of an object begin with its name. */
 export function addFlags(
   command: Command,
-  fields: InputFields,
+  fields: FlagFields,
   names: FlagNames = {},
   prefix = "--",
 ): FlagReader {
@@ -48,9 +59,11 @@ export function addFlags(
     }
     const option = optionOf(flag, field);
     command.addOption(name === "at" && "in" in fields ? option.conflicts("in") : option);
-    const [, convert] = TYPES[field.type];
-    const read = ({ [option.attributeName()]: value }: GivenFlags, cli: Cli) =>
-      convert && typeof value === "string" ? convert(value, flag, cli) : value;
+    const convert = field.read ?? TYPES[field.type][1];
+    const read = ({ [option.attributeName()]: value }: GivenFlags, cli: Cli) => {
+      if (field.none && value === "none") return null;
+      return convert && typeof value === "string" ? convert(value, flag, cli) : value;
+    };
     return [{ name, read }];
   });
   return async (given, cli) => {

@@ -1,41 +1,42 @@
-import { type Command, Option } from "commander";
-import type { DelayOptions, ScheduleSettings } from "../index.ts";
-import { OPTION_TABLE, type OptionFlag, type OptionRow } from "../task/define/enqueue-options.ts";
-import { collectOption, durationArgument, headersOf, wholeNumber } from "./arguments.ts";
+import type { Command } from "commander";
+import { DELAY_FIELDS, field, onlyFields, textField } from "../app/operations/fields.ts";
+import { collectOption, headersOf } from "./arguments.ts";
+import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 
-/** Converts the value of a flag for the API; all other values are text, or `true`. */
-const READERS: Readonly<Record<string, (flag: string, given: never) => unknown>> = {
-  "<n>": wholeNumber,
-  "<duration>": (_flag, given: string) => durationArgument(given),
-  "<key=value>": (_flag, pairs: readonly string[]) => headersOf(pairs),
+/** Where an option takes an object, its flag takes the usual part of it. */
+const FLAGS: FlagFields = {
+  ...onlyFields(DELAY_FIELDS, [
+    "queue",
+    "priority",
+    "when",
+    "atMostOnce",
+    "totalTimeout",
+    "expiresIn",
+  ]),
+  preempt: field("boolean", "with --when idle: stop and requeue the task when its host gets busy"),
+  timeout: field("duration", "time limit per attempt"),
+  attempts: field("integer", "total attempts, including the first (default: 1)"),
+  retention: field(
+    "duration",
+    "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
+  ),
+  unique: textField(
+    "key",
+    "deduplication key: create no task while another with this key is unfinished",
+  ),
 };
 
-/** Options of a task, whether it is enqueued once or by a schedule. */
-const FLAGS = Object.entries<OptionRow>(OPTION_TABLE).flatMap(([name, { flag }]) =>
-  flag ? [{ name, flag, option: optionOf(flag) }] : [],
-);
-
-function optionOf({ name, help, choices }: OptionFlag): Option {
-  const option = new Option(name, help);
-  if (name.endsWith("<key=value>")) option.argParser(collectOption);
-  return choices ? option.choices(choices) : option;
-}
-
-/** Adds the options of a task to a command. */
-export function addTaskOptions(command: Command): Command {
-  for (const { option } of FLAGS) command.addOption(option);
-  return command;
-}
-
-/** Converts a command's options of a task to those of the API. */
-export function taskOptionsOf(given: object): DelayOptions & ScheduleSettings {
-  const values = given as Readonly<Record<string, unknown>>;
-  const chosen = FLAGS.flatMap(({ name, flag, option }) => {
-    const value = values[option.attributeName()];
-    if (value === undefined) return [];
-    const [text = "", takes = ""] = flag.name.split(" ");
-    const read = READERS[takes]?.(text, value as never) ?? value;
-    return [[name, flag.member === undefined ? read : { [flag.member]: read }]];
-  });
-  return Object.fromEntries(chosen);
+/** Adds the options of a task, whether it is enqueued once or by a schedule. */
+export function addTaskOptions(command: Command): FlagReader {
+  const read = addFlags(command, FLAGS);
+  const help = "header that the handler reads from ctx.headers; repeatable";
+  command.option("--header <key=value>", help, collectOption);
+  return async (given, cli) => {
+    const { attempts, ...options } = await read(given, cli);
+    return {
+      ...options,
+      ...(attempts !== undefined && { retry: { attempts } }),
+      ...(given.header !== undefined && { headers: headersOf(given.header as string[]) }),
+    };
+  };
 }

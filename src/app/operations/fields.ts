@@ -1,6 +1,6 @@
 /** The fields of operations' inputs, with those that several operations share. */
 import type { Right } from "../../base/rights.ts";
-import { type DelayOptions, OPTION_TABLE, optionsFor } from "../../task/define/enqueue-options.ts";
+import { type DelayOptions, optionsFor } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
 
@@ -46,6 +46,11 @@ export function eachWith(fields: InputFields, more: Partial<Field>): InputFields
   return Object.fromEntries(
     Object.entries(fields).map(([name, one]) => [name, { ...one, ...more }]),
   );
+}
+
+/** The fields with these names. */
+export function onlyFields(fields: InputFields, names: readonly string[]): InputFields {
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => names.includes(name)));
 }
 
 /** A payload. */
@@ -134,17 +139,22 @@ export const CHANGE: InputFields = eachWith(
   { right: "edit" },
 );
 
-const DELAY: Readonly<Record<keyof DelayOptions, Field>> = {
+/** The options of `delay`. */
+export const DELAY_FIELDS: Readonly<Record<keyof DelayOptions, Field>> = {
   id: textField("id", "task id; if it already exists, no task is created (default: generated)"),
   idPrefix: textField("prefix", "prefix of the generated id"),
   ...WHEN,
-  queue: textField("name", OPTION_TABLE.queue.flag.help),
-  priority: field("integer", OPTION_TABLE.priority.flag.help),
-  when: textField("when", OPTION_TABLE.when.flag.help, { choices: ["always", "idle"] }),
+  queue: textField("name", 'queue name (default: "default")'),
+  priority: field("integer", "priority, 0 to 9; 9 runs first (default: 5)"),
+  when: textField(
+    "when",
+    "idle runs it only on a host with spare capacity, after other tasks (default: always)",
+    { choices: ["always", "idle"] },
+  ),
   preempt: field("boolean", "stop and requeue an idle task when its host gets busy"),
-  atMostOnce: field("boolean", OPTION_TABLE.atMostOnce.flag.help),
-  totalTimeout: field("duration", OPTION_TABLE.totalTimeout.flag.help),
-  expiresIn: field("duration", OPTION_TABLE.expiresIn.flag.help),
+  atMostOnce: field("boolean", "once the task has started, only a manual retry runs it again"),
+  totalTimeout: field("duration", "time limit for the whole task, including waiting and retries"),
+  expiresIn: field("duration", "expire the task if it has not started within this time"),
   expiresAt: field("time", "expire the task if it has not started by this time"),
   headers: field("json", "an object of short texts that the handler reads from ctx.headers"),
   timeout: field("json", "time limit per attempt: a duration, or { soft, hard }"),
@@ -158,8 +168,7 @@ const DELAY: Readonly<Record<keyof DelayOptions, Field>> = {
 
 /** The options of a task that is enqueued once, or by a schedule. */
 export function taskFields(place: "delay" | "schedule"): InputFields {
-  const allowed = optionsFor(place);
-  return Object.fromEntries(Object.entries(DELAY).filter(([name]) => allowed.includes(name)));
+  return onlyFields(DELAY_FIELDS, optionsFor(place));
 }
 
 /** When a schedule runs. */

@@ -1,18 +1,16 @@
 import { type Command, Option } from "commander";
+import { field } from "../../app/operations/fields.ts";
 import { aborted } from "../../base/aborted.ts";
-import type { BeatOptions } from "../../index.ts";
 import type { AppFlags } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
+import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
 
 interface Options extends GlobalOptions {
-  readonly app?: string;
-  readonly leaseTtl?: string;
-  readonly compaction?: string;
   readonly http?: string;
   readonly logLevel: WorkerLogLevel;
 }
@@ -30,27 +28,32 @@ Examples:
   $ etask beat --http 0.0.0.0:9464
 `;
 
+const FLAGS: FlagFields = {
+  leaseTtl: field("duration", "time until another Beat takes over after a crash (default: 5s)"),
+  compaction: {
+    ...field("duration", 'how much history etcd keeps, or "off" (default: 3m)'),
+    read: (text) => (text === "off" ? false : durationArgument(text)),
+  },
+};
+
 /** Adds `etask beat`. */
 export function addBeat(program: Command, cli: Cli): void {
-  program
+  const command = program
     .command("beat")
     .summary("run the scheduler (Beat) without a worker")
     .description(
       "Runs the Beat, which starts delayed tasks, runs schedules, ends overdue tasks and removes old ones.",
-    )
-    .option(
-      "--lease-ttl <duration>",
-      "time until another Beat takes over after a crash (default: 5s)",
-    )
-    .option("--compaction <duration>", 'how much history etcd keeps, or "off" (default: 3m)')
+    );
+  const read = addFlags(command, FLAGS);
+  command
     .option("--http <address>", "serve health checks and metrics on PORT (localhost) or HOST:PORT")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => runBeat(cli, command.optsWithGlobals<Options>()));
+    .action(() => runBeat(cli, command.optsWithGlobals<Options>(), read));
 }
 
-async function runBeat(cli: Cli, options: Options): Promise<void> {
-  const beatOptions = beatOptionsOf(options);
+async function runBeat(cli: Cli, options: Options, read: FlagReader): Promise<void> {
+  const beatOptions = await read({ ...options }, cli);
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   using log = await startLog(cli.output, options.logLevel);
   const flags: AppFlags = (own) => ({ ...own, beat: { ...Object(own.beat), ...beatOptions } });
@@ -63,13 +66,4 @@ async function runBeat(cli: Cli, options: Options): Promise<void> {
   await aborted(stop.signal);
   log.info({ signal: stop.signal.reason, leading: beat.leading }, "stopping");
   await beat.stop();
-}
-
-function beatOptionsOf({ leaseTtl, compaction }: Options): BeatOptions {
-  return {
-    ...(leaseTtl !== undefined && { leaseTtl: durationArgument(leaseTtl) }),
-    ...(compaction !== undefined && {
-      compaction: compaction === "off" ? (false as const) : durationArgument(compaction),
-    }),
-  };
 }

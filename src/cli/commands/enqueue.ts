@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import type { InputFields } from "../../app/operations/fields.ts";
+import { onlyFields } from "../../app/operations/fields.ts";
 import { durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
@@ -11,7 +11,7 @@ import type { Cli } from "../cli.ts";
 import { actOnEach } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import { type CommandRun, operationOf, print, runWithApp } from "../operation-commands.ts";
-import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
+import { addTaskOptions } from "../task-options.ts";
 
 const EXAMPLES = `
 Prints the task's id, and with --wait also its result as JSON. The exit code is 1 if the task
@@ -38,24 +38,11 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .summary("enqueue a task")
     .description("Enqueues a task and prints its id once it is stored on disk.")
     .argument("<name>", "task name");
-  const {
-    input,
-    id,
-    idPrefix,
-    in: delay,
-    at,
-    expiresAt,
-  } = operationOf("tasks.enqueue").options ?? {};
-  const readFields = addFlags(command, {
-    input,
-    id,
-    idPrefix,
-    in: delay,
-    at,
-    expiresAt,
-  } as InputFields);
+  const own = ["input", "id", "idPrefix", "in", "at", "expiresAt"];
+  const readFields = addFlags(command, onlyFields(operationOf("tasks.enqueue").options ?? {}, own));
+  const readOptions = addTaskOptions(command);
   const each = new Option("--each <file>", "enqueue one task per line of JSON; - for stdin");
-  addTaskOptions(command)
+  command
     .addOption(each.conflicts(["input", "id", "unique"]))
     .option("--wait", "wait for the task to finish and print its result")
     .option("--wait-timeout <duration>", "with --wait: maximum time to wait (default: no limit)")
@@ -63,7 +50,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .action(async (name: string) => {
       const given = command.optsWithGlobals();
       const wait = waitOptionsOf(given);
-      const input = { ...taskOptionsOf(given), ...(await readFields(given, cli)) };
+      const input = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
       const lines = given.each === undefined ? undefined : await readLines(given.each, cli.stdin);
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
         if (given.app !== undefined) run.app.registry.get(name);

@@ -1,26 +1,41 @@
-import { type Command, Option } from "commander";
+import { field, textField } from "../../app/operations/fields.ts";
+import type { OperationInput } from "../../app/operations/operation.ts";
 import { typedSize } from "../../base/byte-size.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { QueueOptions, StoredRetryOptions } from "../../index.ts";
-import { durationArgument, wholeNumber } from "../arguments.ts";
+import { addFlags, type FlagField, type FlagFields } from "../flags.ts";
 import { type Presentation, sayChanged } from "../operation-commands.ts";
 
-interface SetArguments {
-  readonly retryAttempts?: string;
-  readonly retryBackoff?: NonNullable<StoredRetryOptions["backoff"]>;
-  readonly retryDelay?: string;
-  readonly retryMax?: string;
-  readonly timeout?: string;
-  readonly retention?: string;
-  readonly retentionSucceeded?: string;
-  readonly retentionFailed?: string;
-  readonly order?: "sharded" | "strict";
-  readonly concurrency?: string;
-  readonly keepCount?: string;
-  readonly keepBytes?: string;
-}
+const RETRY: FlagFields = {
+  attempts: orNone(field("integer", "total attempts, for tasks without their own retry policy")),
+  backoff: textField("kind", "backoff between retries (default: exponential)", {
+    choices: ["immediate", "constant", "linear", "exponential"],
+  }),
+  delay: field("duration", "delay before the first retry (default: 1s)"),
+  max: field("duration", "maximum delay between retries (default: 1h)"),
+};
 
-const NONE = "none";
+const KEEP: FlagFields = {
+  count: orNone(field("integer", "maximum number of finished tasks to keep")),
+  bytes: orNone({
+    ...textField("size", "maximum total size of finished tasks to keep, such as 64MiB"),
+    read: typedSize,
+  }),
+};
+
+const SETTINGS: FlagFields = {
+  retry: field("json", "", { fields: RETRY }),
+  timeout: orNone(field("duration", "time limit per attempt")),
+  retention: orNone(field("duration", "how long finished tasks are kept")),
+  succeeded: field("duration", "how long succeeded tasks are kept (default: 1h)"),
+  failed: field("duration", "how long other finished tasks are kept (default: 7d)"),
+  order: orNone(
+    textField("kind", "strict starts tasks in order across all workers (default: sharded)", {
+      choices: ["sharded", "strict", "none"],
+    }),
+  ),
+  concurrency: orNone(field("integer", "maximum running tasks of this queue per worker")),
+  keep: field("json", "", { fields: KEEP }),
+};
 
 /** `etask queues set`, whose flags are the parts of the settings. */
 export const SET_QUEUE: Presentation = {
@@ -39,93 +54,37 @@ export const SET_QUEUE: Presentation = {
     keep: false,
   },
   moreFlags: (command) => {
-    addSettings(command);
-    return async (given) => {
-      const options = queueOptionsOf(given);
-      if (Object.keys(options).length > 0) return { ...options };
-      throw new InvalidOptionsError("Nothing to set: pass at least one option.");
-    };
+    const names = { succeeded: "--retention-succeeded", failed: "--retention-failed" };
+    const read = addFlags(command, SETTINGS, names);
+    return async (given, cli) => settingsOf(await read(given, cli));
   },
   say: sayChanged("is configured"),
 };
 
-function addSettings(command: Command): void {
-  command
-    .option("--retry-attempts <n>", "total attempts, for tasks without their own retry policy")
-    .addOption(
-      new Option(
-        "--retry-backoff <kind>",
-        "backoff between retries (default: exponential)",
-      ).choices(["immediate", "constant", "linear", "exponential"]),
-    )
-    .option("--retry-delay <duration>", "delay before the first retry (default: 1s)")
-    .option("--retry-max <duration>", "maximum delay between retries (default: 1h)")
-    .option("--timeout <duration>", "time limit per attempt")
-    .option("--retention <duration>", "how long finished tasks are kept")
-    .option("--retention-succeeded <duration>", "how long succeeded tasks are kept (default: 1h)")
-    .option("--retention-failed <duration>", "how long other finished tasks are kept (default: 7d)")
-    .addOption(
-      new Option(
-        "--order <kind>",
-        "strict starts tasks in order across all workers (default: sharded)",
-      ).choices(["sharded", "strict", NONE]),
-    )
-    .option("--concurrency <n>", "maximum running tasks of this queue per worker")
-    .option("--keep-count <n>", "maximum number of finished tasks to keep")
-    .option("--keep-bytes <size>", "maximum total size of finished tasks to keep, such as 64MiB");
+function orNone(flag: FlagField): FlagField {
+  return { ...flag, none: true };
 }
 
-function queueOptionsOf(given: SetArguments): QueueOptions {
-  const { timeout, order, concurrency, keepCount, keepBytes } = given;
-  const retry = retryOf(given);
-  const retention = retentionOf(given);
-  const keep = {
-    ...(keepCount !== undefined && { count: numberOrNull("--keep-count", keepCount) }),
-    ...(keepBytes !== undefined && { bytes: keepBytes === NONE ? null : typedSize(keepBytes) }),
-  };
-  return {
-    ...(retry !== undefined && { retry }),
-    ...(timeout !== undefined && { timeout: timeout === NONE ? null : durationArgument(timeout) }),
-    ...(retention !== undefined && { retention }),
-    ...(order !== undefined && { order: (order as string) === NONE ? null : order }),
-    ...(concurrency !== undefined && { concurrency: numberOrNull("--concurrency", concurrency) }),
-    ...(Object.keys(keep).length > 0 && { keep }),
-  };
-}
-
-function retryOf(given: SetArguments): StoredRetryOptions | null | undefined {
-  const { retryAttempts, retryBackoff, retryDelay, retryMax } = given;
-  const rest = {
-    ...(retryBackoff !== undefined && { backoff: retryBackoff }),
-    ...(retryDelay !== undefined && { delay: durationArgument(retryDelay) }),
-    ...(retryMax !== undefined && { max: durationArgument(retryMax) }),
-  };
-  if (retryAttempts === NONE) return null;
-  if (retryAttempts !== undefined) {
-    return { attempts: wholeNumber("--retry-attempts", retryAttempts), ...rest };
+function settingsOf(given: OperationInput): OperationInput {
+  if (Object.keys(given).length === 0) {
+    throw new InvalidOptionsError("Nothing to set: pass at least one option.");
   }
-  if (Object.keys(rest).length === 0) return undefined;
-  throw new InvalidOptionsError(
-    "A retry policy is set as a whole: add --retry-attempts to the other --retry options.",
-  );
-}
-
-function retentionOf(given: SetArguments): QueueOptions["retention"] {
-  const { retention, retentionSucceeded, retentionFailed } = given;
-  const each = {
-    ...(retentionSucceeded !== undefined && { succeeded: durationArgument(retentionSucceeded) }),
-    ...(retentionFailed !== undefined && { failed: durationArgument(retentionFailed) }),
-  };
-  if (retention !== undefined && Object.keys(each).length > 0) {
+  const { retry, succeeded, failed, ...settings } = given;
+  const { attempts } = Object(retry);
+  if (retry && attempts === undefined) {
+    throw new InvalidOptionsError(
+      "A retry policy is set as a whole: add --retry-attempts to the other --retry options.",
+    );
+  }
+  const isApart = succeeded !== undefined || failed !== undefined;
+  if (isApart && settings.retention !== undefined) {
     throw new InvalidOptionsError(
       "--retention cannot be combined with --retention-succeeded or --retention-failed.",
     );
   }
-  if (retention === NONE) return null;
-  if (retention !== undefined) return durationArgument(retention);
-  return Object.keys(each).length > 0 ? each : undefined;
-}
-
-function numberOrNull(option: string, text: string): number | null {
-  return text === NONE ? null : wholeNumber(option, text);
+  return {
+    ...settings,
+    retry: attempts === null ? null : retry,
+    ...(isApart && { retention: { succeeded, failed } }),
+  };
 }

@@ -13,7 +13,7 @@ import {
   print,
 } from "../operation-commands.ts";
 import { saySchedule, timeText, whenText } from "../schedule-text.ts";
-import { addTaskOptions, taskOptionsOf } from "../task-options.ts";
+import { addTaskOptions } from "../task-options.ts";
 
 const EXAMPLES = `
 Schedules are kept in the store and run by the Beat leader, so at least one worker or etask beat
@@ -66,8 +66,9 @@ const CREATE: Presentation = {
     ["task", ...Object.keys(taskFields("schedule"))].map((name) => [name, false]),
   ),
   moreFlags: (command) => {
-    addTaskOptions(command).requiredOption("--task <name>", "the task to run");
-    return async (given) => ({ task: given.task, ...taskOptionsOf(given) });
+    const read = addTaskOptions(command);
+    command.requiredOption("--task <name>", "the task to run");
+    return async (given, cli) => ({ task: given.task, ...(await read(given, cli)) });
   },
   act: async (run) => {
     if (run.given.app !== undefined) run.app.registry.get(run.input.task as string);

@@ -1,12 +1,14 @@
 import { type Command, Option } from "commander";
 import { DEFAULT_STORE } from "../../app/app.ts";
 import { WATCHED } from "../../app/app-options.ts";
+import { field, textField } from "../../app/operations/fields.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { WorkerOptions } from "../../index.ts";
 import { usualStore } from "../app-module.ts";
-import { durationArgument, wholeNumber } from "../arguments.ts";
+import { wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
 import { readEnvFile } from "../env-file.ts";
+import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -14,13 +16,9 @@ import { isWatched, watchFiles } from "../watch-files.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
 
 interface Options extends GlobalOptions {
-  readonly name?: string;
-  readonly concurrency?: string;
   readonly queue?: readonly string[];
   readonly queues?: readonly string[];
-  readonly leaseTtl?: string;
   readonly drain?: string;
-  readonly awake?: string;
   readonly beat: boolean;
   readonly idle: boolean;
   readonly statistics: boolean;
@@ -45,28 +43,34 @@ Examples:
   $ etask worker --app lib/tasks.ts --env-file .env.local --watch
 `;
 
+const FLAGS: FlagFields = {
+  name: textField("name", "display name of the worker (default: host name)"),
+  concurrency: {
+    ...field(
+      "integer",
+      "tasks to run at once: 1 to 10000, or a range like 2..16 to autoscale (default: 3)",
+    ),
+    read: concurrencyOf,
+  },
+  leaseTtl: field("duration", "time until a crashed worker's tasks are requeued (default: 15s)"),
+  awake: field(
+    "duration",
+    "how long a workflow stays in memory while it waits for steps (default: 5s)",
+  ),
+  drain: field("duration", "how long to wait for running tasks on shutdown (default: 20s)"),
+};
+
 /** Adds `etask worker`. */
 export function addWorker(program: Command, cli: Cli): void {
-  program
+  const command = program
     .command("worker")
     .summary("run a worker")
-    .description("Runs tasks from queues until it receives SIGTERM or SIGINT.")
-    .option("--name <name>", "display name of the worker (default: host name)")
-    .option(
-      "--concurrency <n>",
-      "tasks to run at once: 1 to 10000, or a range like 2..16 to autoscale (default: 3)",
-    )
+    .description("Runs tasks from queues until it receives SIGTERM or SIGINT.");
+  const read = addFlags(command, FLAGS);
+  command
     .option("--queue <name...>", `queues to take tasks from, or '*' for all (default: "default")`)
     .option("--queues <name...>", "the same as --queue")
-    .option(
-      "--lease-ttl <duration>",
-      "time until a crashed worker's tasks are requeued (default: 15s)",
-    )
-    .option(
-      "--awake <duration>",
-      "how long a workflow stays in memory while it waits for steps (default: 5s)",
-    )
-    .option("--drain <duration>", "how long to wait for running tasks on shutdown (default: 20s)")
+
     .option("--no-idle", "do not run idle tasks")
     .option("--no-statistics", "do not write per-minute statistics")
     .option("--no-beat", "do not run the Beat (scheduler) in this worker")
@@ -75,10 +79,10 @@ export function addWorker(program: Command, cli: Cli): void {
     .option("--watch", "restart when a loaded file changes; running tasks start over")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => runWorker(cli, command.optsWithGlobals<Options>()));
+    .action(() => runWorker(cli, command.optsWithGlobals<Options>(), read));
 }
 
-async function runWorker(cli: Cli, options: Options): Promise<void> {
+async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<void> {
   const { envFile = [], watch, drain } = options;
   if (options.app === undefined) {
     throw new InvalidOptionsError(
@@ -94,7 +98,7 @@ async function runWorker(cli: Cli, options: Options): Promise<void> {
   // Apps that handlers create later without naming a store get that of the worker's flags, too.
   const usual = usualStore(options, cli.env);
   if (usual !== DEFAULT_STORE) process.env.ETASK_STORE = usual;
-  const workerOptions = workerOptionsOf(options);
+  const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   using log = await startLog(cli.output, options.logLevel);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
@@ -113,25 +117,11 @@ async function loadVariables({ output }: Cli, file: string): Promise<void> {
   for (const [name, value] of variables) process.env[name] ??= value;
 }
 
-function workerOptionsOf({
-  name,
-  concurrency,
-  queue = [],
-  queues = [],
-  leaseTtl,
-  drain,
-  awake,
-  ...on
-}: Options): WorkerOptions {
+function workerOptionsOf({ queue = [], queues = [], statistics, idle }: Options): WorkerOptions {
   return {
-    ...(name !== undefined && { name }),
-    ...(on.statistics ? undefined : { statistics: false }),
-    ...(concurrency !== undefined && { concurrency: concurrencyOf(concurrency) }),
-    ...(on.idle ? undefined : { idle: false }),
+    ...(statistics ? undefined : { statistics: false }),
+    ...(idle ? undefined : { idle: false }),
     ...(queue.length + queues.length > 0 && { queues: [...queue, ...queues] }),
-    ...(leaseTtl !== undefined && { leaseTtl: durationArgument(leaseTtl) }),
-    ...(drain !== undefined && { drain: durationArgument(drain) }),
-    ...(awake !== undefined && { awake: durationArgument(awake) }),
   };
 }
 

@@ -152,7 +152,6 @@ export const OPTION_TABLE = {
     check: (given: unknown): string => requireQueue(given),
     inherits: true,
     default: DEFAULT_QUEUE as string,
-    flag: { name: "--queue <name>", help: 'queue name (default: "default")' },
   },
   priority: {
     for: ["definition", "delay", "schedule", "step"],
@@ -160,26 +159,17 @@ export const OPTION_TABLE = {
     check: (given: unknown): number => requirePriority(given),
     inherits: true,
     default: DEFAULT_PRIORITY as number,
-    flag: { name: "--priority <n>", help: "priority, 0 to 9; 9 runs first (default: 5)" },
   },
   headers: {
     for: ["delay", "schedule", "step"],
     stored: "headers",
     check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
-    flag: {
-      name: "--header <key=value>",
-      help: "header that the handler reads from ctx.headers; repeatable",
-    },
   },
   totalTimeout: {
     for: ["definition", "delay", "schedule", "step"],
     stored: "totalMs",
     check: (given: Duration): number => durationMs("totalTimeout", given, SECOND_MS, TEN_YEARS_MS),
     inherits: true,
-    flag: {
-      name: "--total-timeout <duration>",
-      help: "time limit for the whole task, including waiting and retries",
-    },
   },
   when: {
     for: ["definition", "delay", "schedule", "step"],
@@ -188,11 +178,6 @@ export const OPTION_TABLE = {
       requireOneOf("when", given, ["always", "idle"]) === "idle" ? "idle" : undefined,
     inherits: true,
     default: "always",
-    flag: {
-      name: "--when <when>",
-      help: "idle runs it only on a host with spare capacity, after other tasks (default: always)",
-      choices: ["always", "idle"],
-    },
   },
   preempt: {
     for: ["definition", "delay", "schedule", "step"],
@@ -200,10 +185,6 @@ export const OPTION_TABLE = {
     check: (given: unknown): true | undefined => requireBoolean("preempt", given) || undefined,
     inherits: true,
     default: false,
-    flag: {
-      name: "--preempt",
-      help: "with --when idle: stop and requeue the task when its host gets busy",
-    },
   },
   atMostOnce: {
     for: ["definition", "delay", "schedule", "step"],
@@ -211,51 +192,25 @@ export const OPTION_TABLE = {
     check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
     inherits: true,
     default: false,
-    flag: {
-      name: "--at-most-once",
-      help: "once the task has started, only a manual retry runs it again",
-    },
   },
   timeout: {
     for: ["definition", "delay", "schedule", "step"],
     stored: "timeout",
     check: (given: Duration | TimeoutOptions): TimeoutRecord => resolveTimeout(given),
-    flag: { name: "--timeout <duration>", help: "time limit per attempt" },
   },
   retry: {
     for: ["definition", "delay", "schedule", "step"],
     stored: "retry",
     check: (given: StoredRetryOptions): RetryRecord => resolveStoredRetry(given),
-    flag: {
-      name: "--attempts <n>",
-      help: "total attempts, including the first (default: 1)",
-      member: "attempts",
-    },
   },
   retention: {
     for: ["definition", "delay", "schedule"],
     stored: "retention",
     check: (given: Duration | RetentionOptions): RetentionRecord => resolveRetention(given),
     inherits: true,
-    flag: {
-      name: "--retention <duration>",
-      help: "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
-    },
   },
-  expiresIn: {
-    for: ["definition", "delay", "schedule", "step"],
-    flag: {
-      name: "--expires-in <duration>",
-      help: "expire the task if it has not started within this time",
-    },
-  },
-  unique: {
-    for: ["definition", "delay", "schedule"],
-    flag: {
-      name: "--unique <key>",
-      help: "deduplication key: create no task while another with this key is unfinished",
-    },
-  },
+  expiresIn: { for: ["definition", "delay", "schedule", "step"] },
+  unique: { for: ["definition", "delay", "schedule"] },
   throttle: { for: ["definition", "delay"] },
   debounce: { for: ["definition", "delay"] },
   limit: { for: ["definition", "delay", "schedule"] },
@@ -281,15 +236,6 @@ export interface OptionRow {
   readonly check?: (given: never) => unknown;
   readonly inherits?: true;
   readonly default?: unknown;
-  readonly flag?: OptionFlag;
-}
-
-/** A flag of the command line, with its value in angle brackets. */
-export interface OptionFlag {
-  readonly name: string;
-  readonly help: string;
-  readonly choices?: readonly string[];
-  readonly member?: string;
 }
 
 // The compiler reports an option without a row here.
