@@ -14,6 +14,9 @@ export interface OutputWorld {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
+/** Labels with one or more lines of text; `undefined` ones are left out. */
+export type Facts = Readonly<Record<string, string | readonly string[] | undefined>>;
+
 /** Colours, named by their meaning. */
 export type Colour = "good" | "warn" | "bad" | "faint" | "strong";
 
@@ -83,8 +86,21 @@ export class Output {
     this.#world.stdout.write(`${jsonLine(value)}\n`);
   }
 
-  /** Writes aligned columns under a line of titles. */
-  table(titles: readonly string[], rows: readonly (readonly string[])[]): void {
+  /** Writes labels in a column of `width`, each with its lines of text. */
+  facts(facts: Facts, width: number): void {
+    for (const [label, text = []] of Object.entries(facts)) {
+      for (const [index, line] of [text].flat().entries()) {
+        this.line(`${(index === 0 ? label : "").padEnd(width)}${line}`);
+      }
+    }
+  }
+
+  /** Writes aligned columns under a line of titles. Without rows, writes the note `none` if given. */
+  table(titles: readonly string[], rows: readonly (readonly string[])[], none?: string): void {
+    if (rows.length === 0) {
+      if (none !== undefined) this.note(none);
+      return;
+    }
     const all = [titles, ...rows].map((row) => row.map(printable));
     const widths = titles.map((_, column) =>
       Math.max(...all.map((row) => (row[column] ?? "").length)),

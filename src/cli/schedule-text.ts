@@ -3,8 +3,9 @@
 import { byWhom } from "../base/by-whom.ts";
 import { durationText } from "../base/duration.ts";
 import type { ScheduleView } from "../index.ts";
-import type { Output } from "./output.ts";
-import { hostText } from "./task-text.ts";
+import type { Cli } from "./cli.ts";
+import type { Facts } from "./output.ts";
+import { hostText, jsonText } from "./task-text.ts";
 
 /** When a schedule runs, in short. */
 export function whenText({ every, cron, at, timeZone }: ScheduleView): string {
@@ -18,22 +19,18 @@ export function timeText(time: Date | undefined): string | undefined {
 }
 
 /** Prints all details of a schedule. */
-export function saySchedule(output: Output, schedule: ScheduleView): void {
-  if (output.json) {
-    output.record(schedule);
-    return;
-  }
-  for (const [name, text] of linesOf(schedule)) output.line(`${name.padEnd(12)}${text}`);
+export function saySchedule({ output }: Cli, schedule: ScheduleView): void {
+  output.facts(factsOf(schedule), 12);
   for (const { tick, id, state, triggered } of schedule.runs) {
     const how = triggered ? ", triggered" : "";
-    output.line(`${"run".padEnd(12)}${timeText(tick)}  ${state}${how}  ${id}`);
+    output.facts({ run: `${timeText(tick)}  ${state}${how}  ${id}` }, 12);
   }
 }
 
-function linesOf(schedule: ScheduleView): [string, string][] {
+function factsOf(schedule: ScheduleView): Facts {
   const { dst, jitter, catchUp, paused, declared, headers, buffered } = schedule;
   const { throttle, debounce } = schedule;
-  const facts: Record<string, string | undefined> = {
+  return {
     name: schedule.name,
     task: schedule.task,
     input: jsonText(schedule.input),
@@ -64,15 +61,8 @@ function linesOf(schedule: ScheduleView): [string, string][] {
     skipped: String(schedule.skipped),
     waiting: buffered.length === 0 ? undefined : buffered.map(timeText).join(" "),
   };
-  return Object.entries(facts).flatMap(([name, text]) =>
-    text === undefined ? [] : [[name, text]],
-  );
 }
 
 function pauseText(paused: NonNullable<ScheduleView["paused"]>): string {
   return `since ${timeText(paused.at)}${byWhom(paused)}`;
-}
-
-function jsonText(value: unknown): string | undefined {
-  return value === undefined ? undefined : JSON.stringify(value);
 }

@@ -6,7 +6,7 @@ import { shortened } from "../base/printable.ts";
 import type { AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
-import type { Output } from "./output.ts";
+import type { Facts, Output } from "./output.ts";
 
 /** A table of tasks, at most {@link TABLE_WIDTH} characters wide unless ids are long. */
 export function taskTable(tasks: readonly TaskView[], now: number): [string[], string[][]] {
@@ -29,6 +29,7 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
 
 const TABLE_WIDTH = 100;
 const DETAIL_WIDTH_MIN = 24;
+const LABEL_WIDTH = 11;
 
 /** The most useful detail for a task's state: why it failed, its progress, or when it runs. */
 function detailOf(task: TaskView, now: number): string {
@@ -66,21 +67,13 @@ export function noneText(
 
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */
 export function sayTask(output: Output, task: TaskView, now: number): void {
-  say(output, { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) });
-  say(output, fateOf(task));
+  output.facts(
+    { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) },
+    LABEL_WIDTH,
+  );
+  output.facts(fateOf(task), LABEL_WIDTH);
   for (const attempt of task.attempts) output.line(attemptText(attempt));
-  say(output, orderOf(task));
-}
-
-/** Labels with one or more lines of text; `undefined` ones are left out. */
-type Facts = Readonly<Record<string, string | readonly string[] | undefined>>;
-
-function say(output: Output, facts: Facts): void {
-  for (const [name, text = []] of Object.entries(facts)) {
-    for (const [index, line] of [text].flat().entries()) {
-      output.line(`${(index === 0 ? name : "").padEnd(11)}${line}`);
-    }
-  }
+  output.facts(orderOf(task), LABEL_WIDTH);
 }
 
 function timesOf(task: TaskView, now: number): Facts {
@@ -166,7 +159,7 @@ function attemptText({ attempt, outcome, worker, agent, error, ...times }: Attem
     : `since ${startedAt.toISOString()}`;
   const why = error ? `: ${failureText(error)}` : "";
   const where = agent === undefined ? worker : `${worker}, at agent ${agent}`;
-  return `${`#${attempt}`.padEnd(11)}${outcome} ${when} on ${where}${why}`;
+  return `${`#${attempt}`.padEnd(LABEL_WIDTH)}${outcome} ${when} on ${where}${why}`;
 }
 
 function cancelText({ at, forced, ...said }: NonNullable<TaskView["cancel"]>): string {
@@ -179,6 +172,7 @@ function fromNow(time: Date, now: number): string {
   return ms < 0 ? `in ${ageText(-ms)}` : `${ageText(ms)} ago`;
 }
 
-function jsonText(value: unknown): string | undefined {
+/** A value as JSON, if there is one. */
+export function jsonText(value: unknown): string | undefined {
   return value === undefined ? undefined : JSON.stringify(value);
 }

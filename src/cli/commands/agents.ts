@@ -91,12 +91,8 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   }
   const now = cli.clock.now();
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
-  if (rows.length === 0) output.note(withOff ? "No matching nodes." : "No live agents.");
-  else
-    output.table(
-      titles,
-      rows.map(({ node, agent }) => rowOf(node, agent, now)),
-    );
+  const cells = rows.map(({ node, agent }) => rowOf(node, agent, now));
+  output.table(titles, cells, withOff ? "No matching nodes." : "No live agents.");
   sayMore(output, nodes, withOff, now);
 }
 
@@ -138,15 +134,8 @@ function labelsOf(pairs: readonly string[]): Record<string, string> {
   );
 }
 
-function tlsOf({ tlsCa, tlsCert, tlsKey }: ListArguments): ListAgentsOptions {
-  if ([tlsCa, tlsCert, tlsKey].every((file) => file === undefined)) return {};
-  return {
-    tls: {
-      ...(tlsCa === undefined ? undefined : { ca: tlsCa }),
-      ...(tlsCert === undefined ? undefined : { cert: tlsCert }),
-      ...(tlsKey === undefined ? undefined : { key: tlsKey }),
-    },
-  };
+function tlsOf({ tlsCa: ca, tlsCert: cert, tlsKey: key }: ListArguments): ListAgentsOptions {
+  return [ca, cert, key].every((file) => file === undefined) ? {} : { tls: { ca, cert, key } };
 }
 
 function rowOf(node: NodeView, agent: AgentView | undefined, now: number): readonly string[] {

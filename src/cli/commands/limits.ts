@@ -77,8 +77,8 @@ function sayLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
     String(view.waiting),
     pausesText(view.paused, clock.now()),
   ]);
-  if (rows.length > 0) output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows);
-  else output.note("No limits: no app using this store has declared one.");
+  const none = "No limits: no app using this store has declared one.";
+  output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows, none);
 }
 
 function sayLimit({ output, clock }: Cli, view: LimitDetail): void {
@@ -86,20 +86,17 @@ function sayLimit({ output, clock }: Cli, view: LimitDetail): void {
   const { perKey } = view;
   const paused = view.paused.find(({ key }) => key === undefined);
   const [whole] = perKey.filter(({ key }) => key === undefined);
-  const lines: (readonly [string, string])[] = [
-    ["limit", view.limit],
-    ["allows", allAllowText(view)],
-    ["in use", usedText(view)],
-    ["waiting", String(view.waiting)],
-    ["paused", paused ? pauseText(paused, now) : "-"],
-    ...(whole ? [["tasks", tasksText(whole.tasks, whole.used)] as const] : []),
-    ["revision", String(view.revision)],
-  ];
-  for (const [label, text] of lines) output.line(`${label.padEnd(10)}${text}`);
-  const rows = keyRows(view, now);
-  if (rows.length > 0) {
-    output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], rows);
-  }
+  const facts = {
+    limit: view.limit,
+    allows: allAllowText(view),
+    "in use": usedText(view),
+    waiting: String(view.waiting),
+    paused: paused ? pauseText(paused, now) : "-",
+    tasks: whole && tasksText(whole.tasks, whole.used),
+    revision: String(view.revision),
+  };
+  output.facts(facts, 10);
+  output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], keyRows(view, now));
   if (view.moreKeys) output.note("Not all keys are shown.");
 }
 

@@ -71,16 +71,9 @@ async function purge(run: CommandRun): Promise<void> {
   print(run, done, () => output.line(`${counted(done.removed, "task")} removed from ${queue}`));
 }
 
-function sayQueues(
-  { output, clock }: Cli,
-  { items: queues }: { items: readonly QueueView[] },
-): void {
-  if (queues.length === 0) {
-    output.note("No queues: there are no waiting or running tasks and no workers.");
-    return;
-  }
+function sayQueues({ output, clock }: Cli, { items }: { items: readonly QueueView[] }): void {
   const now = clock.now();
-  const rows = queues.map((view) => [
+  const rows = items.map((view) => [
     view.queue,
     waitingText(view),
     oldestText(view, now),
@@ -88,28 +81,26 @@ function sayQueues(
     String(view.workers),
     view.paused ? "paused" : "active",
   ]);
-  output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows);
+  const none = "No queues: there are no waiting or running tasks and no workers.";
+  output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows, none);
 }
 
 function sayQueue({ output, clock }: Cli, view: QueueView): void {
-  for (const [name, text] of linesOf(view, clock.now())) output.line(`${name.padEnd(13)}${text}`);
-}
-
-function linesOf(view: QueueView, now: number): [string, string][] {
-  const { paused, settings } = view;
-  return [
-    ["queue", view.queue],
-    ["waiting", waitingText(view)],
-    ["oldest", oldestText(view, now)],
-    ["running", runningText(view)],
-    ["workers", String(view.workers)],
-    ["state", paused ? pausedText(paused) : "active"],
-    ...Object.entries(settings).map(([name, value]): [string, string] => [
-      name,
-      typeof value === "object" ? JSON.stringify(value) : String(value),
-    ]),
-    ["revision", String(view.revision)],
-  ];
+  const settings = Object.entries(view.settings).map(([name, value]) => [
+    name,
+    typeof value === "object" ? JSON.stringify(value) : String(value),
+  ]);
+  const facts = {
+    queue: view.queue,
+    waiting: waitingText(view),
+    oldest: oldestText(view, clock.now()),
+    running: runningText(view),
+    workers: String(view.workers),
+    state: view.paused ? pausedText(view.paused) : "active",
+    ...Object.fromEntries(settings),
+    revision: String(view.revision),
+  };
+  output.facts(facts, 13);
 }
 
 function pausedText(paused: NonNullable<QueueView["paused"]>): string {

@@ -33,7 +33,7 @@ export function addSchedules(program: Command, cli: Cli): void {
     .addHelpText("after", EXAMPLES);
   addOperations(schedules, cli, {
     list: { examples: [""], act: list },
-    get: { examples: ["nightly"], say: sayOne },
+    get: { examples: ["nightly"], say: saySchedule },
     create: CREATE,
     preview: PREVIEW,
     pause: {
@@ -72,7 +72,7 @@ const CREATE: Presentation = {
   },
   act: async (run) => {
     if (run.given.app !== undefined) run.app.registry.get(run.input.task as string);
-    print(run, await perform(run, "schedules.create", run.input), sayOne);
+    print(run, await perform(run, "schedules.create", run.input), saySchedule);
   },
 };
 
@@ -109,16 +109,10 @@ const REMOVE: Presentation = {
     }),
 };
 
-function sayOne({ output }: Cli, schedule: ScheduleView): void {
-  saySchedule(output, schedule);
-}
-
 async function list(run: CommandRun): Promise<void> {
   const page = await perform<Page<ScheduleView>>(run, "schedules.list", run.input);
-  print(run, page, ({ output }) => {
-    if (page.items.length > 0) output.table(TITLES, page.items.map(rowOf));
-    else if (page.cursor === undefined) output.note("No schedules.");
-  });
+  const none = page.cursor === undefined ? "No schedules." : undefined;
+  print(run, page, ({ output }) => output.table(TITLES, page.items.map(rowOf), none));
   const dropped = page.items
     .filter(({ declared, nextRun }) => declared?.droppedAt && nextRun)
     .map(({ name }) => name);

@@ -32,10 +32,6 @@ export function addWorkers(program: Command, cli: Cli): void {
 }
 
 function sayLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void {
-  if (items.length === 0) {
-    output.note("No workers died while running tasks.");
-    return;
-  }
   const now = clock.now();
   const rows = items.map(({ id, host = "-", pid = "-", at, how, count, tasks }) => {
     const named = tasks.slice(0, TASKS_SHOWN);
@@ -43,14 +39,11 @@ function sayLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void 
     const text = [named.join(", "), ...others].join(" ");
     return [id, host, String(pid), ageText(now - at.getTime()), HOW[how ?? "vanished"], text];
   });
-  output.table(["ID", "HOST", "PID", "SINCE", "CAUSE", "TASKS"], rows);
+  const none = "No workers died while running tasks.";
+  output.table(["ID", "HOST", "PID", "SINCE", "CAUSE", "TASKS"], rows, none);
 }
 
 function sayLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>): void {
-  if (workers.length === 0) {
-    output.note("No live workers.");
-    return;
-  }
   const now = clock.now();
   const rows = workers.map((worker) => [
     worker.id,
@@ -64,7 +57,7 @@ function sayLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>): 
     roomText(worker),
   ]);
   const titles = ["ID", "HOST", "PID", "QUEUES", "TASK TYPES", "CONCURRENCY", "RUNNING", "SINCE"];
-  output.table([...titles, "IDLE WORK"], rows);
+  output.table([...titles, "IDLE WORK"], rows, "No live workers.");
   for (const { id, obstacle } of workers) {
     if (!obstacle) continue;
     const since = ageText(now - obstacle.at.getTime());
