@@ -95,7 +95,7 @@ export class Output {
     }
   }
 
-  /** Writes aligned columns under a line of titles. Without rows, writes the note `none` if given. */
+  /** Writes aligned columns under a line of titles. Without rows, notes `none` if given. */
   table(titles: readonly string[], rows: readonly (readonly string[])[], none?: string): void {
     if (rows.length === 0) {
       if (none !== undefined) this.note(none);

@@ -5,21 +5,16 @@ import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 
 /** Where an option takes an object, its flag takes the usual part of it. */
 const FLAGS: FlagFields = {
-  ...onlyFields(DELAY_FIELDS, [
-    "queue",
-    "priority",
-    "when",
-    "atMostOnce",
-    "totalTimeout",
-    "expiresIn",
-  ]),
+  ...onlyFields(DELAY_FIELDS, ["queue", "priority", "totalTimeout", "when"]),
   preempt: field("boolean", "with --when idle: stop and requeue the task when its host gets busy"),
+  ...onlyFields(DELAY_FIELDS, ["atMostOnce"]),
   timeout: field("duration", "time limit per attempt"),
   attempts: field("integer", "total attempts, including the first (default: 1)"),
   retention: field(
     "duration",
     "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
   ),
+  ...onlyFields(DELAY_FIELDS, ["expiresIn"]),
   unique: textField(
     "key",
     "deduplication key: create no task while another with this key is unfinished",

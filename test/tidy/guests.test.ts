@@ -31,7 +31,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "acceptances",
     "define/app-definition",
     "define/bindings",
-    "define/enqueue-options",
     "define/enqueuer",
     "define/input",
     "define/run-task",

@@ -70,7 +70,6 @@ export function addWorker(program: Command, cli: Cli): void {
   command
     .option("--queue <name...>", `queues to take tasks from, or '*' for all (default: "default")`)
     .option("--queues <name...>", "the same as --queue")
-
     .option("--no-idle", "do not run idle tasks")
     .option("--no-statistics", "do not write per-minute statistics")
     .option("--no-beat", "do not run the Beat (scheduler) in this worker")

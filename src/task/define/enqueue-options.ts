@@ -143,7 +143,6 @@ type Place = "definition" | "delay" | "schedule" | "step";
  * - `stored`: the member of {@link TaskSettings} that holds the result of `check`, unless that is
  *   `undefined`. With `inherits` the definition's value is stored as the default; without it the
  *   worker takes the default from its own definition.
- * - `flag`: its flag on the command line, which sets only `member` if that is given.
  */
 export const OPTION_TABLE = {
   queue: {
