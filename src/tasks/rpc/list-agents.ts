@@ -1,13 +1,11 @@
 import { systemClock } from "../../base/clock.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
+import { inLanes } from "../../base/lanes.ts";
 import { requireKnownKeys } from "../../base/options.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
-import { Turnstile } from "../../base/turnstile.ts";
 import type { Store } from "../../store/store.ts";
 import { type AgentRecord, listLiveAgents } from "../../task/read/live-agents.ts";
 import { AgentConnection } from "./agent-connection.ts";
-
-const ASKED_AT_ONCE = 16;
 
 /** The published data of a live agent. */
 export interface AgentFacts {
@@ -51,13 +49,10 @@ export async function listAgents(
   requireKnownKeys("listAgents", options, ["tls", "within"]);
   const timeoutMs = durationMs("within", options.within ?? 1_000, 50, 60_000);
   const tls = options.tls && readTls(options.tls);
-  const agents = await readAgents(store);
-  const turns = new Turnstile(ASKED_AT_ONCE);
-  const views = agents.map(async (agent) => {
-    const running = await turns.pass(() => runningAt(agent, tls, timeoutMs));
-    return { ...agent, running };
-  });
-  return Promise.all(views);
+  return inLanes(await readAgents(store), async (agent) => ({
+    ...agent,
+    running: await runningAt(agent, tls, timeoutMs),
+  }));
 }
 
 /** All live agents of a store, sorted by name, without asking them. */

@@ -115,7 +115,6 @@ export type CallAbortReason =
 
 const TEXTS: Readonly<Record<CallAbortReason, string>> = {
   ...ABORT_TEXTS,
-  preempted: "The host no longer has capacity for idle tasks; the task goes back to its queue.",
   disconnected: "The calling worker disconnected or cancelled the call.",
   superseded: "A newer attempt of the task has started.",
   stopping: "The agent is stopping.",

@@ -67,9 +67,7 @@ export class Rescuer {
         this.#vanished.delete(worker);
       }
       const next = Math.min(auditAt, ...Array.from(this.#vanished.values(), ({ at }) => at));
-      const cancel = this.#world.clock.after(Math.max(0, next - now), () => this.#wakeup.ring());
-      await this.#wakeup.wait(signal);
-      cancel();
+      await this.#wakeup.waitFor(Math.max(0, next - now), this.#world.clock, signal);
     }
   }
 
