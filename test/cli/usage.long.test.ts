@@ -55,7 +55,7 @@ const WRONG: readonly (readonly [
   ["an unknown command", ["taks"], /unknown command 'taks'/, "INVALID_OPTIONS"],
   ["an unknown option", ["doctor", "--fix"], /unknown option '--fix'/, "INVALID_OPTIONS"],
   ["a missing argument", ["tasks", "get"], /missing required argument 'id'/, "INVALID_OPTIONS"],
-  ["a missing option", ["worker"], /required option '--app <file>'/, "INVALID_OPTIONS"],
+  ["a missing option", ["worker"], /--app is required/, "INVALID_OPTIONS"],
   ["too many arguments", ["tasks", "get", "a", "b"], /too many arguments/, "INVALID_OPTIONS"],
   ["an unknown state", ["tasks", "list", "--state", "done"], /choices are/, "INVALID_OPTIONS"],
   [

@@ -22,13 +22,19 @@ test("again: rounds keep the id, the parent and unread signals, and leave the st
     name: "loop",
     async run({ n, sum }: { n: number; sum: number }, ctx) {
       ctx.log(`round ${n}`);
-      await ctx.step("count", async ({ id }) => void (ids.add(id), counts.push(await keyCount(world))));
+      await ctx.step(
+        "count",
+        async ({ id }) => void (ids.add(id), counts.push(await keyCount(world))),
+      );
       const [one] = await Promise.all([ctx.run(child, n), ctx.map(double, [1, 2])]);
       if (n < rounds) return again({ n: n + 1, sum: sum + one });
       return [sum + one, await ctx.waitFor(tick)];
     },
   });
-  const top = defineTask({ name: "top", run: (_: undefined, ctx) => ctx.run(loop, { n: 1, sum: 0 }) });
+  const top = defineTask({
+    name: "top",
+    run: (_: undefined, ctx) => ctx.run(loop, { n: 1, sum: 0 }),
+  });
   const app = await world.app([top, loop, child, double]);
   await app.createWorker({ concurrency: 5, statistics: false }).start();
   const task = await top.delay(undefined, { id: "t" });
@@ -46,7 +52,10 @@ test("again: rounds keep the id, the parent and unread signals, and leave the st
 
 test("again: tasks of the last round are cancelled, and its unique key stays taken", async () => {
   await using world = createWorld();
-  const slow = defineTask({ name: "slow", run: (_: number, ctx) => world.clock.sleep(1e6, ctx.signal) });
+  const slow = defineTask({
+    name: "slow",
+    run: (_: number, ctx) => world.clock.sleep(1e6, ctx.signal),
+  });
   const loop = defineTask({
     name: "loop",
     async run(n: number, ctx) {
@@ -88,7 +97,10 @@ test("again: in a function, in a chunk, or with a bad input it names the fix", a
   await using world = createWorld();
   const bare = defineTask({ name: "bare", run: (n: number) => again(n === 0 ? 1n : n) });
   const inStep = defineTask({ name: "a", run: (_: 0, ctx) => ctx.step("next", () => again(1)) });
-  const inChunk = defineTask({ name: "b", run: (_: 0, ctx) => ctx.map(bare, [1, 2], { chunk: 2 }) });
+  const inChunk = defineTask({
+    name: "b",
+    run: (_: 0, ctx) => ctx.map(bare, [1, 2], { chunk: 2 }),
+  });
   const app = await world.app([bare, inStep, inChunk]);
   await app.createWorker().start();
   const result = async (task: typeof bare | typeof inStep | typeof inChunk) =>

@@ -20,7 +20,11 @@ async function started(
       undo: (result) => void did.push(`undo ${result}`),
       ...more,
     });
-  const tools = { did, book, sleep: (ms: number, signal?: AbortSignal) => world.clock.sleep(ms, signal) };
+  const tools = {
+    did,
+    book,
+    sleep: (ms: number, signal?: AbortSignal) => world.clock.sleep(ms, signal),
+  };
   const job = defineTask({
     name: "job",
     run: async (ms: number, ctx) => {
@@ -63,7 +67,14 @@ test("undo: a failure undoes functions and tasks in reverse order, and a retry r
     return ctx.step("ship", () => (isBroken ? fail("no van")() : "shipped"));
   });
   expect(await t.end()).toMatchObject({ state: "failed", error: { code: "STEP_FAILED" } });
-  expect(t.did.splice(0)).toEqual(["room", "note", "job 5", "undo card", "undo job 5", "undo room!"]);
+  expect(t.did.splice(0)).toEqual([
+    "room",
+    "note",
+    "job 5",
+    "undo card",
+    "undo job 5",
+    "undo room!",
+  ]);
   expect((await t.tree())?.slice(-3)).toEqual(
     ["card", "job", "room"].map((name) => `undo of ${name} done`),
   );
@@ -92,19 +103,22 @@ test("undo: a cancel ends the task only after the undo, and a second one changes
   expect((await t.task.state()).cancel).toMatchObject({ reason: "no show" });
 });
 
-test.each(["2s", "1m"])("undo: totalTimeout %s undoes, for longer than itself", async (totalTimeout) => {
-  let tries = 0;
-  await using t = await started(
-    async (ctx, { book }) => {
-      const undo = () => (++tries < 3 ? fail("busy")() : undefined);
-      await book(ctx, "room", { undo, undoRetry: { attempts: 3, delay: "5m" } });
-      await ctx.waitFor(go);
-    },
-    { totalTimeout },
-  );
-  expect(await t.end()).toMatchObject({ state: "failed", error: { code: "ATTEMPT_TIMEOUT" } });
-  expect(tries).toBe(3);
-});
+test.each(["2s", "1m"])(
+  "undo: totalTimeout %s undoes, for longer than itself",
+  async (totalTimeout) => {
+    let tries = 0;
+    await using t = await started(
+      async (ctx, { book }) => {
+        const undo = () => (++tries < 3 ? fail("busy")() : undefined);
+        await book(ctx, "room", { undo, undoRetry: { attempts: 3, delay: "5m" } });
+        await ctx.waitFor(go);
+      },
+      { totalTimeout },
+    );
+    expect(await t.end()).toMatchObject({ state: "failed", error: { code: "ATTEMPT_TIMEOUT" } });
+    expect(tries).toBe(3);
+  },
+);
 
 test("undo: one that fails is loud, the others run, and a retry resumes it", async () => {
   let isBroken = true;
@@ -201,17 +215,22 @@ test("undo: an undo that requests a step, or that the code has lost, names the f
 });
 
 test("undo: a task with one is stored where older versions do not look", async () => {
-  await using t = await started(async (ctx, { book, job }) => {
-    await ctx.step("plain", () => 1);
-    // The first undo moves the attempt's fence while the map starts its tasks.
-    await Promise.all([ctx.map(job, [1, 2, 3]), book(ctx, "room")]);
-    await ctx.waitFor(go);
-  }, { totalTimeout: "1h" });
+  await using t = await started(
+    async (ctx, { book, job }) => {
+      await ctx.step("plain", () => 1);
+      // The first undo moves the attempt's fence while the map starts its tasks.
+      await Promise.all([ctx.map(job, [1, 2, 3]), book(ctx, "room")]);
+      await ctx.waitFor(go);
+    },
+    { totalTimeout: "1h" },
+  );
   await t.asleep();
   expect((await t.task.state()).attempts.filter(({ outcome }) => outcome === "failed")).toEqual([]);
   const { entries } = await t.world.store.range({ start: "d", end: "e" }, { limit: 100 });
   expect(entries.map(({ key }) => key.split("/").at(-1))).toEqual(["-f", "-f"]);
-  expect(String(Buffer.from((await t.world.store.get("task/f#state"))?.value ?? []))).toMatch('"v":4');
+  expect(String(Buffer.from((await t.world.store.get("task/f#state"))?.value ?? []))).toMatch(
+    '"v":4',
+  );
 });
 
 test("undo: runHandler undoes, also steps whose results are given", async () => {
