@@ -66,6 +66,8 @@ const STEP = {
   until: "number?",
   /** The sender of its signal waits for an answer; as in the signal's record. */
   ask: "text?",
+  /** 1: the handler has given this task its input, so it has waited for no other step. */
+  direct: "number?",
   /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
   total: "number?",
   /** Number of inputs per task, which gets them as a list. */

@@ -149,6 +149,43 @@ test("from: a step and what followed from it run again, also after success", asy
   expect((await task.state()).generation).toBe(3);
 });
 
+test("from: a task that was requested beside a quick step stays", async () => {
+  await using world = createWorld();
+  const did: string[] = [];
+  const charge = defineTask({ name: "charge", run: () => void did.push("charge") });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) =>
+      Promise.all([ctx.step("note", () => void did.push("note")), ctx.run(charge)]),
+  });
+  const app = await world.app([flow, charge]);
+  await app.createWorker().start();
+  const task = await flow.delay(undefined);
+  await world.drive(task.result());
+  await task.retry({ from: "note" });
+  await world.drive(task.result());
+  expect(did).toEqual(["note", "charge", "note"]);
+});
+
+test("from: a wait that has lost a list race gets a new deadline", async () => {
+  await using world = createWorld();
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) =>
+      ctx.race([
+        ctx.step("ship", () => world.clock.sleep(100).then(() => "sent")),
+        ctx.sleep("deadline", "1m"),
+      ]),
+  });
+  const app = await world.app([flow]);
+  await app.createWorker().start();
+  const task = await flow.delay(undefined);
+  await world.drive(task.result());
+  await world.clock.advance(120_000);
+  await task.retry({ from: "ship" });
+  expect(await world.drive(task.result())).toBe("sent");
+});
+
 test("since: it is false only for workflows that had passed it, in every replay", async () => {
   await using world = createWorld();
   const go = defineSignal("go");

@@ -69,7 +69,7 @@ async function stepsFrom(
   const later = [...records].filter(([key, { record, created }]) => {
     if (stepOfRecord(key) !== key) return false;
     // A task whose input is another step is requested early, and created later.
-    if (record.kind === "task" && created >= end.revision) return true;
+    if (record.kind === "task" && !record.direct && created >= end.revision) return true;
     return compare(record.askedAfter ?? endOf(created - 1), end.position) >= 0;
   });
   const losers = racesIn(new Map(later)).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);

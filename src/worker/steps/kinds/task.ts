@@ -240,7 +240,10 @@ export class TaskWork implements StepWork {
     await new PermitsAbove(host).requireRoom(childRequest(draft, this.#id, input ?? {}));
     this.#request ??= await surrounded(host, draft, 1);
     if (!input) return;
-    const mark = journal.draft(this.step.key, this.step.facts);
+    const mark = journal.draft(this.step.key, {
+      ...this.step.facts,
+      ...(!this.#source && { direct: 1 }),
+    });
     const { generation } = journal;
     const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
     const task = newTask(host, childRequest(this.#request, this.#id, input), [mark.write]);
