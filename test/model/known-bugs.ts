@@ -180,7 +180,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 7,
     bug: "a function that has lost is not told to stop",
-    edits: [edit(TRIES, 'call?.abort.abort("cancelled");', "")],
+    edits: [edit(TRIES, 'this.abort("cancelled");', "")],
     shownBy: { mode: "awake", seeds: [13, 22, 47] },
   },
   {

@@ -181,6 +181,42 @@ test("undo: a race undoes its loser before it settles, once", async () => {
   expect(t.did).toEqual(["a", "b", "job -2000", "undo job", "undo a!", "quick", "undo b!"]);
 });
 
+test.each(["cancel", "failure"])("undo: a %s does not stop that of a race's loser", async (end) => {
+  await using t = await started(async (ctx, { book, did, sleep }) => {
+    const undo = async (_: unknown, { signal }: { signal: AbortSignal }) => {
+      did.push("undo begins");
+      await sleep(3_000, signal);
+      did.push("undo ends");
+    };
+    const race = ctx.race({
+      slow: async () => [await book(ctx, "a", { undo }), await ctx.waitFor(go)],
+      quick: () => ctx.sleep("wait", "1s"),
+    });
+    await Promise.all([race, ctx.sleep("rest", "2s").then(fail("late failure"))]);
+  });
+  await t.world.until(() => t.did.length === 2);
+  if (end === "cancel") await t.task.cancel();
+  expect((await t.end()).state).toBe(end === "cancel" ? "cancelled" : "failed");
+  expect(t.did).toEqual(["a", "undo begins", "undo ends"]);
+});
+
+test("undo: a failure that has won a race counts as handled after the losers' undos", async () => {
+  await using t = await started(async (ctx, { book, did }) => {
+    const card = () => Promise.resolve(did.push("card")).then(fail("declined"));
+    await ctx
+      .race({
+        hold: async () => [await book(ctx, "a"), await ctx.waitFor(go)],
+        pay: async () => [await ctx.sleep("wait", "1s"), await ctx.step("card", card)],
+      })
+      .catch(() => ctx.step("wallet", () => void did.push("wallet")));
+    await ctx.step("ship", fail("no van"));
+  });
+  await t.end();
+  await t.task.retry();
+  await t.end();
+  expect(t.did).toEqual(["a", "card", "undo a!", "wallet"]);
+});
+
 test("undo: it continues on another worker after a crash", async () => {
   await using t = await started(async (ctx, { book, did, sleep }) => {
     await book(ctx, "a");

@@ -302,10 +302,12 @@ export class Workflow implements Engine {
       const before = step.work.delivering?.();
       if (!before) return step.settle(result);
       step.state = { is: "closed" };
-      before.then(
-        () => step.settle(result),
-        (failure) => step.settle({ error: failure }),
-      );
+      const resume = () => {
+        // What the handler requests next responds to the race, not to the last undo (rule 10).
+        if (this.history.isInTurn) this.history.failures = failures;
+        step.settle(result);
+      };
+      before.then(resume, (failure) => step.settle({ error: failure }));
     });
   }
 

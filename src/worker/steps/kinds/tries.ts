@@ -61,18 +61,21 @@ export class Tries {
     this.#step = step;
   }
 
-  /** Tells the running try to stop. */
+  /** Tells the running try to stop. A cancel stops an undo only by ending the attempt (rule 11). */
   abort(reason: AbortReason): void {
+    if (this.#try?.isUndo && reason === "cancelled" && !this.#step.engine.isClosed) return;
     this.#try?.abort.abort(reason);
   }
 
   /** The same, and stops waiting for it after a grace. */
   stop(): void {
     const call = this.#try;
-    call?.abort.abort("cancelled");
-    call?.timers.push(
-      this.#step.engine.host.world.clock.after(GRACE_MS, () => call.cutOff.reject(call)),
-    );
+    const cutOff = () => {
+      call?.abort.abort("cancelled");
+      call?.cutOff.reject(call);
+    };
+    this.abort("cancelled");
+    call?.timers.push(this.#step.engine.host.world.clock.after(GRACE_MS, cutOff));
   }
 
   /** The state in which it continues after a record that has no result. */

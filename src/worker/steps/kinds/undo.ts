@@ -107,7 +107,7 @@ export class Undos {
     return this.#ofLosers.length > 0 ? Promise.all(this.#ofLosers) : undefined;
   }
 
-  /** Tells the running undos to stop, and the functions that have one. Awaits their records. */
+  /** Stops the functions that have an undo. Awaits their records, and those of running undos. */
   stop(): Promise<unknown> {
     const steps = [...this.#given.values()].map(({ step }) => step);
     const stopping = [...steps, ...this.#requested.values()].map(({ work }) => {
