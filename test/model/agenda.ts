@@ -27,6 +27,8 @@ export class Agenda {
   ambiguous = false;
   /** The signals of the tries of functions, which die with their worker. */
   readonly mortal = new WeakSet<object>();
+  /** Those of them whose worker has died. */
+  readonly crashed = new WeakSet<object>();
   readonly #lateness: Lateness;
   #items: Item[] = [];
   /** How many levels of workflows the cancel that is under way has gone down. */
@@ -56,6 +58,7 @@ export class Agenda {
     let slack = this.delay;
     const mortal = crash && owner !== undefined && this.mortal.has(owner);
     if (mortal && gap && this.now <= gap.from && gap.from <= at + slack) {
+      this.crashed.add(owner);
       slack = Math.max(slack, gap.until - this.now + latency);
     }
     return this.#add({ at, slack, action, owner });

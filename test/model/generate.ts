@@ -126,6 +126,13 @@ class Generator {
     return { id: this.id("n"), kind: "sequence", nodes };
   }
 
+  /** A race in which a branch that has done something is likely to lose. */
+  contest(depth: number): Node {
+    const nodes = [this.leaf(0, ["wait", "sleep", "map"]), this.node(depth - 1)];
+    const slow: Node = { id: this.id("n"), kind: "sequence", nodes };
+    return { id: this.id("n"), kind: "branches", nodes: [slow, this.node(depth - 1)] };
+  }
+
   /** New code before or after old code. */
   addition(depth: number): Node {
     const added: Node = { id: this.id("n"), kind: "since", body: this.leaf(0) };
@@ -165,9 +172,11 @@ class Generator {
         return { ...base, kind, signal: this.pick(["yes", ...SIGNALS]), ...timeout };
       }
       case "chained":
-        return { ...base, kind, works: works(2, 3) };
-      case "canvas":
-        return { ...base, kind, form: this.pick(["chain", "group", "chord"]), works: works(3, 3) };
+        return { ...base, kind, works: works(2, 3), ...this.undo(id) };
+      case "canvas": {
+        const form = this.pick(["chain", "group", "chord"]);
+        return { ...base, kind, form, works: works(3, 3), ...this.undo(id) };
+      }
       case "map": {
         const options = {
           ...(this.chance(0.6) && { open: this.int(1, 2) }),
@@ -217,6 +226,7 @@ class Generator {
     if (plain && this.chance(0.2)) return { id: this.id("n"), kind: "plain", ms: this.ms() };
     if (depth >= 0 && this.#leaves < 7) {
       if (!this.#inChild && this.uses("ask")) return this.question(depth);
+      if (this.uses("undo") && this.chance(0.2)) return this.contest(depth);
       if (this.uses("since")) return this.addition(depth);
     }
     if (depth <= 0 || this.#leaves >= 7 || this.chance(0.2)) return this.leaf(depth);

@@ -298,12 +298,15 @@ class Call {
       case "chained": {
         let input: unknown = { works: leaf.works, text };
         for (const { id } of leaf.works) {
-          input = ctx.run(tasks.job, input, { as: `${as}-${plainId(id)}` });
+          input = ctx.run(tasks.job, input, {
+            as: `${as}-${plainId(id)}`,
+            ...(id === leaf.works[1]?.id && undo),
+          });
         }
         return input as Promise<unknown>;
       }
       case "canvas":
-        return ctx.run(tasks[leaf.form], { works: leaf.works, text }, { as });
+        return ctx.run(tasks[leaf.form], { works: leaf.works, text }, { as, ...undo });
       case "child":
         return ctx.run(
           tasks.child,

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Ending } from "./api.ts";
+import { unplace } from "./model-since.ts";
 import type { Fact } from "./simulation.ts";
 
 export const errorOf = ({ outcome }: Fact): unknown =>
@@ -52,6 +53,7 @@ export function forget(facts: Map<string, Fact>, ending: Ending, from: string | 
   for (const { cleanup, winner } of all) if (cleanup && !winner) gone.add(cleanup);
   for (const { cleanup } of gone) if (cleanup) gone.add(cleanup);
   for (const [name, fact] of facts) if (gone.has(fact)) facts.delete(name);
+  if (gone.size > 0) unplace([...facts.values()]);
 }
 
 /** Rule 10. */
@@ -59,6 +61,7 @@ function rerun(facts: readonly Fact[], ending: Ending): void {
   const fatal = causes(ending.state === "failed" ? ending.error : undefined);
   const handled = facts
     .filter((fact) => fact.place !== undefined && !fact.winner && errorOf(fact) === undefined)
+    .filter(({ kind }) => kind !== "cleanup")
     .flatMap(({ after }) => after);
   const runsAgain = (error: unknown) =>
     (error as { code?: string } | undefined)?.code === "STEP_FAILED" &&

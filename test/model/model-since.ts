@@ -29,3 +29,9 @@ export class Traces {
     return this.#requestedAfter.has(event) || this.reached > (event?.place ?? 0);
   }
 }
+
+/** The events that nothing shows to have been received are first come, first served again. */
+export function unplace(facts: readonly Fact[]): void {
+  const { reached } = new Traces(facts);
+  for (const fact of facts) if ((fact.place ?? 0) > reached) fact.place = undefined;
+}

@@ -52,12 +52,20 @@ export async function stopped(
   await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.slack + beat - from) / 2));
 }
 
-/** Undoes the steps from the last to the first. Returns whether an undo has failed for good. */
-export async function undoAll(sim: Simulation, facts: readonly Fact[]): Promise<boolean> {
+/**
+ * Undoes the steps from the last to the first. Returns whether an undo has failed for good. Unless
+ * it `goesOn`, it leaves the rest to the end of the workflow, and never returns.
+ */
+export async function undoAll(
+  sim: Simulation,
+  facts: readonly Fact[],
+  goesOn = () => true,
+): Promise<boolean> {
   let hasFailed = false;
   for (const fact of [...facts].reverse()) {
     if (fact.undo === undefined) continue;
     if (isRunning(fact)) await stopped(sim, [fact]);
+    if (!goesOn()) return new Promise(() => {});
     if (fact.result === undefined) continue;
     fact.undoing ??= fact.undo();
     fact.undone = await fact.undoing;

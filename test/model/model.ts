@@ -2,10 +2,10 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
-import { type Branches, type Ctx, type Ending, names, type StepOptions } from "./api.ts";
+import { type Branches, type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { Mailbox } from "./model-mail.ts";
 import { causes, errorOf, forget, inputsOfMap } from "./model-retry.ts";
-import { hasRecord, Traces } from "./model-since.ts";
+import { hasRecord, Traces, unplace } from "./model-since.ts";
 import { stopped, undoAll, undoOf } from "./model-undo.ts";
 import {
   Again,
@@ -34,6 +34,7 @@ export class Workflow {
   readonly #mail: Mailbox;
   readonly #since = new Map<string, boolean>();
   readonly #running = new Map<AbortSignal, Lose>();
+  readonly #undoTries = new Set<AbortSignal>();
   #steps: Step[] = [];
   /** After a deploy: the steps of the call before, whose work goes on. */
   #inherited: Step[] = [];
@@ -92,9 +93,8 @@ export class Workflow {
   /** New code takes over: the handler is called again, and finds its open steps. */
   replay(): void {
     if (!this.#isLive || this.#beganAt === undefined) return;
-    const { reached } = new Traces([...this.#facts.values()]);
+    unplace([...this.#facts.values()]);
     for (const { kind, fact, stop, promise } of this.#steps) {
-      if ((fact.place ?? 0) > reached) fact.place = undefined;
       if (kind !== "function" || hasRecord(fact)) continue;
       stop.abort();
       this.#facts.delete(names.get(promise) as string);
@@ -116,6 +116,9 @@ export class Workflow {
       [this.#now, this.#turn] = [this.#beganAt, []];
       const run = () => this.#handler(this.#input, this.#ctx());
       const outcome = await scopes.run(new Scope(), () => outcomeOf(run));
+      // Rule 11: a handler that has not waited for a race still has its losers undone.
+      const isCleaning = () => steps.some(({ kind, open }) => kind === "cleanup" && open);
+      if ("value" in outcome && isCleaning()) await this.#sim.until(() => !isCleaning());
       if (steps === this.#steps && this.#isLive) this.#returned(outcome);
     };
     if (inherited.length > 0) void call();
@@ -192,7 +195,8 @@ export class Workflow {
     this.#last = fact;
     fact.place ??= this.#sim.stamp();
     this.#now = Math.max(this.#now, fact.at ?? 0);
-    this.#turn = [...(step.kind === "race" ? this.#turn : []), ...causes(errorOf(fact))];
+    const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
+    this.#turn = [...before, ...causes(errorOf(fact))];
     step.deliver();
     return true;
   }
@@ -228,16 +232,17 @@ export class Workflow {
   /** Rule 11. */
   async #unwind(ending: Ending): Promise<void> {
     const sim = this.#sim;
+    const facts = this.#steps.map(({ fact }) => fact);
     const tasks = this.#steps.filter(({ isTask }) => isTask).map(({ fact }) => fact);
-    const steps = this.#steps;
-    const functions = steps.filter(({ kind, fact }) => kind === "function" && fact.undo);
-    await sim.until(() => functions.every(({ fact }) => fact.tries.size === 0));
+    const functions = facts.filter(({ kind, undo }) => kind === "function" && undo);
+    const undos = facts.filter(({ undoing, undone }) => undoing && !undone);
+    // The rules do not say when an undo continues that is waiting for its next try.
+    if (undos.length > this.#undoTries.size) sim.agenda.ambiguous = true;
+    await Promise.all(undos.map(({ undoing }) => undoing));
+    await sim.until(() => functions.every(({ tries }) => tries.size === 0));
     await sim.agenda.lag(REQUEUE_MS);
     await stopped(sim, tasks, this.#hasForgotten);
-    const hasFailed = await undoAll(
-      sim,
-      steps.map(({ fact }) => fact),
-    );
+    const hasFailed = await undoAll(sim, facts);
     if (hasFailed) this.#intended = ending;
     this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : ending);
   }
@@ -312,10 +317,10 @@ export class Workflow {
     return { admit: (start) => this.#sim.whenUp(start), running: this.#running, id, tries };
   }
 
-  #withUndo({ fact, promise }: Step, options: StepOptions): Promise<unknown> {
-    const place = this.#here({ id: `undo ${fact.id}`, tries: new Set() });
+  /** Called when a step begins. */
+  #declareUndo(fact: Fact, options: StepOptions): void {
+    const place = this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries });
     if (options.undo) fact.undo = undoOf(this.#sim, place, fact, options);
-    return promise;
   }
 
   #ctx(): Ctx<Task> {
@@ -327,14 +332,8 @@ export class Workflow {
       answer: ({ name }, value, { as }) => this.#mail.answer(name, value, as),
       all: (parts) => Promise.all(parts),
       sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
-      step: (name, work, options = {}) => {
-        const begin = (step: Step) => {
-          const onTryEnd = () => Object.assign(step.fact, { hasTried: true });
-          const place = { ...this.#here(step.fact), deadline: this.#deadline, onTryEnd };
-          runTries(agenda, place, work, options, step.stop.signal, ended(step));
-        };
-        return this.#withUndo(this.#request("function", name, begin), options);
-      },
+      step: (name, work, options = {}) =>
+        this.#request("function", name, (step) => this.#runFunction(step, work, options)).promise,
       waitFor: (signal, { as, timeout }) =>
         this.#request("wait", as, (step) => {
           step.signal = signal.name;
@@ -347,19 +346,33 @@ export class Workflow {
           const inputs = inputsOfMap(step.fact, given);
           runMap(agenda, task, inputs, options, step.fact, step.stop.signal, ended(step));
         }).promise as Promise<never>,
-      run: (task, given, options) => {
-        const begin = (step: Step) =>
-          step.withInput(given, ended(step), (input) => this.#runTask(step, task, input, options));
-        return this.#withUndo(this.#request("task", options.as, begin), { ...options, timeout: 0 });
-      },
+      run: (task, given, options) =>
+        this.#request("task", options.as, (step) =>
+          step.withInput(given, ended(step), (input) => this.#runTask(step, task, input, options)),
+        ).promise,
       race: (parts) =>
         Array.isArray(parts) ? this.#listRace(parts) : this.#namedRace(parts as Branches),
     };
   }
 
+  #runFunction(step: Step, work: (one: Try) => unknown, options: StepOptions): void {
+    const { agenda } = this.#sim;
+    const { fact, stop } = step;
+    const onTryEnd = (signal: AbortSignal) => {
+      if (!stop.signal.aborted) fact.hasTried = true;
+      // Whether it has a result to undo depends on when exactly its worker has died.
+      else if (options.undo && agenda.crashed.has(signal)) agenda.ambiguous = true;
+    };
+    const place = { ...this.#here(fact), deadline: this.#deadline, onTryEnd };
+    this.#declareUndo(fact, options);
+    runTries(agenda, place, work, options, stop.signal, (outcome) => this.#record(step, outcome));
+  }
+
   #runTask(step: Step, task: Task, input: unknown, options: StepOptions): void {
     const { agenda } = this.#sim;
     const { fact, stop } = step;
+    const { timeout: _ofTask, ...policy } = options;
+    this.#declareUndo(fact, policy);
     if (step.isChained) fact.began = this.#sim.stamp();
     if ("work" in task) {
       const end = (outcome: Outcome) => this.#record(step, outcome);
@@ -414,7 +427,10 @@ export class Workflow {
   /** Rule 11: undoes the losers of a race. Their end is an event. */
   #cleanUp({ fact, scope }: Step): Promise<unknown> {
     const begin = async (step: Step) => {
-      const hasFailed = await undoAll(this.#sim, fact.losers ?? []);
+      // A loser that has not begun needs no undo, so the race may settle before the next event.
+      if (this.hasEvent) this.#sim.agenda.ambiguous = true;
+      const goesOn = () => this.#isLive && !this.#cancelled;
+      const hasFailed = await undoAll(this.#sim, fact.losers ?? [], goesOn);
       this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined });
     };
     const step = scopes.run(scope, () => this.#request("cleanup", `cleanup ${fact.id}`, begin));

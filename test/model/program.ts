@@ -16,7 +16,7 @@ export interface Work {
   readonly snooze?: number;
 }
 
-/** How a step is undone. */
+/** How a step is undone. Of chained tasks, the second one has it. */
 export interface Undo {
   readonly work: Work;
   readonly retry?: TryOptions["retry"];
