@@ -66,7 +66,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/broker/moves/over.ts",
-        find: "  if (!task || isFinal(currentState(task.spec, task.state).state)) return read;",
+        find: "  if (!task || hasClosed(currentState(task.spec, task.state))) return read;",
         replace: "  if (!task || currentState(task.spec, task.state)) return read;",
       },
     ],

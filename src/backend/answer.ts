@@ -10,7 +10,7 @@ import { decodeSent, type SentRecord } from "../task/records/mail.ts";
  * The answer under a key, as of `since` or later. With `until`, waits for it until that aborts.
  * `undefined` if there is none.
  */
-export async function readAnswer(
+export async function answerUnder(
   store: Store,
   key: string,
   since: Revision,
@@ -30,6 +30,6 @@ export async function readAnswer(
     return undefined;
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
-    return readAnswer(store, key, after, until);
+    return answerUnder(store, key, after, until);
   }
 }

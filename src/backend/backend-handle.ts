@@ -25,7 +25,7 @@ import { joinTask, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import { readAnswer } from "./answer.ts";
+import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import type { Waiters } from "./waiters.ts";
 
@@ -175,9 +175,9 @@ export class BackendHandle implements TaskHandle {
     const until = AbortSignal.any([limit.signal, over.signal]);
     const ended = this.#settled(until).then(async () => {
       const task = await readTask(store, this.id);
-      return readAnswer(store, key, task?.readRevision ?? at);
+      return answerUnder(store, key, task?.readRevision ?? at);
     });
-    const given = readAnswer(store, key, at, until).then((answer) => answer ?? ended);
+    const given = answerUnder(store, key, at, until).then((answer) => answer ?? ended);
     const answer = await Promise.race([given, ended]).finally(() => over.abort());
     if (answer?.error) throw new SignalRefusedError(this.id, name, answer.error);
     if (answer) return answer.value as never;

@@ -26,6 +26,7 @@ export function requirePercent(percent: unknown): number {
 
 /** The arguments of `ctx.progress`, whose percentage may be left out. */
 export function reportIn(first: unknown, second: unknown): [number | undefined, unknown] {
+  // Text such as "50" is a percentage of the wrong type.
   const isText = typeof first === "string" && Number.isNaN(Number(first));
   const isDetail = second === undefined && (isText || (typeof first === "object" && first));
   if (isDetail) return [undefined, first];

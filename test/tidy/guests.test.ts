@@ -45,6 +45,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "log",
     "nodes",
     "query/query",
+    "progress",
     "read/as-of",
     "read/current-revision",
     "read/live-agents",

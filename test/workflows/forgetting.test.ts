@@ -22,10 +22,10 @@ test("again: rounds keep the id, the parent and unread signals, and leave the st
     name: "loop",
     async run({ n, sum }: { n: number; sum: number }, ctx) {
       ctx.log(`round ${n}`);
-      await ctx.step(
-        "count",
-        async ({ id }) => void (ids.add(id), counts.push(await keyCount(world))),
-      );
+      await ctx.step("count", async ({ id }) => {
+        ids.add(id);
+        counts.push(await keyCount(world));
+      });
       const [one] = await Promise.all([ctx.run(child, n), ctx.map(double, [1, 2])]);
       if (n < rounds) return again({ n: n + 1, sum: sum + one });
       return [sum + one, await ctx.waitFor(tick)];
@@ -103,8 +103,8 @@ test("again: in a function, in a chunk, or with a bad input it names the fix", a
   });
   const app = await world.app([bare, inStep, inChunk]);
   await app.createWorker().start();
-  const result = async (task: typeof bare | typeof inStep | typeof inChunk) =>
-    world.drive((await task.delay(0)).result());
+  const result = async ({ name }: { name: string }) =>
+    world.drive((await app.tasks.enqueue(name, 0)).result());
   await expect(result(inStep)).rejects.toThrow("return again(input) from the handler");
   await expect(result(inChunk)).rejects.toThrow("Remove the chunk option");
   await expect(result(bare)).rejects.toThrow(/input.*bigint/i);
@@ -114,7 +114,7 @@ test("from: a step and what followed from it run again, also after success", asy
   await using world = createWorld();
   const did: string[] = [];
   let price = 1;
-  const quote = defineTask({ name: "quote", run: () => (did.push("quote"), price) });
+  const quote = defineTask({ name: "quote", run: () => did.push("quote") && price });
   const flow = defineTask({
     name: "flow",
     async run(_: undefined, ctx) {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
-import { defineTask } from "../../src/task/define/task.ts";
+import { defineSignal, type StepOptions } from "../../src/task/define/steps.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { runHandler } from "../../src/testing/run-handler.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { createWorld } from "../support/world.ts";
@@ -16,7 +16,7 @@ async function started(
   const world = createWorld();
   const did: string[] = [];
   const book = (ctx: TaskContext, name: string, more: object = {}) =>
-    ctx.step(name, () => (did.push(name), `${name}!`), {
+    ctx.step(name, () => did.push(name) && `${name}!`, {
       undo: (result) => void did.push(`undo ${result}`),
       ...more,
     });
@@ -35,7 +35,7 @@ async function started(
   });
   const inner = defineTask({
     name: "inner",
-    run: async (_: undefined, ctx) => [await book(ctx, "inner"), await ctx.waitFor(go)],
+    run: async (_: unknown, ctx) => [await book(ctx, "inner"), await ctx.waitFor(go)],
   });
   const all = { ...tools, job, inner };
   const flow = defineTask({ name: "flow", ...options, run: (_: undefined, ctx) => run(ctx, all) });
@@ -51,8 +51,15 @@ async function started(
   return { world, app, worker, task, did, end, asleep, tree, why, ...close };
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: the helpers above
-type Tools = any;
+interface Tools {
+  readonly did: string[];
+  /** A step that notes its name, and whose undo notes that, too. */
+  book(ctx: TaskContext, name: string, options?: StepOptions): Promise<unknown>;
+  sleep(ms: number, signal?: AbortSignal): Promise<void>;
+  /** Takes so many milliseconds. If they are negative, it ignores a cancel. */
+  readonly job: BaseTask<number, number>;
+  readonly inner: BaseTask<void, unknown>;
+}
 
 const fail = (message: string) => () => Promise.reject(new Error(message));
 

@@ -10,7 +10,7 @@ import type { Attempt } from "../../../task/attempt.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import type { RetryRecord, SpecRecord, TimeoutRecord } from "../../../task/records/records.ts";
-import type { Answers } from "../kinds/answers.ts";
+import type { SignalAnswers } from "../kinds/answers.ts";
 import type { Undos } from "../kinds/undo.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import type { Loop } from "./loop.ts";
@@ -115,7 +115,7 @@ export interface Engine {
   readonly journal: Journal;
   readonly loop: Pick<Loop, "stir" | "ring" | "during" | "lingers">;
   readonly undos: Pick<Undos, "begins" | "ofLosers">;
-  readonly answers: Pick<Answers, "received">;
+  readonly answers: Pick<SignalAnswers, "received">;
   /** The steps that are not closed, in the order in which they were requested. */
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */

@@ -95,7 +95,6 @@ class Requester {
 
 /** The methods for one call of a handler. `substitute` is for `runHandler`. */
 export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps {
-  const now = () => flow.host.world.clock.now();
   const steps = new Requester(flow, substitute);
   return flow.looseFailures.watch({
     now: () => flow.history.time,
@@ -141,6 +140,18 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         throw misused("ctx.race takes one argument; make the timeout a branch", extra);
       return steps.races.race(parts) as Promise<never>;
     },
+    ...waitingMethods(flow, steps),
+    since: (name) => flow.since(name),
+  } satisfies TaskSteps);
+}
+
+/** The methods for timers and signals. */
+function waitingMethods(
+  flow: Workflow,
+  steps: Requester,
+): Pick<TaskSteps, "sleep" | "waitFor" | "answer"> {
+  const now = () => flow.host.world.clock.now();
+  return {
     sleep: (name, time) => {
       if (time === undefined) {
         throw misused('ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")', name);
@@ -167,8 +178,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       const as = options.as === undefined ? undefined : flow.prefix + options.as;
       flow.answers.give(signalName(signal, "ctx.answer"), answer, as);
     },
-    since: (name) => flow.since(name),
-  } satisfies TaskSteps);
+  };
 }
 
 /** The undo in the options of a step. It is checked now, long before it is needed. */

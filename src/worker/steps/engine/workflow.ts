@@ -14,7 +14,7 @@ import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
-import { Answers } from "../kinds/answers.ts";
+import { SignalAnswers } from "../kinds/answers.ts";
 import { Undos } from "../kinds/undo.ts";
 import { History } from "./history.ts";
 import type { Engine, StepsHost } from "./host.ts";
@@ -50,7 +50,7 @@ export class Workflow implements Engine {
   readonly looseFailures: LooseFailures;
   readonly late: LateBranches;
   readonly undos: Undos;
-  readonly answers: Answers = new Answers(this);
+  readonly answers: SignalAnswers = new SignalAnswers(this);
   readonly loop: Loop = new Loop(this);
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;

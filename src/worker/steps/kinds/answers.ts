@@ -15,7 +15,7 @@ import type { Engine } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 
 /** The signals that one call of a handler has received. */
-export class Answers {
+export class SignalAnswers {
   readonly #engine: Engine;
   /** Their waits, in the order of delivery. */
   readonly #received: { readonly step: Step; readonly signal: string }[] = [];
@@ -31,7 +31,7 @@ export class Answers {
   }
 
   /**
-   * Answers the last signal of that name, or the one of the wait `as`.
+   * SignalAnswers the last signal of that name, or the one of the wait `as`.
    *
    * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
    */
