@@ -67,7 +67,8 @@ async function stepsFrom(
   const end = await endOfStep(first);
   if (!end) return [first];
   const later = [...records].filter(([key, { record, created }]) => {
-    if (stepOfRecord(key) !== key) return false;
+    // A function that was cut off has only the record of its undo.
+    if (stepOfRecord(key) !== key && records.has(stepOfRecord(key))) return false;
     // A task whose input is another step is requested early, and created later.
     if (record.kind === "task" && !record.direct && created >= end.revision) return true;
     return compare(record.askedAfter ?? endOf(created - 1), end.position) >= 0;
@@ -75,7 +76,11 @@ async function stepsFrom(
   const losers = racesIn(new Map(later)).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);
   const ends = await inLanes(losers, endOfStep);
   const stopped = losers.filter((_, index) => !ends[index]?.hasSucceeded);
-  return [first, ...later.map(([key]) => key), ...stopped.filter((key) => records.has(key))];
+  return [
+    first,
+    ...later.map(([key]) => stepOfRecord(key)),
+    ...stopped.filter((key) => records.has(key)),
+  ];
 }
 
 function requireStep(id: string, records: ReadonlyMap<string, Remembered>, from: string): string {
