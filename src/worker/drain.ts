@@ -48,7 +48,8 @@ async function endRunning(
   const ring = () => world.clock.nextTurn(() => ended.ring());
   while (executor.running > 0 && world.clock.monotonic() < until && !session.lost.aborted) {
     const [run] = executor.attempts;
-    (run?.recorded ?? run?.handlerDone)?.then(ring, ring);
+    // A workflow that has failed may wait for its functions before it records its outcome.
+    (run?.recorded ?? (run?.handlerEnded ? undefined : run?.handlerDone))?.then(ring, ring);
     await ended.waitFor(DRAIN_CHECK_MS, world.clock, session.lost);
   }
   if (executor.running === 0) return 0;

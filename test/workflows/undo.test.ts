@@ -224,6 +224,19 @@ test("undo: a failure that has won a race counts as handled after the losers' un
   expect(t.did).toEqual(["a", "card", "undo a!", "wallet"]);
 });
 
+test("undo: other steps stop, and so can the worker, while a failure awaits a result", async () => {
+  await using t = await started(async (ctx, { did, job, sleep }) => {
+    const undo = () => void did.push("undo slow");
+    const slow = ctx.step("slow", () => sleep(5_000), { undo });
+    await Promise.all([slow, ctx.run(job, 3_000), ctx.sleep("wait", "1s").then(fail("early"))]);
+  });
+  await t.world.clock.advance(4_000);
+  await t.world.drive(t.worker.stop());
+  await t.app.createWorker().start();
+  expect((await t.end()).state).toBe("failed");
+  expect(t.did).toEqual(["undo slow"]);
+});
+
 test("undo: it continues on another worker after a crash", async () => {
   await using t = await started(async (ctx, { book, did, sleep }) => {
     await book(ctx, "a");

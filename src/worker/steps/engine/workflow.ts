@@ -15,6 +15,7 @@ import { keyOfStep } from "../../../task/step-names.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
 import { SignalAnswers } from "../kinds/answers.ts";
+import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { Undos } from "../kinds/undo.ts";
 import { History } from "./history.ts";
 import type { Engine, StepsHost } from "./host.ts";
@@ -68,6 +69,8 @@ export class Workflow implements Engine {
   readonly #turns = new Map<string, number>();
   /** The results of `ctx.since` that this call has recorded. */
   readonly #changes = new Map<string, boolean>();
+  /** Races that were delivered, and settle after the undos of their losers. */
+  readonly #undoing = new Set<Step>();
   #refused = 0;
   #releaseContexts: (() => void) | undefined;
 
@@ -197,7 +200,7 @@ export class Workflow implements Engine {
   }
 
   abandon(step: Step): void {
-    if (!this.open.delete(step)) return;
+    if (!this.open.delete(step) && !this.#undoing.delete(step)) return;
     const what = step.kind === "race" ? "This race" : `The step ${step.name}`;
     step.settle({ error: this.#closedError(what, step.scope.closed as Scope) });
     step.work.stop?.();
@@ -252,7 +255,10 @@ export class Workflow implements Engine {
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
   fails(): Promise<unknown> {
     this.hasReturned = true;
-    return this.undos.stop();
+    if (!this.loop.isWorking) return this.undos.stop();
+    // That may take all of the grace, and the other steps must not continue meanwhile.
+    this.abort("cancelled");
+    return Promise.allSettled([this.undos.stop(), cancelTasks(this, [...this.steps.keys()])]);
   }
 
   /** Called when this error has ended the workflow, so that a retry runs its cause again. */
@@ -302,6 +308,7 @@ export class Workflow implements Engine {
       const before = step.work.delivering?.();
       if (!before) return step.settle(result);
       step.state = { is: "closed" };
+      this.#undoing.add(step);
       const resume = () => {
         // What the handler requests next responds to the race, not to the last undo (rule 10).
         if (this.history.isInTurn) this.history.failures = failures;

@@ -178,6 +178,8 @@ export class Undos {
     };
     const policy = this.#given.get(key)?.undo ?? {};
     const step = this.#flow.internal(seed, (own) => new FunctionWork(own, run, policy));
+    // It is awaited even if the running code has inherited the scope of a loser.
+    step.listeners.add({ isGone: false });
     this.#requested.set(key, step);
     return step;
   }
