@@ -67,7 +67,7 @@ export class Agenda {
   /** Resolves at once in the model, and up to `ms` later in an engine. */
   lag(ms: number): Promise<void> {
     const { slack } = this;
-    this.slack += ms;
+    this.slack += Math.ceil(ms);
     const late = new Promise<void>((resolve) => this.after(0, resolve));
     this.slack = slack;
     return late;

@@ -162,6 +162,8 @@ export async function checkProgram(
   const engine = await playEngine(program, setting, async (gap) => {
     if (gap !== known) [known, model] = [gap, await predict(gap)];
     return model.lastAt + AFTERMATH_MS;
+  }).catch((cause) => {
+    throw new Error(`The engine could not play ${head}`, { cause });
   });
   if (engine.gap !== known) model = await predict(engine.gap);
   // Work that never started cannot hold up a cancel by ignoring its signal.

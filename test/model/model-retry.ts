@@ -80,6 +80,11 @@ function rerun(facts: readonly Fact[], ending: Ending): void {
   for (const fact of forgotten) if (fact.races && !fact.races.some(reopened)) delete fact.due;
   for (const fact of facts) if (fact.lostIn && forgotten.includes(fact.lostIn)) delete fact.lostIn;
   for (const fact of forgotten) {
-    Object.assign(fact, { outcome: undefined, place: undefined, winner: undefined });
+    Object.assign(fact, {
+      outcome: undefined,
+      place: undefined,
+      winner: undefined,
+      losers: undefined,
+    });
   }
 }

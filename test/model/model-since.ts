@@ -12,21 +12,21 @@ export function hasRecord({ kind, undo, hasTried, outcome }: Fact): boolean {
 export class Traces {
   /** The place of the last event that they are known to have received. */
   readonly reached: number;
-  /** The events after which they have requested a step; `undefined` is the start. */
-  readonly #requestedAfter: ReadonlySet<Fact | undefined>;
+  /** The places of the events after which they have requested a step; 0 is the start. */
+  readonly #requestedAfter: ReadonlySet<number>;
 
   constructor(facts: readonly Fact[]) {
     const recorded = facts.filter(hasRecord);
     const requested = recorded.filter(({ kind }) => kind !== "race").map(({ event }) => event);
     // The end of a function or a task is stored whether or not the handler receives it.
     const received = recorded.filter(({ kind }) => kind !== "function" && kind !== "task");
-    this.reached = Math.max(0, ...[...requested, ...received].map((fact) => fact?.place ?? 0));
+    this.reached = Math.max(0, ...requested, ...received.map(({ place = 0 }) => place));
     this.#requestedAfter = new Set(requested);
   }
 
   /** Whether they had got past the point that directly follows this event. */
-  havePassed(event: Fact | undefined): boolean {
-    return this.#requestedAfter.has(event) || this.reached > (event?.place ?? 0);
+  havePassed(event: number): boolean {
+    return this.#requestedAfter.has(event) || this.reached > event;
   }
 }
 

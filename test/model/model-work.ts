@@ -47,7 +47,7 @@ export interface Place {
   /** The id of the step, and its tries that are running. */
   readonly id: string;
   readonly tries: Set<AbortSignal>;
-  readonly onTryEnd?: (signal: AbortSignal) => void;
+  readonly onTryEnd?: (signal: AbortSignal, outcome: Outcome) => void;
   /** The end of the `totalTimeout`. A try that would be due after it is not waited for. */
   readonly deadline?: number | undefined;
 }
@@ -86,7 +86,7 @@ export function runTries(
     const finish = (outcome: Outcome) => {
       if (over) return;
       leave();
-      onTryEnd?.(signal);
+      onTryEnd?.(signal, outcome);
       if ("value" in outcome && !(outcome.value instanceof Snooze)) end(outcome);
       else if (stop.aborted) return;
       else if ("value" in outcome) later((outcome.value as Snooze).ms, attempt);

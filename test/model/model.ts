@@ -42,6 +42,7 @@ export class Workflow {
   #input: unknown;
   /** Whether the handler is running. It is not while its steps are undone. */
   #isLive = false;
+  #isUnwinding = false;
   /** The ending that a failed undo has replaced. */
   #intended: Ending | undefined;
   #cancelled = false;
@@ -50,8 +51,8 @@ export class Workflow {
   #deadline: number | undefined;
   #beganAt: number | undefined;
   #now = 0;
-  /** The last event that this call has received. */
-  #last: Fact | undefined;
+  /** The place of the last event that this call has received. */
+  #last = 0;
   #earlier = new Traces([]);
   /** The failures that the handler is responding to. The end of a race only adds to them. */
   #turn: readonly unknown[] = [];
@@ -81,8 +82,8 @@ export class Workflow {
 
   /** The names of the steps from which it can be retried. */
   get retryPoints(): string[] {
-    const names = [...this.#facts].filter(([, fact]) => fact.began && fact.outcome && !fact.lostIn);
-    return names.map(([name]) => name);
+    const fits = (fact: Fact) => fact.began && fact.outcome && !fact.lostIn && !fact.passesOn;
+    return [...this.#facts].filter(([, fact]) => fits(fact)).map(([name]) => name);
   }
 
   /** Resolves to the answer, or to the code of the sender's error. */
@@ -105,7 +106,7 @@ export class Workflow {
   #call(inherited: Step[] = []): void {
     const { agenda } = this.#sim;
     const steps: Step[] = [];
-    [this.#isLive, this.#steps, this.#inherited, this.#last] = [true, steps, inherited, undefined];
+    [this.#isLive, this.#steps, this.#inherited, this.#last] = [true, steps, inherited, 0];
     this.#earlier = new Traces([...this.#facts.values()]);
     this.#mail.rewind();
     const call = async () => {
@@ -192,8 +193,8 @@ export class Workflow {
       step.stop.abort();
     }
     if (fact.letter) this.#mail.receive(names.get(step.promise) as string, fact.letter);
-    this.#last = fact;
     fact.place ??= this.#sim.stamp();
+    this.#last = fact.place;
     this.#now = Math.max(this.#now, fact.at ?? 0);
     const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
     this.#turn = [...before, ...causes(errorOf(fact))];
@@ -236,13 +237,15 @@ export class Workflow {
     const tasks = this.#steps.filter(({ isTask }) => isTask).map(({ fact }) => fact);
     const functions = facts.filter(({ kind, undo }) => kind === "function" && undo);
     const undos = facts.filter(({ undoing, undone }) => undoing && !undone);
-    // The rules do not say when an undo continues that is waiting for its next try.
+    // The same as in `#declareUndo`, for an undo that already waits for its next try.
     if (undos.length > this.#undoTries.size) sim.agenda.ambiguous = true;
     await Promise.all(undos.map(({ undoing }) => undoing));
     await sim.until(() => functions.every(({ tries }) => tries.size === 0));
     await sim.agenda.lag(REQUEUE_MS);
     await stopped(sim, tasks, this.#hasForgotten);
+    this.#isUnwinding = true;
     const hasFailed = await undoAll(sim, facts);
+    this.#isUnwinding = false;
     if (hasFailed) this.#intended = ending;
     this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : ending);
   }
@@ -294,7 +297,9 @@ export class Workflow {
     if ("value" in outcome && !this.ending) step.fact.result = outcome;
     if (!step.open || !this.#isLive || step.fact.outcome) return;
     const isWork = step.kind === "function" || step.isTask;
-    const wraps = "error" in outcome && isWork && !step.passesOn(outcome.error);
+    step.fact.passesOn = "error" in outcome && step.passesOn(outcome.error);
+    if (step.fact.passesOn) step.fact.began = this.#sim.stamp();
+    const wraps = "error" in outcome && isWork && !step.fact.passesOn;
     step.fact.outcome = wraps ? { error: coded("STEP_FAILED", outcome.error) } : outcome;
     Object.assign(step.fact, { at, stamp: this.#sim.stamp() });
     for (const follow of step.followers) follow(step.fact.outcome);
@@ -319,7 +324,12 @@ export class Workflow {
 
   /** Called when a step begins. */
   #declareUndo(fact: Fact, options: StepOptions): void {
-    const place = this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries });
+    // The rules do not say when the undo of a loser is tried again if the workflow is ending.
+    const onTryEnd = (_signal: AbortSignal, outcome: Outcome) => {
+      const isEnding = (this.#cancelled || !this.#isLive) && !this.#isUnwinding;
+      if (isEnding && "error" in outcome) this.#sim.agenda.ambiguous = true;
+    };
+    const place = { ...this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries }), onTryEnd };
     if (options.undo) fact.undo = undoOf(this.#sim, place, fact, options);
   }
 

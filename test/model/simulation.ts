@@ -13,12 +13,14 @@ export interface Fact {
   readonly kind: Kind;
   /** For a function: a try has ended, so the step has a record. */
   hasTried?: true;
-  /** The event after which it was requested, and the stamp of its start. */
-  readonly event: Fact | undefined;
+  /** The place of the event after which it was requested, and the stamp of its start. */
+  readonly event: number;
   began?: number;
   readonly tries: Set<AbortSignal>;
   /** What it has returned, even if it had been told to stop. */
   result?: { readonly value: unknown };
+  /** It never began, because the step that was to provide its input has failed. */
+  passesOn?: boolean;
   /** Calls its undo. */
   undo?: () => Promise<Outcome>;
   undoing?: Promise<Outcome> | undefined;
