@@ -127,6 +127,24 @@ const stories = {
     await press(page, "Send");
     expect(await task.result()).toEqual({ by: "on-call" });
   },
+  "a workflow is retried from the step that is chosen": async (browser: Browser) => {
+    const ran: string[] = [];
+    const order = defineTask({
+      name: "order",
+      run: async (_: undefined, ctx) => {
+        for (const step of ["charge", "ship", "mail"]) await ctx.step(step, () => ran.push(step));
+      },
+    });
+    await using served = await serveDashboard([order]);
+    await served.app.createWorker().start();
+    await (await order.delay(undefined, { id: "order-7" })).result();
+    await using watched = await openPage(browser, `${served.url}#/task/order-7`);
+    const { page } = watched;
+    await page.getByLabel("Step to retry from").selectOption("ship");
+    await press(page, "Retry from this step");
+    await page.getByRole("dialog").getByRole("button", { name: "Retry" }).click();
+    await expect.poll(() => ran).toEqual(["charge", "ship", "mail", "ship", "mail"]);
+  },
 };
 
 describe("forms", () => {

@@ -26,6 +26,10 @@ async function serveApi(options: Partial<DashboardOptions> = {}) {
       input: z.number(),
       run: (n) => 2 * n,
     }),
+    defineTask({
+      name: "echo",
+      run: async (_: unknown, ctx) => ctx.answer(go, await ctx.waitFor(go)),
+    }),
     defineTask({ name: "gate", run: (_: unknown, ctx) => ctx.waitFor(go) }),
     defineTask({
       name: "leak",
@@ -125,6 +129,20 @@ test("operations: a producer enqueues many, waits, signals, cancels and retries"
   const waits = ["m/2", "g"].map((id) => api.call("tasks.wait", { id }));
   await api.app.createWorker({ queues: ["math", "default"] }).start();
   expect(await Promise.all(waits)).toMatchObject([{ result: 42 }, { result: 7 }]);
+});
+
+test("operations: a signal gets its answer, which is a payload, and a retry starts at a step", async () => {
+  await using api = await serveApi();
+  await api.app.createWorker().start();
+  await api.call("tasks.enqueue", { name: "echo", id: "e" });
+  const ask = { id: "e", signal: "go" };
+  expect(await api.call("tasks.ask", { ...ask, value: 7 })).toMatchObject({ answer: 7 });
+  await api.call("tasks.wait", { id: "e" });
+  await expect(api.call("tasks.ask", ask)).rejects.toMatchObject({ code: "TASK_ENDED" });
+  await api.call("tasks.retry", { id: "e", from: "go" });
+  expect(await api.call("tasks.ask", { ...ask, value: 8 })).toMatchObject({ answer: 8 });
+  await using blind = await serveApi({ authorize: () => ({ rights: ["read", "edit"] }) });
+  await expect(blind.call("tasks.ask", ask)).rejects.toThrow("payloads");
 });
 
 test("operations: changes come in order without a gap, and a quiet prefix keeps up", async () => {

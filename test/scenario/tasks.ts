@@ -1,6 +1,6 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type AttemptAbortedError, defineTask } from "../../src/index.ts";
+import { type AttemptAbortedError, again, defineSignal, defineTask } from "../../src/index.ts";
 
 /** Where a handler notes that it started, and which file lets it end. */
 export interface GateInput {
@@ -85,5 +85,44 @@ export const rows = defineTask({
   },
 });
 
+/** Asks a {@link saga} for its round. */
+export const whichRound = defineSignal<void, number>("which round");
+
+/** Notes a line after a moment. */
+export const line = defineTask({
+  name: "scenario.line",
+  run: ({ log, text }: { readonly log: string; readonly text: string }) => noted(log, text),
+});
+
+async function noted(log: string, text: string): Promise<string> {
+  await sleep(20);
+  appendFileSync(log, `${text}\n`);
+  return text;
+}
+
+/** Has two rounds of three steps with undos, of which one loses a race. Then it meets its fate. */
+export const saga = defineTask({
+  name: "scenario.saga",
+  async run(input: { log: string; round: number; fate: string }, ctx) {
+    const { log, round, fate } = input;
+    const text = (step: string) => `${ctx.id} ${round} ${step}`;
+    const undo = (done: string) => noted(log, done.replace(/\w+$/, "undo-$&"));
+    if (!ctx.since("the beginning")) throw new Error("It has missed its own beginning.");
+    await ctx.step("a", () => noted(log, text("a")), { undo });
+    await ctx.run(line, { log, text: text("b") }, { undo });
+    const loser = async () => {
+      await ctx.step("c", () => noted(log, text("c")), { undo });
+      ctx.progress({ round });
+      await ctx.sleep("never", "1d");
+    };
+    await ctx.race({ loser, asked: () => ctx.waitFor(whichRound) });
+    ctx.answer(whichRound, round);
+    if (round === 1) return again({ ...input, round: 2 });
+    if (fate === "cancelled") await ctx.sleep("until the cancel", "1d");
+    if (fate === "failed") throw new Error("Its fate.");
+    return ctx.step("d", () => noted(log, text("d")));
+  },
+});
+
 /** All tasks of the scenarios. */
-export const tasks = [gate, note, block, obey, work, crash, row, rows];
+export const tasks = [gate, note, block, obey, work, crash, row, rows, line, saga];
