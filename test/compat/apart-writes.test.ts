@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -38,7 +39,7 @@ function formOf(key: string, value: Uint8Array): string | undefined {
   return task && `${kind}/${mark}${step ? "step" : task}${part} ${version}`;
 }
 
-const TASK = /([+,]?)(plain|flow|order|once)[^/#]*(\/leaf)?[^#]*(#(?:spec|state))?/;
+const TASK = /([+,-]?)(plain|flow|order|once|saga)[^/#]*(\/leaf)?[^#]*(#(?:spec|state))?/;
 
 /**
  * Older processes may share the store, and go on with what stands where it did. Whoever adds what
@@ -73,9 +74,18 @@ test("compat: tasks with steps and limits stand where older processes do not loo
     run: () => clock.sleep(1_000),
     limit: [{ running: 1 }, { across: "api", starts: "10/1s" }],
   });
+  const saga = defineTask({
+    name: "saga",
+    retention: "1m",
+    run: async (round: number, ctx) => {
+      await ctx.step("book", () => 1, { undo: () => {} });
+      await ctx.sleep("pause", "10s");
+      return round === 1 ? again(2) : Promise.reject(new Error("no"));
+    },
+  });
   // A worker of the same app would take new tasks as they are enqueued.
-  const host = await world.app([leaf, flow, order]);
-  const app = await world.app([leaf, flow, order]);
+  const host = await world.app([leaf, flow, order, saga]);
+  const app = await world.app([leaf, flow, order, saga]);
   const forms = await formsIn(world, async () => {
     await host.createWorker({ concurrency: 4, awake: 0 }).start();
     const [flows, others] = [
@@ -90,6 +100,7 @@ test("compat: tasks with steps and limits stand where older processes do not loo
         await order.delay(undefined, { id: "order.2", in: "5s", totalTimeout: "1h" }),
         await leaf.delay("plain", { id: "plain" }),
         await leaf.delay("once", { id: "once", in: "5s", atMostOnce: true }),
+        await saga.delay(1, { id: "saga", totalTimeout: "1h" }),
       ],
     ] as const;
     await app.schedules.upsert("order", { task: order, every: "1h" });

@@ -188,6 +188,23 @@ test("undo: a race undoes its loser before it settles, once", async () => {
   expect(t.did).toEqual(["a", "b", "job -2000", "undo job", "undo a!", "quick", "undo b!"]);
 });
 
+test("undo: a retry reaches the undos after a race whose own undo has failed", async () => {
+  let isBroken = true;
+  await using t = await started(async (ctx, { book, did }) => {
+    const flaky = (name: string) =>
+      book(ctx, name, { undo: () => (isBroken ? fail("down")() : did.push(`undo ${name}`)) });
+    const slow = async () => [await flaky("a"), await ctx.waitFor(go)];
+    const code = await ctx.race({ slow, quick: () => ctx.sleep("wait", "1s") }).catch((e) => e.code);
+    await flaky(code);
+    throw new Error("no");
+  });
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED" } });
+  isBroken = false;
+  await t.task.retry();
+  expect(await t.end()).toMatchObject({ error: { message: "no" } });
+  expect(t.did).toEqual(["a", "UNDO_FAILED", "undo UNDO_FAILED", "undo a"]);
+});
+
 test("undo: it continues on another worker after a crash", async () => {
   await using t = await started(async (ctx, { book, did, sleep }) => {
     await book(ctx, "a");

@@ -157,14 +157,11 @@ export class Workflow implements Engine {
     return this.#add(race);
   }
 
-  /** Creates a step that the handler has not requested. It belongs to no branch. */
-  internal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step {
-    return new Step({ ...seed, engine: this, scope: this.#root }, create);
-  }
-
-  /** Lets such a step run, unless it has ended. */
-  admit(step: Step): void {
-    if (step.state.is !== "closed") this.#add(step);
+  /** Accepts a step that the engine requests itself. It belongs to no branch. */
+  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step {
+    const step = new Step({ ...seed, engine: this, scope: this.#root }, create);
+    this.#add(step);
+    return step;
   }
 
   /** Rule 13: whether the code that a deploy has added at this point applies to the workflow. */

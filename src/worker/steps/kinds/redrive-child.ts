@@ -10,6 +10,7 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
+import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
 
@@ -29,9 +30,9 @@ export function redriveChild(
   const { store, world, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
   const own = kindOf(task.spec.name) === task.spec.name ? limits : undefined;
-  // A task that has started over continues in its round, unless the handler's input has changed.
-  const edit =
-    task.spec.origin === digestOf([input]) ? {} : { input: { value: input, limits: own } };
+  // A loop continues in its round if the handler's input is the same. A failed undo comes first.
+  const continues = task.spec.origin === digestOf([input]) || isUndoing(task.state);
+  const edit = continues ? {} : { input: { value: input, limits: own } };
   const redrive = async (): Promise<Revision> => {
     const { attempt } = host;
     const facts = { clock: world.clock, sequence: host.nextSequence(), expiresAt };

@@ -123,6 +123,7 @@ export class Undos {
     if (this.phase === "undo") return;
     this.phase = "undo";
     this.#flow.open.clear();
+    this.#requested.clear();
     this.#replayed.resolve();
   }
 
@@ -150,7 +151,6 @@ export class Undos {
       // A race that is replayed leaves the rest of its losers to `all`.
       if (phase !== this.phase) return new Promise(() => {});
       const step = this.#requested.get(key) ?? this.#request(key);
-      this.#flow.admit(step);
       const isNew = !step.hasEnded;
       await step.promise.catch((error) => failed.push({ name: step.facts.name ?? key, error }));
       if (isNew) this.#report(key);
@@ -163,11 +163,12 @@ export class Undos {
     const { host, journal } = this.#flow;
     const last = this.#recordOf(key) as Remembered;
     const { name = key, askedAfter = START, error, generation = 1 } = last.record;
+    // A manual retry runs a failed undo again; a replay needs its failure first.
+    const runsAgain = error && generation < journal.generation && this.phase !== "replay";
     const seed = {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
-      // A manual retry runs a failed undo again.
-      stored: error && generation < journal.generation ? undefined : last,
+      stored: runsAgain ? undefined : last,
       facts: { kind: "function", name, late: 0, askedAfter } as const,
     };
     const since = host.world.clock.now();
@@ -177,7 +178,7 @@ export class Undos {
       return typeof end === "string" ? end : this.#call(key, end.value, context);
     };
     const policy = this.#given.get(key)?.undo ?? {};
-    const step = this.#flow.internal(seed, (own) => new FunctionWork(own, run, policy));
+    const step = this.#flow.requestInternal(seed, (own) => new FunctionWork(own, run, policy));
     this.#requested.set(key, step);
     return step;
   }
