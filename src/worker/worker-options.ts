@@ -104,7 +104,12 @@ export function resolveWorkerOptions(given: WorkerOptions = {}): ResolvedWorkerO
     );
   }
   const { idle = {} } = given;
-  const isAll = queues.length === 1 && queues[0] === ALL_QUEUES;
+  const isAll = queues.includes(ALL_QUEUES);
+  if (isAll && queues.length > 1) {
+    throw new InvalidOptionsError(
+      `queues must be either "*", which means all queues, or names; got ${shown(queues)}.`,
+    );
+  }
   return {
     name: given.name === undefined ? undefined : requireWorkerName(given.name),
     ...resolveConcurrency(given.concurrency),

@@ -24,5 +24,5 @@ test("all queues: pauses hold, and views count the worker for every queue", asyn
   expect((await t.app.workers.list()).items).toMatchObject([{ queues: ["*"] }]);
   await t.app.queues.resume("a");
   expect(await t.until(task.result())).toBe("a");
-  expect(() => t.app.createWorker({ queues: ["*", "a"] })).toThrow('"*"');
+  expect(() => t.app.createWorker({ queues: ["*", "a"] })).toThrow('either "*"');
 });

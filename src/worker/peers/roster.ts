@@ -9,6 +9,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { remember } from "../../base/remember.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { WORKERS_RANGE, workerOfKey } from "../../task/keys/keyspace.ts";
@@ -93,7 +94,7 @@ export class Roster implements FollowerSink {
     if (!shares) {
       const alike = this.#alike(queue, (worker) => mayTakeFrom(worker, shard));
       shares = sharesOf(this.#self, alike, queue);
-      this.#shares.set(group, shares);
+      remember(this.#shares, group, shares, SHARES_MAX);
     }
     return shares.get(shard - first);
   }
@@ -180,6 +181,8 @@ export class Roster implements FollowerSink {
   }
 }
 
+/** A worker of all queues meets any number of them. */
+const SHARES_MAX = 10_000;
 const LIMITED = { limits: [] };
 const takesLimited = (worker: Knowledge): boolean => mayTouch(worker, LIMITED);
 

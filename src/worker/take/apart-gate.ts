@@ -3,8 +3,8 @@
  * with limits, so that a worker follows these only where they exist. This costs one read and one
  * watch per queue instead of one per shard.
  *
- * What was found once stays known for the life of the worker. The ranges are read again from time
- * to time (`rounds.ts`), unless nothing waits at all.
+ * What was found once stays known while the worker follows the queue. The ranges are read again
+ * from time to time (`rounds.ts`), unless nothing waits at all.
  */
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
@@ -45,6 +45,11 @@ export class ApartGate {
   /** Whether a queue may have lines. */
   hasLines(queue: string): boolean {
     return this.#open.has(linesRange(queue).start);
+  }
+
+  /** Forgets a queue that is no longer followed. */
+  forget(queue: string): void {
+    for (const { start } of [rareRange(queue), linesRange(queue)]) this.#open.delete(start);
   }
 
   /** Watches the queues until `signal` aborts, or until everything was found in all of them. */

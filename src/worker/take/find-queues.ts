@@ -1,39 +1,77 @@
-/** Finds the queues of a worker that takes from all of them. A queue exists once a task waits. */
-import type { LoopWorld } from "../../base/loop.ts";
+/**
+ * Finds the queues of a worker that takes from all of them. A queue exists once a task waits.
+ *
+ * The worker follows at most {@link FOUND_MAX} queues at once. When one more appears, it drops the
+ * empty ones. If tasks wait in more than that many, the queues take turns, so none is left out.
+ */
+import { type LoopWorld, pause } from "../../base/loop.ts";
 import { afterKey } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
 import { Rounds } from "./rounds.ts";
 
 const RESCAN_MS = 30_000;
+const TURN_MS = 5_000;
+/** Each queue costs the worker up to nine watches. */
+const FOUND_MAX = 1_000;
+
+const ALL = readyRange();
 
 /**
- * Calls `found` with the queues in which tasks wait, at the cost of one read each, and then with
- * those in which tasks arrive, until `signal` aborts. Throws what the store throws.
+ * Calls `follow` with all queues to follow whenever these may have changed, until `signal` aborts.
+ * Throws what the store throws.
  */
 export async function findQueues(
   { store, world }: { readonly store: Store; readonly world: LoopWorld },
-  found: (queues: readonly string[]) => void,
+  follow: (queues: ReadonlySet<string>) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const all = readyRange();
-  const queueOf = ({ key }: { readonly key: string }) => parseReadyKey(key)?.queue ?? [];
+  let followed = new Set<string>();
+  let from = ALL.start;
+  /** Returns false, and adds none, unless all fit. */
+  const add = (queues: readonly string[]) => {
+    if (queues.every((queue) => followed.has(queue))) return true;
+    const more = new Set([...followed, ...queues]);
+    if (more.size > FOUND_MAX) return false;
+    followed = more;
+    follow(followed);
+    return true;
+  };
   const round = async (ends: AbortSignal) => {
-    const queues: string[] = [];
-    let after: Revision | undefined;
-    for (let start = all.start; ; ) {
-      const { entries, revision } = await store.range({ start, end: all.end }, { limit: 1 });
-      after ??= revision;
+    const { queues, after } = await readQueues(store, from);
+    const [next] = queues.splice(FOUND_MAX);
+    from = readyRange(next).start;
+    if (!add(queues)) {
+      followed = new Set(queues);
+      follow(followed);
+    }
+    if (next !== undefined) return pause(world, TURN_MS, ends);
+    for await (const { events } of store.watch(ALL, { after, signal: ends })) {
+      if (!add(events.flatMap(queueOf))) return;
+    }
+  };
+  const rounds = new Rounds(world, ALL, RESCAN_MS);
+  while (!signal.aborted) await rounds.next(signal, round);
+}
+
+const queueOf = ({ key }: { readonly key: string }) => parseReadyKey(key)?.queue ?? [];
+
+/** The queues in which tasks wait, one read each: from a key on, and then those before it. */
+async function readQueues(store: Store, from: string) {
+  const queues: string[] = [];
+  let after: Revision = 0;
+  for (let { start, end } of [
+    { ...ALL, start: from },
+    { ...ALL, end: from },
+  ]) {
+    while (start < end && queues.length <= FOUND_MAX) {
+      const { entries, revision } = await store.range({ start, end }, { limit: 1 });
+      after ||= revision;
       if (!entries[0]) break;
       const [queue] = entries.flatMap(queueOf);
       if (queue !== undefined) queues.push(queue);
       start = queue === undefined ? afterKey(entries[0].key) : readyRange(queue).end;
     }
-    found(queues);
-    for await (const { events } of store.watch(all, { after, signal: ends })) {
-      found(events.flatMap(queueOf));
-    }
-  };
-  const rounds = new Rounds(world, all, RESCAN_MS);
-  while (!signal.aborted) await rounds.next(signal, round);
+  }
+  return { queues, after };
 }

@@ -5,7 +5,6 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
 import { type LoopWorld, runLoop } from "../../base/loop.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
@@ -20,9 +19,6 @@ import type { QueueSettings } from "./queue-settings.ts";
 import { ShardFollower } from "./shard-follower.ts";
 import type { ShardToRead } from "./shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./shares.ts";
-
-/** Most queues that a worker of all queues follows; each costs it up to nine watches. */
-const FOUND_MAX = 1_000;
 
 /** The other workers, as far as they affect this one. */
 export interface Company {
@@ -67,8 +63,8 @@ interface Followed extends ShardName {
 export class Following {
   readonly #with: FollowingWorld;
   readonly #ends: AbortSignal;
-  /** For a worker of all queues: those that it has found. */
-  readonly #queues: Set<string>;
+  /** The queues that it follows now, each with what stops its loops. */
+  readonly #queues = new Map<string, AbortController>();
   readonly #survey: Survey;
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
@@ -76,13 +72,16 @@ export class Following {
   readonly #loops = new Set<Promise<void>>();
   #followers: readonly TakingSource[] = [];
   #others: readonly ShardToRead[] = [];
+  #followsLimits = false;
 
   /** Follows until `ends` aborts. */
   constructor(world: FollowingWorld, ends: AbortSignal) {
     const { store, queues } = world;
     this.#with = world;
     this.#ends = ends;
-    this.#queues = new Set(queues.filter((queue) => queue !== ALL_QUEUES));
+    if (queues[0] !== ALL_QUEUES) {
+      for (const queue of queues) this.#queues.set(queue, new AbortController());
+    }
     this.#survey = new Survey(store, world.world.clock, queues);
     this.#gate = new ApartGate({
       store,
@@ -109,23 +108,30 @@ export class Following {
   async run(): Promise<void> {
     const { queues, world } = this.#with;
     if (queues[0] !== ALL_QUEUES) return this.#gate.run(queues, this.#ends);
-    const find = (signal: AbortSignal) => findQueues(this.#with, (all) => this.#add(all), signal);
+    const find = (signal: AbortSignal) => findQueues(this.#with, (all) => this.#set(all), signal);
     await runLoop("all queues", world, this.#ends, find);
   }
 
-  #add(queues: readonly string[]): void {
-    const added = [...new Set(queues)].filter((queue) => !this.#queues.has(queue));
-    if (added.length === 0) return;
-    const fitting = added.slice(0, FOUND_MAX - this.#queues.size);
-    for (const queue of fitting) this.#queues.add(queue);
-    this.#loop("apart", this.#ends, (signal) => this.#gate.run(fitting, signal));
+  #set(queues: ReadonlySet<string>): void {
+    for (const [queue, stop] of this.#queues) {
+      if (queues.has(queue)) continue;
+      stop.abort();
+      for (const shard of this.#gate.shardsOf(queue)) this.#shards.delete(nameOf({ queue, shard }));
+      this.#gate.forget(queue);
+      this.#lines.delete(queue);
+      this.#queues.delete(queue);
+    }
+    for (const queue of queues) {
+      if (this.#queues.has(queue)) continue;
+      this.#queues.set(queue, new AbortController());
+      this.#loop("apart", this.#endsOf(queue), (signal) => this.#gate.run([queue], signal));
+    }
     this.assign();
-    const left = added[fitting.length];
-    if (left === undefined) return;
-    throw new InvalidOptionsError(
-      `A worker follows at most ${FOUND_MAX} queues, so this one leaves out ${left}. Start ` +
-        "another worker that names this queue.",
-    );
+  }
+
+  #endsOf(queue: string, ...more: AbortSignal[]): AbortSignal {
+    const { signal } = this.#queues.get(queue) as AbortController;
+    return AbortSignal.any([this.#ends, signal, ...more]);
   }
 
   /** Resolves when nothing is followed any more. */
@@ -154,7 +160,7 @@ export class Following {
       if (share) this.#shards.set(name, this.#follow(shard, share));
       else this.#shards.delete(name);
     }
-    for (const queue of this.#queues) {
+    for (const queue of this.#queues.keys()) {
       if (this.#gate.hasLines(queue) && !this.#lines.has(queue)) this.#followLines(queue);
     }
     const shards = Array.from(this.#shards.values(), ({ follower }) => follower);
@@ -175,14 +181,15 @@ export class Following {
       shard,
     );
     const stop = new AbortController();
-    const ends = AbortSignal.any([stop.signal, this.#ends]);
+    const ends = this.#endsOf(queue, stop.signal);
     this.#loop(`shard ${queue}/${shard}`, ends, (signal) => follower.run(signal));
     return { queue, shard, share, follower, stop };
   }
 
   #followLines(queue: string): void {
     const { store, roster, permits } = this.#with;
-    if (this.#lines.size === 0) {
+    if (!this.#followsLimits) {
+      this.#followsLimits = true;
       this.#loop("limits", this.#ends, (signal) => permits.followLimits(store, signal));
       this.#loop("permits", this.#ends, (signal) => permits.followPermits(store, signal));
     }
@@ -195,7 +202,7 @@ export class Following {
       queue,
     );
     this.#lines.set(queue, follower);
-    this.#loop(`lines ${queue}`, this.#ends, (signal) => follower.run(signal));
+    this.#loop(`lines ${queue}`, this.#endsOf(queue), (signal) => follower.run(signal));
   }
 
   #loop(name: string, ends: AbortSignal, run: (signal: AbortSignal) => Promise<void>): void {
@@ -216,7 +223,7 @@ export class Following {
   }
 
   #names(): ShardName[] {
-    return [...this.#queues].flatMap((queue) =>
+    return [...this.#queues.keys()].flatMap((queue) =>
       this.#gate.shardsOf(queue).map((shard) => ({ queue, shard })),
     );
   }

@@ -74,6 +74,9 @@ export interface PickerWorld extends Here {
   followers(): readonly TakingSource[];
 }
 
+/** A worker of all queues meets any number of them. */
+const TURNS_MAX = 10_000;
+
 /** Tasks that are not idle and wait for a slot, because the worker or their queue has none left. */
 export interface Pressure {
   readonly count: number;
@@ -147,6 +150,7 @@ export class Picker {
       }
       picked.set(entry.record.id, { entry, putBack });
       this.#turn += 1;
+      if (this.#turns.size > TURNS_MAX) this.#turns.clear();
       this.#turns.set(queue, this.#turn);
       fit.add(entry);
       if (!isOpen(queue)) queues = open();
