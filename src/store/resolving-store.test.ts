@@ -193,6 +193,17 @@ test("resolving: when the budget is over, applied is unknown if any try was", as
   for (const pause of pauses) expect(pause).toBeLessThanOrEqual(1_000);
 });
 
+test("resolving: a try that the driver has repeated for 9 s is the last one", async () => {
+  const { clock, pauses } = createLeapingClock();
+  const { store, sent } = createFatefulStore(() => {
+    void clock.sleep(9_000);
+    return "not sent";
+  });
+  const resolving = createResolvingStore(store, { clock, random: systemRandom });
+  await expect(resolving.commit([claim("k", "1")])).rejects.toMatchObject({ applied: "no" });
+  expect([sent.length, pauses]).toEqual([1, [9_000]]);
+});
+
 test("resolving: when no try can have been applied, the error says so", async () => {
   const { resolving, sent } = setup([], "not sent");
   await expect(resolving.commit([claim("k", "1")])).rejects.toMatchObject({ applied: "no" });

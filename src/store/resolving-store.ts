@@ -64,10 +64,12 @@ export interface ResolvingOptions {
   readonly clock: Clock;
   /** Spreads the repetitions of many callers. */
   readonly random: Random;
-  /** No try starts later than this after the first one, 0 to 600 000. Default 10 000. */
+  /** No try starts later than this after the first one, 0 to 600 000. Default 9 000. */
   readonly budgetMs?: number;
 }
 
+/** The etcd driver repeats a try by itself for 9 to 10 s, and must not be asked to start over. */
+const BUDGET_MS = 9_000;
 const PAUSE_MS_FIRST = 50;
 const PAUSE_MS_MAX = 1_000;
 
@@ -81,7 +83,7 @@ class ResolvingStore extends PassingStore {
   constructor(store: Store, options: ResolvingOptions) {
     super(store);
     this.#world = options;
-    this.#budgetMs = requireInteger("budgetMs", options.budgetMs ?? 10_000, 0, 600_000);
+    this.#budgetMs = requireInteger("budgetMs", options.budgetMs ?? BUDGET_MS, 0, 600_000);
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
