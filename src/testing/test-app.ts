@@ -109,7 +109,7 @@ export class TestApp implements AsyncDisposable {
     await this.#time.stopWorkers();
     this.#options = { ...this.#options, ...changes };
     this.#time.app = app;
-    await startWorker(app, worker);
+    await startWorker(app, worker, "app" in this.#options);
   }
 
   /**
@@ -238,7 +238,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
     app.createBeat().start();
-    await startWorker(app, worker);
+    await startWorker(app, worker, "app" in given);
     return t;
   } catch (error) {
     await t.close();
@@ -247,8 +247,9 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
 }
 
 /** The options of a test, with those of its `app` as defaults. */
-function withDefinition({ app, ...given }: TestWorld["options"]): TestWorld["options"] {
-  if (app === undefined) return given;
+function withDefinition(options: TestWorld["options"]): TestWorld["options"] {
+  const { app, ...given } = options;
+  if (!("app" in options)) return given;
   const definition = appDefinitionOf(app);
   if (!definition) {
     throw new InvalidOptionsError(`app must be the result of createApp(); got ${shown(app)}.`);
@@ -258,9 +259,13 @@ function withDefinition({ app, ...given }: TestWorld["options"]): TestWorld["opt
 }
 
 /** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */
-async function startWorker(app: App, given: TestAppOptions["worker"] = {}): Promise<void> {
+async function startWorker(
+  app: App,
+  given: TestAppOptions["worker"],
+  loadsLazily: boolean,
+): Promise<void> {
   if (given === false || app.registry.names.length === 0) return;
-  const options = { awake: 0, ...given, [REHEARSAL]: rehearsal(!given.awake) };
+  const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsal(!given?.awake), loadsLazily } };
   await app.createWorker(options).start();
 }
 

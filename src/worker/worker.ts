@@ -213,7 +213,8 @@ export class Worker implements AsyncDisposable {
   }
 
   async #begin(): Promise<void> {
-    await this.#with.isolation.warmUp(this.#with.registry.tasks);
+    const { isolation, registry, options } = this.#with;
+    if (!options.rehearsal?.loadsLazily) await isolation.warmUp(registry.tasks);
     const first = await beginIncarnation(this.#with);
     this.#current = first;
     this.#lives = this.#live(first);

@@ -6,6 +6,8 @@ import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/deferred.ts";
 import { batched, createApp, defineSchedule, defineTask } from "../../src/index.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
+import { inThread } from "../isolation/compiled-tasks.ts";
+import { hiddenTask } from "../isolation/fixtures/hidden.ts";
 
 async function makeStore() {
   const folder = await mkdtemp(join(tmpdir(), "etask-one-app-"));
@@ -33,6 +35,16 @@ test("test app: it moves the exported app with its options, and opens no real st
   await t.skip("25h");
   expect(await t.enqueued(mail)).toMatchObject([{ result: "all" }]);
   expect(real.exists()).toBe(false);
+});
+
+test("test app: an app that is undefined is refused", async () => {
+  await expect(testApp({ app: undefined as never })).rejects.toThrow("got undefined");
+});
+
+test("test app: it loads an isolated task of the app only to run it", async () => {
+  const tasks = [inThread, hiddenTask()];
+  await using t = await testApp({ app: createApp({ tasks, logger: false }) });
+  expect(await t.run(inThread, { act: "echo", text: "hello" })).toBe("hello");
 });
 
 test("test app: an open app uses each test's store, and its own afterwards", async () => {

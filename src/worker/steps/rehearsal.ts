@@ -5,6 +5,8 @@ export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
 
 /** What a worker asks a test about a handler that has requested `steps` steps. */
 export interface Rehearsal {
+  /** Isolated tasks are loaded at their first attempt: a test runs few tasks of a whole app. */
+  readonly loadsLazily?: boolean;
   /** Whether to replay it before its next event; it had `before` steps at its last replay. */
   replays(steps: number, before: number): boolean;
   /** How long it stays awake while nothing changes, at least. */
