@@ -165,7 +165,7 @@ function isRefusal(error: unknown): error is DashboardError {
   return error instanceof DashboardError && (error.status === 401 || error.status === 403);
 }
 
-/** Whether the user has this permission. */
+/** Whether the user has this right. */
 export function may(right: Right): boolean {
   return session.value?.rights.includes(right) ?? false;
 }

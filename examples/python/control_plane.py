@@ -38,7 +38,7 @@ print("reboot:", client.result(now, timeout=60))
 # Every change since the start is still there, in order.
 states = []
 for change in client.watch(run + "xyz", after=revision):
-    states.append(change["task"]["state"])
-    if states[-1] == "succeeded":
+    states.append(change["task"]["state"] if "task" in change else change["kind"])
+    if states[-1] in ("succeeded", "removed"):
         break
 print("history:", " > ".join(states))

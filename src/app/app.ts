@@ -274,6 +274,8 @@ export function createApp(options: AppOptions = {}): Promise<App> {
     const app = promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
     return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {
+    // Nobody awaits the app of a module that is still loading, so its loader has to get the error.
+    if (APP_OVERRIDE.change) throw error;
     return Object.defineProperty(Promise.reject(error), DEFINITION, { value: options });
   }
 }

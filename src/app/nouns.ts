@@ -139,12 +139,20 @@ export class Tasks {
     if (!Array.isArray(items) || !items.every((item) => Object(item) === item)) {
       throw new InvalidOptionsError(`items must be a list of { input }; got ${shown(items)}.`);
     }
+    if (options.id !== undefined && items.length > 1) {
+      throw new InvalidOptionsError("Tasks cannot share an id. Give each item its own id.");
+    }
     const { registry, enqueuer } = this.#app;
     const task = registry.find(requireTaskName(name)) ?? name;
     const { payloadBytesMax } = enqueuer();
     function* requests() {
       for (const [index, { input, ...own }] of items.entries()) {
-        yield requestOf(task, input, payloadBytesMax, { ...options, ...own }, `[${index}]`);
+        try {
+          yield requestOf(task, input, payloadBytesMax, { ...options, ...own }, `[${index}]`);
+        } catch (error) {
+          if (!(error instanceof InvalidOptionsError) || Object.keys(own).length === 0) throw error;
+          throw new InvalidOptionsError(`items[${index}]: ${error.message}`, { cause: error });
+        }
       }
     }
     return enqueuer().enqueueMany(requests());

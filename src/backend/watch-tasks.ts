@@ -89,7 +89,7 @@ export interface ChangePage {
  * their changes and the Beat's heartbeat move `after` on, which would otherwise fall behind the
  * history while the prefix is quiet.
  *
- * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
+ * @throws HistoryLostError (`HISTORY_LOST`) when `after` is not in the store's history.
  */
 export async function pollChanges(
   store: Store,
@@ -99,6 +99,14 @@ export async function pollChanges(
 ): Promise<ChangePage> {
   const range = tasksRange(prefixOf(options.prefix));
   let after = await watchStart(store, options.after);
+  const newest = await currentRevision(store);
+  if (after > newest) {
+    throw new HistoryLostError(
+      `Revision ${after} is ahead of the store, which is at ${newest}. It comes from another ` +
+        "store, or from before a restore. List the tasks again.",
+      0,
+    );
+  }
   using limit = limitWait({ clock, ms, signal, late: () => "" });
   const changes: TaskChange[] = [];
   for await (const batch of store.watch(tasksRange(""), { after, signal: limit.signal })) {

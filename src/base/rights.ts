@@ -1,10 +1,10 @@
-/** All permissions. */
+/** All rights. */
 export const RIGHTS: readonly Right[] = [
   ...(["read", "payloads", "enqueue", "cancel", "retry", "edit", "remove"] as const),
   ...(["pause", "configure", "purge", "schedules"] as const),
 ];
 
-/** A permission. `payloads`: see inputs, results, errors and logs. */
+/** A right. `payloads`: see inputs, results, errors and logs. */
 export type Right =
   | "read"
   | "payloads"

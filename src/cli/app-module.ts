@@ -75,9 +75,12 @@ export async function loadApp(
   const schedules = Object.values(exported).flat().filter(isSchedule);
   if (!app && tasks.length === 0) {
     const names = Object.keys(exported);
+    const found = names.includes("app")
+      ? ", and its export app is not the result of createApp()"
+      : ` and no app. It exports ${names.length === 0 ? "nothing" : firstFew(names)}`;
     throw new InvalidOptionsError(
-      `The app module ${path} exports no task and no app. Add: export const app = ` +
-        `createApp({ tasks: [...] }). It exports ${names.length === 0 ? "nothing" : firstFew(names)}.`,
+      `The app module ${path} exports no task${found}. ` +
+        "Add: export const app = createApp({ tasks: [...] })",
     );
   }
   const options = {

@@ -66,7 +66,7 @@ export async function readLines(
   const bytes = await (file === "-"
     ? readAll(from, stdin, LINES_BYTES_MAX)
     : readFile(file, "--each", LINES_BYTES_MAX));
-  return decodeText(`The input from ${from}`, bytes)
+  return decodeText("The --each input", bytes)
     .split(/\r\n?|\n/)
     .flatMap((text, index) => {
       if (text.trim() === "") return [];
@@ -74,7 +74,10 @@ export async function readLines(
         return [{ line: index + 1, value: parseJson(from, text) }];
       } catch {
         // Throws again, now with the number of the line in the file.
-        return parseJson(`Each line of ${from}`, "\n".repeat(index) + text) as never;
+        return parseJson(
+          `Line ${index + 1} of the --each input`,
+          "\n".repeat(index) + text,
+        ) as never;
       }
     });
 }

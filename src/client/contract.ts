@@ -126,7 +126,7 @@ export interface TaskAnswer extends ShownMoment {
   readonly task: Arrived<TaskView>;
   /**
    * Number of bytes that were cut from its input and result because they are large; without
-   * permission to see them, their size in whole KiB.
+   * right to see them, their size in whole KiB.
    */
   readonly cut: { readonly input: number; readonly result: number };
   /** Whether the server's `redact` has changed the input, which then cannot be replaced. */
@@ -292,7 +292,7 @@ export interface SeenTask {
 export type TaskAction = "cancel" | "retry" | "remove" | "run" | "edit";
 
 /**
- * An action. Needs the permission with the same name. A request is refused if its action does not
+ * An action. Needs the right with the same name. A request is refused if its action does not
  * support one of its members: `reason` is for cancels and pauses, `change` for `edit` and `retry`,
  * and `revision` for neither `purge`, `trigger` nor `removeSchedule`.
  */
@@ -388,6 +388,10 @@ export interface Acted {
 export interface Refused {
   readonly code: string;
   readonly message: string;
+  /** For an error of the store: whether a write may have been applied. */
+  readonly applied?: "no" | "unknown";
+  /** The task that the error is about, such as one that the store did not confirm. */
+  readonly id?: string;
   /** For `ENQUEUE_PARTIAL`: the tasks that the store did not confirm. */
-  readonly missing?: readonly { readonly index: number; readonly id: string }[];
+  readonly missing?: readonly (Required<Pick<Refused, "id" | "applied">> & { index: number })[];
 }

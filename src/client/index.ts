@@ -98,12 +98,15 @@ export interface ClientOptions {
 export class DashboardError extends Error {
   readonly code: string;
   readonly status: number;
+  /** The whole answer, which says for a failed write whether it may have been applied. */
+  readonly body: Refused;
 
-  constructor(status: number, { code, message }: Refused) {
-    super(message);
+  constructor(status: number, body: Refused) {
+    super(body.message);
     this.name = "DashboardError";
-    this.code = code;
+    this.code = body.code;
     this.status = status;
+    this.body = body;
   }
 }
 

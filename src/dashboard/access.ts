@@ -5,7 +5,7 @@ import { shown } from "../base/options.ts";
 import { RIGHTS, type Right } from "../client/contract.ts";
 import { Forbidden } from "./refusal.ts";
 
-/** A user with permissions. */
+/** A user with rights. */
 export interface Access {
   readonly rights: "all" | readonly Right[];
   /** The user's name, which is recorded wherever etask records who did something. */
@@ -13,7 +13,7 @@ export interface Access {
 }
 
 /**
- * Returns the permissions of whoever sent a request: all, or a list; `false` means none. A
+ * Returns the rights of whoever sent a request: all, or a list; `false` means none. A
  * `Response` is sent instead of an answer, such as a redirect to a sign-in page. `own` is the
  * request as the server gave it to the dashboard, with what its middleware added.
  */
@@ -43,15 +43,15 @@ export function visitorOf(granted: Granted | false): Visitor {
   const known = Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
   if (known) return { rights: new Set(rights), user };
   const got = Array.isArray(rights)
-    ? `the unknown permission ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
+    ? `the unknown right ${shown(rights.find((right) => !RIGHTS.includes(right)))}`
     : shown(granted);
   throw new InvalidOptionsError(
-    `authorize must return "all", a list of permissions (${RIGHTS.join(", ")}), { rights, ` +
+    `authorize must return "all", a list of rights (${RIGHTS.join(", ")}), { rights, ` +
       `user }, false or a Response; got ${got}.`,
   );
 }
 
-/** @throws Forbidden unless the visitor has this permission. */
+/** @throws Forbidden unless the visitor has this right. */
 export function requireRight({ rights }: Visitor, right: Right): void {
-  if (!rights.has(right)) throw new Forbidden(`You need the "${right}" permission for this.`);
+  if (!rights.has(right)) throw new Forbidden(`You need the right "${right}" for this.`);
 }

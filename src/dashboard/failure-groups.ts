@@ -7,8 +7,7 @@
 import { STATUS_CODES } from "node:http";
 import { inLanes } from "../base/lanes.ts";
 import type { DeadLetter, Store } from "../index.ts";
-import { readTask } from "../task/read/task-reader.ts";
-import { viewOf } from "../task/read/view.ts";
+import { redactedLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";
 
 /** Most groups that are ever shown at once. */
@@ -33,7 +32,7 @@ export async function groupFailures(
   if (!redacts) return groups;
   // Reading every task would cost too much, so the newest one represents its group.
   const shown = await inLanes(groups.slice(0, GROUPS_SHOWN_MAX), async ({ last, letters: own }) => {
-    const seen = await seenLetter(store, last, redact);
+    const seen = await redactedLetter(store, last, redact);
     return seen ? [groupOf(seen, own)] : [];
   });
   return gathered(shown.flat());
@@ -66,21 +65,6 @@ function gathered(groups: readonly FailureGroup[]): FailureGroup[] {
   return [...found.values()].toSorted(
     (a, b) => b.last.failedAt.getTime() - a.last.failedAt.getTime(),
   );
-}
-
-/** The index contains only errors, but `redact` may need the whole task. */
-async function seenLetter(
-  store: Store,
-  letter: DeadLetter,
-  redact: Redaction["redact"],
-): Promise<DeadLetter | undefined> {
-  const task = await readTask(store, letter.id);
-  if (!task) return undefined;
-  const { name, error = { name: "Error", message: "" } } = redact({
-    ...viewOf(task),
-    error: letter.error,
-  });
-  return { ...letter, name, error };
 }
 
 /** Addresses of people, and URLs. They are taken out first, because they may contain anything. */

@@ -36,7 +36,7 @@ export type { Access, Authorize, Granted, NodeRequest, NodeResponse, OwnRequest,
 /** Options of {@link createDashboard}. */
 export interface DashboardOptions<Own = OwnRequest> {
   /**
-   * Returns the permissions of whoever sent a request. `"local"` grants everything to everybody on
+   * Returns the rights of whoever sent a request. `"local"` grants everything to everybody on
    * this machine, and only through `node`. Requests through a proxy on this machine count as local.
    */
   readonly authorize: Authorize<Own> | "local";
@@ -78,7 +78,7 @@ export function createDashboard<Own = OwnRequest>(
   const { authorize, redact } = options;
   if (typeof authorize !== "function" && authorize !== "local") {
     throw new InvalidOptionsError(
-      'authorize must be a function that returns the permissions of a request, or "local", ' +
+      'authorize must be a function that returns the rights of a request, or "local", ' +
         `which grants full access to everyone on this machine; got ${shown(authorize)}.`,
     );
   }

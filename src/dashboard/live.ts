@@ -103,7 +103,7 @@ function oneLine(json: string): string {
 /**
  * The answer to each of `looks`, and again whenever it changes: `{ look, answer }` with the index
  * of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so that
- * permissions are checked again when the client reconnects.
+ * rights are checked again when the client reconnects.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],

@@ -21,7 +21,10 @@ export function openApiDocument(): object {
     `/${name}`,
     { post: routeOf(name, operation) },
   ]);
-  const properties = { code: SCHEMAS.text, message: SCHEMAS.text };
+  const { text } = SCHEMAS;
+  const write = { id: text, applied: { enum: ["no", "unknown"] } };
+  const missing = { type: "array", items: { properties: { index: SCHEMAS.integer, ...write } } };
+  const properties = { code: text, message: text, ...write, missing };
   const error = contentOf({ type: "object", required: ["code", "message"], properties });
   return {
     openapi: "3.1.0",

@@ -14,7 +14,7 @@ import { inLanes } from "../base/lanes.ts";
 import { requireInteger, shown } from "../base/options.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
-import { Forbidden, NotFound } from "./refusal.ts";
+import { NotFound } from "./refusal.ts";
 
 /** Most tasks that one request changes, so that the user sees the progress and can stop. */
 export const CHANGED_MAX = 1_000;
@@ -41,9 +41,6 @@ export async function operate<Result>(
   const { app, visitor, signal } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
-  if (operation.redact === false && requester.redacts) {
-    throw new Forbidden(`${name} cannot hide payloads from you. Use tasks.get or tasks.list.`);
-  }
   const fields = fieldsOf(operation);
   const input = { ...knownInput(name, operation, given) };
   requireFieldRights(visitor, fields, input);
@@ -55,6 +52,7 @@ export async function operate<Result>(
     operation.run(app, { ...input, ...more } as never, {
       clock: systemClock,
       ...(signal && { signal }),
+      ...(requester.redacts && { redact: requester.redact }),
     });
   if (requester.altersInput) await requireWholeInputs(requester, input, run);
   const result = await run();
@@ -102,8 +100,10 @@ async function requireWholeInputs(
 export function requireQueueKnown({ registry }: App, { name, queue, items }: OperationInput): void {
   if (typeof name !== "string" || registry.find(name) || queue) return;
   if (Array.isArray(items) && items.every((item) => item?.queue)) return;
+  const start =
+    registry.names.length === 0 ? "start the server with --app FILE" : "add it to the app";
   throw new InvalidOptionsError(
     `This server has no definition of the task ${shown(name)}, so it does not know its queue. ` +
-      "Check the name, start the server with --app FILE, or pass queue.",
+      `Check the name, ${start}, or pass queue.`,
   );
 }

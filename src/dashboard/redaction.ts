@@ -28,7 +28,7 @@ export interface Redaction {
   readonly altersInput: ((task: TaskView) => boolean) | undefined;
 }
 
-/** Combines the server's `redact` with the user's permissions. */
+/** Combines the server's `redact` with the user's rights. */
 export function redactionFor({ rights, user }: Visitor, redact: Redact | undefined): Redaction {
   const cut = redact ? (task: TaskView) => cutBy(redact, task, user) : (task: TaskView) => task;
   const altersInput =

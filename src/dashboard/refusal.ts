@@ -1,7 +1,7 @@
 import { isEtaskError } from "../base/errors.ts";
 import type { Refused } from "../client/contract.ts";
 
-/** The user lacks the permission. */
+/** The user lacks the right. */
 export class Forbidden extends Error {}
 
 /** The requested thing does not exist. */
@@ -35,8 +35,12 @@ export function refusedWith(error: unknown): { readonly status: number; readonly
   if (error instanceof Forbidden) return refused(403, "FORBIDDEN", error.message);
   if (error instanceof NotFound) return refused(404, "NOT_FOUND", error.message);
   if (isEtaskError(error)) {
-    const { code, message, missing } = error as typeof error & Pick<Refused, "missing">;
-    return { status: STATUSES[code] ?? 409, body: { code, message, ...(missing && { missing }) } };
+    const { code, id, applied, missing } = error as typeof error & Refused;
+    const message = missing
+      ? error.message.replace("call resume() for the rest", "send those in missing with their ids")
+      : error.message;
+    const facts = { ...(id && { id }), ...(applied && { applied }), ...(missing && { missing }) };
+    return { status: STATUSES[code] ?? 409, body: { code, message, ...facts } };
   }
   return refused(500, "INTERNAL", "Internal server error. See the server's log for details.");
 }

@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireExactNumbers } from "../base/exact-numbers.ts";
+import { PayloadTooLargeError } from "../base/payload.ts";
 
 const BODY_BYTES_MAX = 2 * 1_048_576;
 
@@ -26,7 +27,7 @@ async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
   for await (const part of body ?? []) {
     bytes += part.length;
     if (bytes > BODY_BYTES_MAX) {
-      throw new InvalidOptionsError(
+      throw new PayloadTooLargeError(
         `The request body is too large: at most ${BODY_BYTES_MAX} bytes are allowed.`,
       );
     }

@@ -3,7 +3,7 @@
  * `…/api/NOUN.VERB` are operations,
  * `…/api/NAME` the page's views, `…/assets/FILE` are the page's files, everything else is the page.
  *
- * Every request is first authorized, and each route needs a permission. Changes are accepted only
+ * Every request is first authorized, and each route needs a right. Changes are accepted only
  * from the page itself or from programs. Other sites cannot send such requests, so neither a
  * session nor a CSRF token is needed.
  */

@@ -100,7 +100,7 @@ export class Viewer {
   #read(look: ViewRequest, ageMsMax: (known: Kept) => number): Kept {
     const { name, query, visitor } = look;
     const payloads = visitor.rights.has("payloads");
-    // Without a `redact`, all users with the same permissions see the same.
+    // Without a `redact`, all users with the same rights see the same.
     const key = JSON.stringify([name, payloads, this.#redact && { of: visitor.user }, `${query}`]);
     const askedAt = this.#clock.monotonic();
     const known = this.#kept.get(key);

@@ -51,6 +51,7 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   readonly since?: Date;
   /** Replaces the words of the rule. */
   readonly waitFor?: string;
+  readonly advice?: string | undefined;
   readonly idle?: boolean;
   readonly isError?: boolean;
 }
@@ -77,7 +78,7 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
   const workflow = top === undefined ? undefined : await readTask(store, top);
   const late = workflow ? `${workflow.spec.name} is late: ` : "";
   const why = reason.text.replace(/^It /, () => `Task ${first} `);
-  const advice = [rule.advice, reason.remedy].filter(Boolean).join(" ");
+  const advice = [group.advice ?? rule.advice, reason.remedy].filter(Boolean).join(" ");
   return [
     {
       level: rule.isError || group.isError ? "error" : "warning",
@@ -255,9 +256,9 @@ async function ended(scene: Scene): Promise<Group[]> {
     const inOrder = own.toSorted((a, b) => a.at - b.at);
     const [oldest, newest] = [inOrder[0], inOrder.at(-1)];
     if (!oldest || !newest) return [];
-    const { id: first, name, subject } = newest;
+    const { id: first, name, subject, advice } = newest;
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
-    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
+    const group = { ...counts, names: [name], subject, advice, first, since: new Date(oldest.at) };
     return explained(scene, "failures", group, because(newest.code, "It has been removed since"));
   });
   return groups.flat();
@@ -270,5 +271,8 @@ function endOf(entry: Entry, more: boolean) {
   const place = failed ?? parseTroubleKey(entry.key);
   if (!place || name === undefined) return undefined;
   const code = failed ? ("failed" as const) : ("expired" as const);
-  return { ...place, name, code, more, subject: `${name} ${letter?.reason ?? code}` };
+  const isUnknown = letter?.error.code === "OUTCOME_UNKNOWN";
+  const subject = `${name} ${isUnknown ? "unknown" : (letter?.reason ?? code)}`;
+  const advice = isUnknown ? "Retry only those that had no effect. Check each, as in:" : undefined;
+  return { ...place, name, code, more, subject, advice };
 }

@@ -359,7 +359,7 @@ test("dashboard: who may retry may not change what is retried", async () => {
   const client = createClient({ url: served.url });
   const retry = { action: "retry", tasks: [{ id: "a" }] } as const;
   expect((await client.act(retry)).refused).toHaveLength(1);
-  await expect(client.act({ ...retry, change: { input: 2 } })).rejects.toThrow('"edit" permission');
+  await expect(client.act({ ...retry, change: { input: 2 } })).rejects.toThrow('the right "edit"');
 });
 
 test("dashboard: a request that cannot be understood is refused, and the server goes on", async () => {
@@ -380,6 +380,6 @@ test("dashboard: a request that cannot be understood is refused, and the server 
 
 test("dashboard: without authorize it is not made, and says why", () => {
   expect(() => createDashboard(undefined as never, {} as never)).toThrow(
-    'authorize must be a function that returns the permissions of a request, or "local"',
+    'authorize must be a function that returns the rights of a request, or "local"',
   );
 });

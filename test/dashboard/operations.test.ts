@@ -7,6 +7,11 @@ import type { Operation } from "../../src/app/operations/operation.ts";
 import { OPERATIONS } from "../../src/app/operations/table.ts";
 import { createClient, RIGHTS, type Right } from "../../src/client/index.ts";
 import type { DashboardOptions } from "../../src/dashboard/index.ts";
+import { FinalError } from "../../src/index.ts";
+import { createMemoryStorage } from "../../src/store/memory/index.ts";
+import type { Part } from "../../src/store/part.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { optionsFor } from "../../src/task/define/enqueue-options.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
@@ -67,9 +72,12 @@ test("operations: a request that would not be carried out as written changes not
     ["tasks.enqueue", { input: 1 }, "tasks.enqueue needs name"],
     ["tasks.enqueue", { name: "double", input: "one" }, "input of double"],
     ["tasks.enqueue", { name: "dubble", input: 1 }, 'no definition of the task "dubble"'],
+    ["tasks.enqueue", { name: "dubble", input: 1 }, "Check the name, add it to the app, or"],
     ["tasks.enqueue", [], "must be an object"],
     [...many({ input: 1 }, { input: "two" }), "input[1] of double"],
     [...many({ input: 1 }, { input: 2, prio: 1 }), 'items[1] has no option "prio"'],
+    [...many({ input: 1 }, { input: 2, priority: 10 }), "items[1]: priority must be"],
+    ["tasks.enqueueMany", { name: "gate", items: [{}, {}], id: "a" }, "cannot share an id"],
     [...many(1, 2), "items[0] must be an object"],
     ["tasks.cancelMany", { filter: {} }, "filter needs at least one"],
     [
@@ -95,6 +103,11 @@ test("operations: a request that would not be carried out as written changes not
   await expect(api.call("tasks.get", { id: "a" })).rejects.toMatchObject({
     code: "TASK_NOT_FOUND",
   });
+  await expect(api.call("tasks.changes", { after: before + 1_000 })).rejects.toMatchObject({
+    code: "HISTORY_LOST",
+  });
+  const large = { name: "gate", input: "x".repeat(2 ** 21) };
+  await expect(api.call("tasks.enqueue", large)).rejects.toMatchObject({ status: 413 });
   const post = (path: string, headers: Record<string, string>) =>
     fetch(`${api.url}api/${path}`, { method: "POST", headers, body: '{"queue":"math"}' });
   const json = { "content-type": "application/json" };
@@ -153,7 +166,7 @@ test("operations: each needs its right, and the user is recorded", async () => {
   await using api = await serveApi({ authorize: () => ({ rights, user: "on-call" }) });
   for (const [name, { right }] of Object.entries(OPERATIONS)) {
     rights = RIGHTS.filter((each) => each !== right);
-    await expect(api.call(name), name).rejects.toThrow(`the "${right}" permission`);
+    await expect(api.call(name), name).rejects.toThrow(`the right "${right}"`);
   }
   rights = ["retry", "schedules", "pause"];
   await expect(api.call("tasks.retry", { id: "a", input: 1 })).rejects.toThrow('"edit"');
@@ -193,6 +206,52 @@ test.each<[string, Partial<DashboardOptions>]>([
   await expect(api.call("tasks.retryMany", { filter: {}, change })).rejects.toThrow(
     "hidden from you",
   );
+});
+
+test("operations: why, tree and failed show what redact leaves", async () => {
+  const fail = () => Promise.reject(new FinalError(`card ${SECRET}`));
+  const child = defineTask({ name: "child", run: (_: string) => fail() });
+  const flow = defineTask({
+    name: "flow",
+    run: async (card: string, ctx) => {
+      await ctx.step("own", fail).catch(() => {});
+      await ctx.run(child, card);
+    },
+  });
+  const redact = (task: object) => JSON.parse(JSON.stringify(task).replaceAll(SECRET, "hidden"));
+  await using api = await serveDashboard([flow, child], { redact });
+  await failAll(api.app, [await flow.delay(SECRET, { id: "t" })]);
+  const calls = { "tasks.why": { id: "t" }, "tasks.tree": { id: "t" }, "tasks.failed": {} };
+  for (const [name, input] of Object.entries(calls)) {
+    const said = JSON.stringify(await createClient({ url: api.url }).call(name, input));
+    expect(said, name).toContain("card hidden");
+    expect(said, name).not.toContain(SECRET);
+  }
+});
+
+test("operations: an enqueue that the store does not confirm says what to send again", async () => {
+  class Silent extends PassingStore {
+    isSilent = false;
+    override commit(parts: readonly Part[]) {
+      if (!this.isSilent) return super.commit(parts);
+      return Promise.reject(new StoreUnavailableError("No answer.", "unknown"));
+    }
+  }
+  const store = new Silent(createMemoryStorage().open());
+  await using api = await serveDashboard([], {}, { store });
+  const client = createClient({ url: api.url });
+  const task = { name: "x", queue: "q" };
+  const write = { id: expect.any(String), applied: "unknown" };
+  store.isSilent = true;
+  await expect(client.call("tasks.enqueue", task)).rejects.toMatchObject({
+    status: 503,
+    body: write,
+  });
+  await expect(client.call("tasks.enqueueMany", { ...task, items: [{}] })).rejects.toMatchObject({
+    message: expect.stringContaining("send those in missing with their ids"),
+    body: { missing: [{ index: 0, ...write }] },
+  });
+  store.isSilent = false;
 });
 
 test("operations: a new entry is a method, a command, a route and a part of the OpenAPI document", async () => {

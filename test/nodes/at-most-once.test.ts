@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { snooze } from "../../src/task/define/task-kind.ts";
@@ -26,6 +27,12 @@ test.each([
     expect(await world.drive(handle.settle())).toMatchObject(UNKNOWN);
     expect((await handle.state()).error?.message).toContain(`etask tasks retry ${handle.id}`);
     expect(calls).toHaveLength(1);
+    expect(await diagnose(app.store, world.clock)).toContainEqual(
+      expect.objectContaining({
+        message: expect.stringContaining("after 1 attempt, because it was interrupted"),
+        advice: `Retry only those that had no effect. Check each, as in: etask tasks get ${handle.id}`,
+      }),
+    );
 
     await world.drive(handle.retry());
     await world.until(() => calls.length === 2);

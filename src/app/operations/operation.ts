@@ -16,6 +16,8 @@ export interface CallContext {
   readonly clock: Clock;
   /** Aborts when the caller no longer waits. */
   readonly signal?: AbortSignal;
+  /** Removes what the caller must not see of a task; absent if nothing is hidden. */
+  readonly redact?: (task: TaskView) => TaskView;
   /** Told of the progress of a long change. */
   readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
 }
@@ -34,11 +36,8 @@ export interface Operation<Args extends string = string, Result = unknown> {
     input: Readonly<Record<NoInfer<Args>, never>>,
     caller: CallContext,
   ): Promise<Result>;
-  /**
-   * Removes from the result what `redact` hides of tasks. `false`: that is not possible, so only
-   * those who see everything may call it. Absent: the result has no payloads.
-   */
-  readonly redact?: false | ((result: never, redact: (task: TaskView) => TaskView) => unknown);
+  /** Removes from the result what `redact` hides. Absent: it has no payloads, or `run` does it. */
+  readonly redact?: (result: never, redact: (task: TaskView) => TaskView) => unknown;
 }
 
 /** Whether an operation changes nothing. */

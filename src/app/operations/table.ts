@@ -6,15 +6,20 @@
  * operation needs nothing but its entry; {@link TaskOperations} can give its method a type, and
  * `cli/commands/` its command a text for people in place of JSON.
  */
+import type { TaskTree } from "../../backend/task-tree.ts";
 import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
 import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
+import { inLanes } from "../../base/lanes.ts";
+import { whyOf } from "../../broker/why/why.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
 import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
 import type { Revision } from "../../store/store.ts";
 import type { TaskHandle } from "../../task/define/handle.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { requireId } from "../../task/keys/names.ts";
+import { redactedLetter } from "../../task/query/dead-letter.ts";
 import type { Page } from "../../task/read/page.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import {
@@ -151,11 +156,10 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "payloads",
     args: TASK,
     returns: "{ reasons }, each with a code, a text and a remedy.",
-    run: async ({ tasks }, { id }) => {
-      const why = await tasks.why(id);
+    run: async ({ store }, { id }, { clock, redact }) => {
+      const why = await whyOf(store, clock, requireId(id), redact);
       return why.reasons[0].code === "unknown" ? noTask(id) : why;
     },
-    redact: false,
   }),
   "tasks.tree": operation({
     help: "Shows a workflow's steps and child tasks as a tree.",
@@ -164,7 +168,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: PAST,
     returns: "{ task, steps, unread, revision }",
     run: async ({ tasks }, { id, ...options }) => (await tasks.tree(id, options)) ?? noTask(id),
-    redact: false,
+    redact: redactedTree,
   }),
   "tasks.log": operation({
     help: "Shows a task's log.",
@@ -180,8 +184,12 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "payloads",
     options: { ...FAILED_FILTER, ...PAGING },
     returns: PAGE,
-    run: ({ tasks }, options) => tasks.failed(options),
-    redact: false,
+    run: async ({ tasks, store }, options, { redact }) => {
+      const page = await tasks.failed(options);
+      if (!redact) return page;
+      const items = await inLanes(page.items, (each) => redactedLetter(store, each, redact));
+      return { ...page, items: items.filter((each) => each !== undefined) };
+    },
   }),
   "tasks.signal": operation({
     help: "Sends a signal to a workflow.",
@@ -613,4 +621,14 @@ function noTask(id: string): never {
 
 function noSchedule(name: string): never {
   throw new ScheduleNotFoundError(name);
+}
+
+/** For `redact`, the error of a step belongs to the task with the step. */
+function redactedTree(tree: TaskTree, redact: (task: TaskView) => TaskView): TaskTree {
+  const steps = tree.steps.map(({ error, tasks, ...step }) => ({
+    ...step,
+    error: error && redact({ ...tree.task, error }).error,
+    tasks: tasks.map((each) => redactedTree(each, redact)),
+  }));
+  return { ...tree, task: redact(tree.task), steps };
 }

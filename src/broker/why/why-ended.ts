@@ -30,10 +30,11 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
     case "expired":
       return because("expired", `It expired ${ago}: no worker started it in time`, again);
     default: {
-      const why = FAILED[end.reason ?? "error"];
+      const isUnknown = end.error?.code === "OUTCOME_UNKNOWN";
+      const why = isUnknown ? "it was interrupted" : FAILED[end.reason ?? "error"];
       const error = seen.error ? `: ${failureText(seen.error)}` : "";
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}${error}`;
-      return because("failed", text, again);
+      return because("failed", text, isUnknown ? `etask tasks get ${id}` : again);
     }
   }
 }

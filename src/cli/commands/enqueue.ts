@@ -84,7 +84,7 @@ async function enqueueLines(
   lines: readonly { readonly line: number; readonly value: unknown }[],
 ): Promise<TaskHandle[]> {
   const { cli, app, input } = run;
-  if (lines.length === 0) cli.output.note("The file has no lines; no task was enqueued.");
+  if (lines.length === 0) cli.output.note("The --each input is empty; no task was enqueued.");
   const items = lines.map(({ value }) => ({ input: value }));
   return app.tasks.enqueueMany(name, items, input).catch((error: Error) => {
     if (error instanceof EnqueuePartialError) {

@@ -48,7 +48,7 @@ export function momentOf({ revision, now }: Pick<ViewWorld, "revision" | "now">)
   return { revision, now: new Date(now).toISOString() };
 }
 
-/** A view, and the permission that it needs. */
+/** A view, and the right that it needs. */
 export interface View {
   readonly right: Right;
   /** How long an answer may be shared, in milliseconds, if it is expensive. */

@@ -1,7 +1,8 @@
-import type { Entry } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { parseFailedKey } from "../keys/keyspace.ts";
-import { readOr } from "../read/task-reader.ts";
+import { readOr, readTask } from "../read/task-reader.ts";
+import { type TaskView, viewOf } from "../read/view.ts";
 import { decodeFailed } from "../records/decode.ts";
 import type { FailReason } from "../records/records.ts";
 
@@ -26,4 +27,19 @@ export function readLetter(entry: Entry): DeadLetter | undefined {
   const { name, reason, attempt, error } = record;
   const { id, queue, at } = key;
   return { id, name, queue, reason, attempt, error, failedAt: new Date(at) };
+}
+
+/** `redact` may need the whole task, which the index lacks; `undefined` if it has been removed. */
+export async function redactedLetter(
+  store: Store,
+  letter: DeadLetter,
+  redact: (task: TaskView) => TaskView,
+): Promise<DeadLetter | undefined> {
+  const task = await readTask(store, letter.id);
+  if (!task) return undefined;
+  const { name, error = { name: "Error", message: "" } } = redact({
+    ...viewOf(task),
+    error: letter.error,
+  });
+  return { ...letter, name, error };
 }
