@@ -25,6 +25,8 @@ export const ERROR_CODES = [
   "STEP_FAILED",
   "STEP_MISUSED",
   "SCOPE_CLOSED",
+  "UNDO_FAILED",
+  "SIGNAL_REFUSED",
   "TASK_CANCELLED",
   "TASK_EXPIRED",
   "ENQUEUE_CUT",
@@ -123,4 +125,9 @@ export class WaitTimeoutError extends EtaskError {
 /** A record in the store is damaged or not ours. It is reported and left as it is. */
 export class RecordMalformedError extends EtaskError {
   readonly code = "RECORD_MALFORMED";
+}
+
+/** The message of whatever was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

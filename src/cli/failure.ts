@@ -1,4 +1,4 @@
-import { type ErrorCode, isEtaskError } from "../base/errors.ts";
+import { type ErrorCode, isEtaskError, messageOf } from "../base/errors.ts";
 import type { TaskFailure } from "../index.ts";
 import type { Cli } from "./cli.ts";
 import type { Output } from "./output.ts";
@@ -43,6 +43,8 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   ),
   STEP_MISUSED: usage("See docs/guides/workflows.md for the rules for steps."),
   SCOPE_CLOSED: usage("See docs/guides/workflows.md for the rules for steps."),
+  UNDO_FAILED: failed("Run etask tasks tree ID to see which steps were not undone, and why."),
+  SIGNAL_REFUSED: failed("The workflow has received the signal, and answered with this error."),
   TASK_CANCELLED: failed("Run etask tasks get ID to see who cancelled it and why."),
   TASK_EXPIRED: failed("No worker started the task before it expired."),
   ENQUEUE_CUT: failed("Enqueue the remaining inputs, starting after the last accepted one."),
@@ -162,11 +164,6 @@ export async function actOnEach(
 /** Exit code and hint for an error of etask; `undefined` for all others. */
 export function remedyOf(error: unknown): Remedy | undefined {
   return isEtaskError(error) ? REMEDIES[error.code] : undefined;
-}
-
-/** The message of whatever was thrown. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function failureIn(error: unknown, withStack: boolean): unknown {

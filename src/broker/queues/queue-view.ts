@@ -4,7 +4,7 @@ import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { QUEUES_RANGE, queueOfKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
 import {
   idlePrefix,
@@ -105,11 +105,11 @@ export async function viewQueues(
     ...workers.flatMap(({ queues }) => queues.filter(isQueue)),
     ...running.tasks.map(({ queue }) => queue),
   ]);
-  const around = aroundOf(workers, running);
+  const viewOne = queueViewer(workers, running);
   return [...names]
     .sort()
     .map((queue) =>
-      viewOne(queue, depths.get(queue) ?? NO_DEPTH, around, settings.get(queue) ?? NO_SETTINGS),
+      viewOne(queue, depths.get(queue) ?? NO_DEPTH, settings.get(queue) ?? NO_SETTINGS),
     );
 }
 
@@ -119,60 +119,36 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
   const running = await listRunning(store, { queue, looks: RUNNING_MAX });
   const settings = await readQueueSettings(store, queue);
   const depth = await readDepth(store, queue, mayStartAt(store, now));
-  return viewOne(queue, depth, aroundOf(workers, running), settings);
+  return queueViewer(workers, running)(queue, depth, settings);
 }
 
-/** Running tasks, workers and slots by queue, counted once for all queues. */
-interface Around {
-  readonly running: ReadonlyMap<string, number>;
-  readonly runningExact: boolean;
-  readonly workers: (queue: string) => number;
-  readonly slots: (queue: string) => number;
-}
-
-function aroundOf(workers: readonly LiveWorker[], running: RunningList): Around {
-  return {
-    running: countEach(running.tasks.map(({ queue }) => queue)),
-    runningExact: running.complete,
-    workers: (queue) => workers.filter(({ queues }) => takesFrom(queues, queue)).length,
-    slots: (queue) => slotsOf(workers, queue),
-  };
-}
-
-function countEach(names: readonly string[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
-  return counts;
-}
-
-function viewOne(
-  queue: string,
-  depth: Depth,
-  around: Around,
-  { record, revision }: StoredSettings,
-): QueueView {
-  const { paused, ...settings } = record;
-  return {
-    queue,
-    ...depth,
-    running: around.running.get(queue) ?? 0,
-    runningExact: around.runningExact,
-    workers: around.workers(queue),
-    slots: around.slots(queue),
-    paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
-    settings,
-    revision,
+/** Returns the function that makes the view of a queue with these workers and running tasks. */
+function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
+  const byQueue = groupBy(running.tasks, ({ queue }) => queue);
+  return (queue: string, depth: Depth, { record, revision }: StoredSettings): QueueView => {
+    const { paused, ...settings } = record;
+    return {
+      queue,
+      ...depth,
+      running: byQueue.get(queue)?.length ?? 0,
+      runningExact: running.complete,
+      workers: workers.filter(({ queues }) => takesFrom(queues, queue)).length,
+      slots: slotsOf(workers, queue),
+      paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
+      settings,
+      revision,
+    };
   };
 }
 
 /** The settings of all queues that ever had any. */
 async function readSettings(store: Store): Promise<Map<string, StoredSettings>> {
   const { entries } = await listAll(store, QUEUES_RANGE);
-  const queues = entries.filter(({ key }) => isQueue(queueOfKey(key)));
+  const queues = entries.filter(({ key }) => isQueue(nameOfKey(key)));
   return new Map(
     queues.map((entry) => {
       const record = readOr(entry, decodeQueue) ?? {};
-      return [queueOfKey(entry.key), { record, revision: entry.modRevision }];
+      return [nameOfKey(entry.key), { record, revision: entry.modRevision }];
     }),
   );
 }

@@ -8,7 +8,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { firstFew } from "../../base/first-few.ts";
 import type { Store } from "../../store/store.ts";
-import { tasksAbove } from "../../task/above.ts";
+import { stoppedBy } from "../../task/above.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -20,6 +20,7 @@ import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
+import { whyUndo } from "./why-undo.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
 /** Most steps within steps whose reasons are read. */
@@ -37,7 +38,11 @@ export async function whyOf(
   for (let look = 1; ; look += 1) {
     const task = await readTask(store, id);
     const reasons = task
-      ? [...(await reasonsOf(store, clock.now(), task, see)), ...(await whyPassed(store, task))]
+      ? [
+          ...(await reasonsOf(store, clock.now(), task, see)),
+          ...(await whyUndo(store, task)),
+          ...(await whyPassed(store, task)),
+        ]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);
     if (look < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
@@ -77,8 +82,8 @@ export async function reasonsOf(
 }
 
 /** Why a step will not start: a task above it has ended. */
-async function whyOver(store: Store, { spec }: StoredTask): Promise<WhyReason[]> {
-  const above = tasksAbove(spec);
+async function whyOver(store: Store, { spec, state }: StoredTask): Promise<WhyReason[]> {
+  const above = stoppedBy(spec, state);
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];
