@@ -14,7 +14,7 @@ import { inLanes } from "../base/lanes.ts";
 import { requireInteger, shown } from "../base/options.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
-import { NotFound } from "./refusal.ts";
+import { Forbidden, NotFound } from "./refusal.ts";
 
 /** Most tasks that one request changes, so that the user sees the progress and can stop. */
 export const CHANGED_MAX = 1_000;
@@ -41,6 +41,9 @@ export async function operate<Result>(
   const { app, visitor, signal } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
+  if (operation.redact === false && requester.redacts) {
+    throw new Forbidden(`${name} cannot hide payloads from you. Use tasks.get or tasks.list.`);
+  }
   const fields = fieldsOf(operation);
   const input = { ...knownInput(name, operation, given) };
   requireFieldRights(visitor, fields, input);

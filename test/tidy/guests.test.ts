@@ -44,6 +44,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "keys/names",
     "log",
     "nodes",
+    "query/dead-letter",
     "query/query",
     "read/as-of",
     "read/current-revision",

@@ -36,8 +36,11 @@ export interface Operation<Args extends string = string, Result = unknown> {
     input: Readonly<Record<NoInfer<Args>, never>>,
     caller: CallContext,
   ): Promise<Result>;
-  /** Removes from the result what `redact` hides. Absent: it has no payloads, or `run` does it. */
-  readonly redact?: (result: never, redact: (task: TaskView) => TaskView) => unknown;
+  /**
+   * Removes from the result what `redact` hides of tasks. `false`: that is not possible, so only
+   * those who see everything may call it. Absent: the result has no payloads, or `run` does it.
+   */
+  readonly redact?: false | ((result: never, redact: (task: TaskView) => TaskView) => unknown);
 }
 
 /** Whether an operation changes nothing. */

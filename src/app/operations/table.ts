@@ -630,7 +630,7 @@ function receiptFor({ id, created, enqueued, revision }: TaskHandle) {
   return { id, created, enqueued, revision };
 }
 
-function followed({ clock: _clock, ...rest }: CallContext) {
+function followed({ clock: _clock, redact: _redact, ...rest }: CallContext) {
   return rest;
 }
 
