@@ -46,6 +46,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "nodes",
     "query/dead-letter",
     "query/query",
+    "progress",
     "read/as-of",
     "read/current-revision",
     "read/live-agents",
