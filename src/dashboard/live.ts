@@ -98,7 +98,7 @@ export function shortLived(say: Say, clock: Clock): Say {
 /**
  * The answer to each of `looks`, and again whenever it changes: `{ look, answer }` with the index
  * of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so that
- * permissions are checked again when the client reconnects.
+ * rights are checked again when the client reconnects.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],

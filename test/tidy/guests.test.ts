@@ -44,6 +44,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "keys/names",
     "log",
     "nodes",
+    "query/dead-letter",
     "query/query",
     "progress",
     "read/as-of",
