@@ -194,7 +194,9 @@ test("undo: a retry reaches the undos after a race whose own undo has failed", a
     const flaky = (name: string) =>
       book(ctx, name, { undo: () => (isBroken ? fail("down")() : did.push(`undo ${name}`)) });
     const slow = async () => [await flaky("a"), await ctx.waitFor(go)];
-    const code = await ctx.race({ slow, quick: () => ctx.sleep("wait", "1s") }).catch((e) => e.code);
+    const code = await ctx
+      .race({ slow, quick: () => ctx.sleep("wait", "1s") })
+      .catch((e) => e.code);
     await flaky(code);
     throw new Error("no");
   });

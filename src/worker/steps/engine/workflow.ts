@@ -158,7 +158,10 @@ export class Workflow implements Engine {
   }
 
   /** Accepts a step that the engine requests itself. It belongs to no branch. */
-  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step {
+  requestInternal(
+    seed: Omit<StepSeed, "engine" | "scope">,
+    create: (step: Step) => StepWork,
+  ): Step {
     const step = new Step({ ...seed, engine: this, scope: this.#root }, create);
     this.#add(step);
     return step;
