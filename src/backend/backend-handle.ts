@@ -169,7 +169,7 @@ export class BackendHandle implements TaskHandle {
     const name = typeof signal === "string" ? signal : signal.name;
     const late = () =>
       `Timed out after ${ms} ms waiting for task ${this.id} to answer the signal ${name}. The ` +
-      "signal was sent, and may still be answered.";
+      "signal was sent. To wait again, ask with the same id; etask tasks tree shows unread signals.";
     using limit = limitWait({ clock, ms, signal: abort, late });
     const over = new AbortController();
     const until = AbortSignal.any([limit.signal, over.signal]);

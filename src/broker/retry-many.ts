@@ -17,6 +17,7 @@ import { type Selection, selectionOf } from "../task/query/filter.ts";
 import { placeIn } from "../task/query/listing.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { FINAL_STATES, type FinalState } from "../task/records/state.ts";
+import { isUndoing } from "../task/undo.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "./queues/dead-letters.ts";
 
 /** Which failed tasks to retry, and how. */
@@ -83,9 +84,11 @@ export async function retryMany(
   const isFailed = state.every((each) => each === "failed");
   const place = isFailed ? placeIn(from) : undefined;
   const begin = place?.ms ?? (await currentRevision(store));
-  // Steps are retried with the task that they belong to.
+  // Steps are retried with the task that they belong to, unless their undo has failed.
   const hadEnded: Selection["fits"] = (task, { parent }) =>
-    task.stateRevision <= begin && !parent && (task.state?.at ?? 0) <= selection.untilMs;
+    task.stateRevision <= begin &&
+    (!parent || isUndoing(task.state)) &&
+    (task.state?.at ?? 0) <= selection.untilMs;
   const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);

@@ -11,7 +11,9 @@ import { bellKey, mailBelowRange, overKey, ownerInKey, stepsBelowRange } from ".
 import { groupsOf } from "./read/read-tasks.ts";
 import { amongThese, type TaskBelow } from "./read/steps-of.ts";
 import { currentState } from "./records/current.ts";
+import { failedEntry } from "./records/index-entries.ts";
 import { isFinal } from "./records/state.ts";
+import { isUndoing } from "./undo.ts";
 
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
@@ -61,6 +63,7 @@ export function stepEnded({ task: { spec, state } }: TaskBelow): boolean {
 }
 
 /** All keys of a step that is a task. They fit into one part. */
-export function keysOf({ task: { id, state }, entries }: TaskBelow): string[] {
-  return [...entries.map(({ key }) => key), ...(state?.logged ? logKeys(id) : [])];
+export function keysOf({ task: { id, spec, state }, entries }: TaskBelow): string[] {
+  const letter = state && isUndoing(state) ? [failedEntry(spec, state)] : [];
+  return [...[...entries, ...letter].map(({ key }) => key), ...(state?.logged ? logKeys(id) : [])];
 }

@@ -53,6 +53,13 @@ class GivenWork implements StepWork {
     });
   }
 
+  delivering(): undefined {
+    const { engine, facts, key } = this.step;
+    const hasSignal =
+      facts.kind === "signal" && "value" in this.#result && this.#result.value !== undefined;
+    if (hasSignal) engine.answers.received(this.step, facts.of ?? key);
+  }
+
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
     const time = this.step.engine.host.world.clock.now();
     // An undo takes the result from the step's record.

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { runHandler } from "../../src/testing/run-handler.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const add = defineSignal<string, number | string>("add");
@@ -64,6 +65,10 @@ test.each([
   const task = await started(world, 0);
   await task.signal(add, item);
   await expect(world.drive(task.result())).rejects.toThrow(message);
+});
+
+test("ask: runHandler runs a handler that answers", async () => {
+  expect(await runHandler(cart, 0, { steps: { "add 0": "tea", "add 1": "end" } })).toBe(1);
 });
 
 test("progress: a detail alone keeps the percentage", async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { createApp } from "../../src/app/app.ts";
 import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
@@ -71,6 +72,35 @@ test("again: tasks of the last round are cancelled, and its unique key stays tak
   expect((await loop.delay(0, { unique: "one" })).id).toBe("l");
   await task.signal(tick, 3);
   expect(await world.drive(task.result())).toBe(3);
+});
+
+test("again: the counts of one round are not stored with the spec", async () => {
+  await using world = createWorld();
+  const loop = defineTask({
+    name: "loop",
+    limit: { unfinished: 1 },
+    async run(n: number, ctx) {
+      await ctx.sleep("wait", "1m");
+      return n === 0 ? again(1) : "done";
+    },
+  });
+  const app = await world.app([loop]);
+  await app.createWorker().start();
+  const task = await loop.delay(0);
+  await world.clock.advance(90_000);
+  await task.cancel();
+  await task.retry();
+  expect(await world.drive(task.result())).toBe("done");
+});
+
+test("again: a loop without any pause can be cancelled", async () => {
+  const spin = defineTask({ name: "spin", run: (n: number) => again(n + 1) });
+  await using app = await createApp({ store: "memory:", tasks: [spin], logger: false });
+  await app.createWorker().start();
+  const task = await spin.delay(1);
+  for await (const { round = 1 } of task.watch()) if (round > 2) break;
+  await task.cancel();
+  expect(await task.settle()).toEqual({ state: "cancelled" });
 });
 
 test("again: a retry of the parent continues the round that failed", async () => {

@@ -173,6 +173,70 @@ test("undo: a child workflow undoes its steps before its parent does", async () 
   expect(t.did).toEqual(["outer", "inner", "undo inner!", "undo outer!"]);
 });
 
+test.each(["cancel", "race"])(
+  "undo: a child's failed undo is a dead letter after a %s",
+  async (cause) => {
+    await using world = createWorld();
+    const undone: string[] = [];
+    let isBroken = true;
+    const child = defineTask({
+      name: "child",
+      run: async (_: undefined, ctx) => {
+        await ctx.step("pay", () => 1, {
+          undo: () => (isBroken ? fail("bank down")() : undone.push("pay")),
+        });
+        await ctx.waitFor(go);
+      },
+    });
+    const parent = defineTask({
+      name: "parent",
+      run: async (_: undefined, ctx) => {
+        await ctx.step("room", () => 1, { undo: () => undone.push("room") });
+        await ctx.race({
+          child: () => ctx.run(child, undefined),
+          late: () => ctx.sleep("wait", "1m"),
+        });
+      },
+    });
+    const app = await world.app([parent, child]);
+    await app.createWorker().start();
+    const task = await parent.delay(undefined, { id: "p" });
+    await world.clock.advance(10_000);
+    if (cause === "cancel") await task.cancel();
+    const end = await world.drive(task.settle());
+    const message = expect.stringMatching(/pay \(bank down\).*etask tasks retry p\/child$/);
+    expect(end).toMatchObject(cause === "cancel" ? { error: { message } } : { state: "succeeded" });
+    await world.drive(app.tasks.handle("p/child").settle());
+    expect((await app.tasks.failed()).items.map(({ id }) => id)).toContain("p/child");
+    await expect(app.tasks.retry("p/child", { from: "pay" })).rejects.toThrow("that comes first");
+    if (cause === "race") await world.drive(app.tasks.remove("p"));
+    else {
+      isBroken = false;
+      await app.tasks.retryMany();
+      await world.clock.advance(10_000);
+      expect([(await task.state()).state, undone]).toEqual(["cancelled", ["room", "pay"]]);
+    }
+    expect((await world.store.range({ start: "failed/", end: "failed0" }, {})).entries).toEqual([]);
+  },
+);
+
+test("undo: a step that a deploy has put in front of it is named, and ctx.since repairs that", async () => {
+  let version = 1;
+  await using t = await started(async (ctx, { book }) => {
+    if (version === 2 || (version === 3 && ctx.since("check"))) await ctx.step("check", () => 1);
+    await book(ctx, "room");
+    await ctx.waitFor(go);
+  });
+  await t.asleep();
+  version = 2;
+  await t.task.cancel();
+  const message = expect.stringContaining("stopped at the step check; if that is new, guard it");
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED", message } });
+  version = 3;
+  await t.task.retry();
+  expect([await t.end(), t.did]).toEqual([{ state: "cancelled" }, ["room", "undo room!"]]);
+});
+
 test("undo: a race undoes its loser before it settles, once", async () => {
   await using t = await started(async (ctx, { book, did, job }) => {
     const undo = () => void did.push("undo job");
@@ -235,7 +299,7 @@ test("undo: an undo that requests a step, or that the code has lost, names the f
   expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED" } });
   const errors = (await t.app.tasks.tree("f"))?.steps.flatMap(({ error }) => error?.message ?? []);
   expect(errors).toEqual([
-    expect.stringContaining("no longer requests it with an undo. Deploy code that does"),
+    expect.stringContaining("no longer gets to it with an undo. Deploy code that does"),
     expect.stringContaining("an undo cannot have steps. Do the work in the undo function"),
   ]);
 });

@@ -12,6 +12,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../../base/clock.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { decodeJson } from "../../base/json.ts";
 import {
   del,
@@ -65,7 +66,8 @@ export interface RedriveFacts {
  * Builds the part that runs an ended task again. Reads the holder of its unique key, and its
  * schedule if it is a scheduled run.
  *
- * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it.
+ * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step, unless its parent retries it
+ *   or its undo has failed.
  * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
  * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs.
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when its removal has begun.
@@ -77,7 +79,10 @@ export async function redrivePart(
   { clock, sequence, expiresAt }: RedriveFacts,
   parent?: ParentRecord,
 ): Promise<Part> {
-  if (task.spec.parent && !parent) throw new TaskHasParentError(task.spec.id, task.spec.parent.id);
+  const resumesUndo = isUndoing(task.state);
+  if (task.spec.parent && !parent && !resumesUndo) {
+    throw new TaskHasParentError(task.spec.id, task.spec.parent.id);
+  }
   const at = clock.now();
   const free = await requireFree(store, task.spec, at);
   const run = await runAgain(store, task.spec);
@@ -91,11 +96,16 @@ export async function redrivePart(
   const dueAt = edit.dueAt !== undefined && edit.dueAt > at ? edit.dueAt : undefined;
   const next = nextSpec(task.spec, edit, dueAt ?? at);
   const anew = beginsAnew(task, next);
+  if (resumesUndo && (anew || edit.from !== undefined)) {
+    throw new InvalidOptionsError(
+      `Task ${id} could not undo its steps, and that comes first. Retry it without from and ` +
+        "input; nothing was changed.",
+    );
+  }
   if (anew) await forgetRun(store, clock, task);
   const removing = removingKey(id);
   const kept = ended.steps === 1 ? [anew ? keyPresent(removing) : keyAbsent(removing)] : [];
   if (ended.steps === 1 && !anew && (await store.get(removing))) throw new TaskNotFoundError(id);
-  const resumesUndo = isUndoing(ended) && !anew && edit.from === undefined;
   const own = { ...next, ...(parent && { parent }), ...(parent && expiresAt && { expiresAt }) };
   const spec = resumesUndo ? withoutDeadlines(own) : await runsAgain(store, task, own, edit, anew);
   const undo = resumesUndo ? UNDO.running : ended.undo && !anew ? UNDO.declared : 0;

@@ -67,7 +67,12 @@ export const CHANGE_COMMANDS: Presentations = {
     ],
     flags: { queue: "--to-queue" },
     check: ({ queue }) => void (queue !== undefined && requireQueue(queue, "--to-queue")),
-    many: retryMatching,
+    many: async (run) => {
+      if (Object(run.input.change).from === undefined) return retryMatching(run);
+      throw new InvalidOptionsError(
+        "--from requires task ids, because steps differ between tasks.",
+      );
+    },
     say: ({ output }, { id, generation }: ManualRetryReceipt) =>
       output.line(`${id} will run again as generation ${generation}`),
   }),

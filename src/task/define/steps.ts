@@ -229,11 +229,11 @@ export class UndoFailedError extends EtaskError implements FailureHints {
   readonly code = "UNDO_FAILED";
   readonly final = true;
 
-  constructor(id: string, steps: string, cause: Error | TaskFailure | undefined) {
+  constructor(id: string, steps: string, cause: TaskFailure | undefined) {
     super(
-      `Task ${id} could not undo ${steps}. Fix the cause, then run the undo again: etask tasks ` +
-        `retry ${id}`,
-      { cause: cause instanceof Error || !cause ? cause : rebuildError(cause) },
+      `Task ${id} could not undo ${steps}${cause ? ` (${cause.message})` : ""}. Fix the cause, ` +
+        `then run the undo again: etask tasks retry ${id}`,
+      { cause: cause && rebuildError(cause) },
     );
   }
 }

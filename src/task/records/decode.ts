@@ -98,8 +98,14 @@ export function decodeReady(bytes: Uint8Array): ReadyRecord {
   const ready: Record<string, unknown> = {};
   for (const member in record) if (READY_MEMBERS.has(member)) ready[member] = record[member];
   if (record.preempt === true) ready.preempt = true;
-  if (spec !== undefined) ready.spec = spec;
+  if (spec !== undefined) ready.spec = "attempt" in record ? withoutCounts(spec) : spec;
   return ready as unknown as ReadyRecord;
+}
+
+/** The copy in a ready entry is mixed with counts, which would be stale if it were stored again. */
+function withoutCounts(spec: SpecRecord): SpecRecord {
+  const own = Object.entries(spec).filter(([member]) => !(member in COUNTED) && member !== "since");
+  return Object.fromEntries(own) as unknown as SpecRecord;
 }
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a due entry. */

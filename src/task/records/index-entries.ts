@@ -11,7 +11,7 @@
  * | failed | `expire/` and `failed/`, its dead letter |
  *
  * A step that has ended has no `expire/` or `failed/` entry, because it is found through its
- * parent.
+ * parent. But one whose undo has failed is a dead letter, whatever becomes of its parent.
  *
  * A `unique` task also holds its key from its creation to its end. `broker/moves/move.ts` writes
  * entries and state together. Throttle and debounce keys do not follow from the state, and
@@ -24,6 +24,7 @@ import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf } from "../keys/limit-keys.ts";
 import type { LimitRecord } from "../limit-record.ts";
+import { isUndoing } from "../undo.ts";
 import { type Form, formOf } from "./form.ts";
 import { positionOf } from "./position.ts";
 import {
@@ -92,7 +93,7 @@ export function entriesOf(
       entries.push(troubleEntry("expired", state.at, task));
       break;
     case "failed":
-      if (!parent) entries.push(failedEntry(task, state));
+      if (!parent || isUndoing(state)) entries.push(failedEntry(task, state));
   }
   // A task that is removed right after a retry may have none.
   if (state.expireAt === undefined || parent) return entries;

@@ -167,7 +167,7 @@ test.each(kinds)("records: whatever bytes are read as a %s, they are so or malfo
 });
 
 test.each(kinds.filter((kind) => kind !== "meta"))("records: a %s of another version", (kind) => {
-  const later = Buffer.from(JSON.stringify({ ...samples[kind], v: 4 }));
+  const later = Buffer.from(JSON.stringify({ ...samples[kind], v: 5 }));
   expect(() => decoders[kind](later)).toThrow(RecordMalformedError);
 });
 

@@ -69,16 +69,11 @@ import { resultOfLast } from "./last-step.ts";
 import { LeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
+import { startOver } from "./start-over.ts";
 import { Suspicion } from "./strays.ts";
 import { needsResults, undoAttempt } from "./undo-attempt.ts";
 import { stepOutcome, unfinished } from "./unfinished.ts";
-import {
-  againVerdict,
-  judgedNow,
-  retryAtVerdict,
-  snoozeVerdict,
-  totalTimeoutVerdict,
-} from "./verdict.ts";
+import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from "./verdict.ts";
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
@@ -347,7 +342,7 @@ export class Executor {
         await run.workflow.returned(result);
         result = await readOut(result);
       }
-      if (isAgain(result)) return await againVerdict(task, result, max);
+      if (isAgain(result)) return await startOver(task, spec, result, this.#with);
       if (isSnooze(result)) return snoozeVerdict(judged(), result);
       if (isRetryAt(result)) return retryAtVerdict(judged(), result);
       // A runner has checked its result itself.

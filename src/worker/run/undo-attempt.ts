@@ -1,11 +1,15 @@
 /** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
 
+import { inLanes } from "../../base/lanes.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { getSince } from "../../store/read-since.ts";
-import { failureOf } from "../../task/failure.ts";
+import type { Revision } from "../../store/store.ts";
+import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import type { EndingRecord, StateRecord } from "../../task/records/records.ts";
+import { isUndoing } from "../../task/undo.ts";
+import type { Journal } from "../steps/engine/journal.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/undo.ts";
 
@@ -42,6 +46,15 @@ export async function undoAttempt(
   } catch (failed) {
     return { kind: "failed", error: failureOf(failed), reason: "error" };
   }
+  const below = await failedBelow(journal, attempt.fence);
+  if (below) return { kind: "failed", error: below, reason: "error" };
   if (error) return { kind: "failed", error, reason, undone: true };
   return { kind: "cancelled", cancel: cancel ?? { at }, undone: true };
+}
+
+/** The error of a child workflow that could not undo its own steps. */
+async function failedBelow(journal: Journal, since: Revision): Promise<TaskFailure | undefined> {
+  const keys = [...journal.tasks].filter(([, { state }]) => state?.undo).map(([key]) => key);
+  const reads = await inLanes(keys, (key) => journal.readTask(key, since));
+  return reads.find(({ state }) => state?.state === "failed" && isUndoing(state))?.state?.error;
 }

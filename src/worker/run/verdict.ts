@@ -4,13 +4,7 @@ import type { LoopWorld } from "../../base/loop.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { totalTimeout } from "../../broker/moves/overdue.ts";
 import type { Attempt } from "../../task/attempt.ts";
-import {
-  type Again,
-  isRetryAt,
-  isSnooze,
-  type RetryAt,
-  type Snooze,
-} from "../../task/define/outcome.ts";
+import { isRetryAt, isSnooze, type RetryAt, type Snooze } from "../../task/define/outcome.ts";
 import {
   NO_RETRY,
   PAUSE_MS_MAX,
@@ -19,7 +13,6 @@ import {
   resolveRetry,
   retryDelayMs,
 } from "../../task/define/retry-policy.ts";
-import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import {
   failureOf,
@@ -142,20 +135,6 @@ export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
     ...(calls && { calls }),
     ...(stopped !== undefined && { stopped: true }),
     ...(unbegun && { unbegun }),
-  };
-}
-
-/** The outcome when a handler starts its task over. @throws like `delay` for a bad input. */
-export async function againVerdict(
-  task: RegisteredTask,
-  { input }: Again,
-  bytesMax: number,
-): Promise<Outcome> {
-  const taken = takeInput(task, input, bytesMax);
-  return {
-    kind: "snoozed",
-    delayMs: 0,
-    again: typeof taken === "function" ? await taken() : taken,
   };
 }
 

@@ -184,14 +184,20 @@ function waitingMethods(
 /** The undo in the options of a step. It is checked now, long before it is needed. */
 function undoIn(name: string, { undo, undoRetry, retry, timeout }: StepOptions): Undo | undefined {
   if (undo === undefined && undoRetry === undefined) return undefined;
-  if (typeof undo !== "function") throw misused(`Step ${name}: undo must be a function`, undo);
-  if (undoRetry !== undefined) resolveStoredRetry(undoRetry);
+  if (typeof undo !== "function") {
+    throw misused(
+      `Step ${name}: ${undo === undefined ? "undoRetry needs undo, which" : "undo"} must be a function`,
+      undo,
+    );
+  }
+  if (undoRetry !== undefined)
+    namingStep(`${name}, undoRetry`, () => resolveStoredRetry(undoRetry));
   const policy = undoRetry ?? retry;
   return { run: undo, ...(policy && { retry: policy }), ...(timeout !== undefined && { timeout }) };
 }
 
 /** Adds the step's name to an error about its arguments. */
-function namingStep(name: string, create: () => StepWork): StepWork {
+function namingStep<Out>(name: string, create: () => Out): Out {
   try {
     return create();
   } catch (error) {

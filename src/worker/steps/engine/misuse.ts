@@ -83,10 +83,13 @@ export function withinUndo(undo: string, name: string): StepMisusedError {
 }
 
 /** The error for an undo that the replay has not reached. */
-export function undoMissing(name: string): StepMisusedError {
+export function undoMissing(name: string, blockedAt: string | undefined): StepMisusedError {
+  const hint =
+    blockedAt &&
+    ` The replay stopped at the step ${blockedAt}; if that is new, guard it with ctx.since.`;
   return new StepMisusedError(
-    `The step ${name} has succeeded, but the handler no longer requests it with an undo. Deploy ` +
-      "code that does, then retry the task.",
+    `The step ${name} has succeeded, but the handler no longer gets to it with an undo. Deploy ` +
+      `code that does, then retry the task.${hint ?? ""}`,
   );
 }
 

@@ -15,13 +15,17 @@ import { inputsRange, recordKey, sentRange } from "../../../task/keys/step-keys.
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
 import type { Remembered } from "../../../task/step-record.ts";
+import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "./host.ts";
 
 /** A loop keeps the ids and answers of this many signals; it checks that in every n-th round. */
 const SENT_KEPT = 1_000;
 const SENT_ROUNDS = 64;
 
-/** Returns whether all is gone. Tasks that have not ended are cancelled, and stay for now. */
+/**
+ * Returns whether all is gone. Tasks that have not ended are cancelled, and stay until they have
+ * ended and are undone.
+ */
 export async function removeForgotten(
   host: StepsHost,
   forgotten: ReadonlyMap<string, Remembered>,
@@ -62,7 +66,8 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remem
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, world, task.id, { reason });
     const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
-    if (stepEnded(below) && (await isEmpty())) removals.push({ key, part: removePart(task) });
+    if (stepEnded(below) && !isUndoing(task.state) && (await isEmpty()))
+      removals.push({ key, part: removePart(task) });
     else left.add(key);
   }
   const applied = await commitAll(

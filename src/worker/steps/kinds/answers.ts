@@ -43,7 +43,7 @@ export class SignalAnswers {
     if (!step || this.#answered.has(step)) {
       const why = step ? "has been answered already" : "has not been received";
       throw new StepMisusedError(
-        `The signal ${as ?? signal} ${why}. Call ctx.answer once for each signal that ` +
+        `The signal ${signal}${as === undefined ? "" : ` of the wait ${as}`} ${why}. Call ctx.answer once for each signal that ` +
           "ctx.waitFor has returned, and not after a timeout.",
       );
     }

@@ -7,12 +7,7 @@ import { createDeferred } from "../../../base/deferred.ts";
 import { publish } from "../../../base/events.ts";
 import { copyJson } from "../../../base/json.ts";
 import { isDirective, snooze } from "../../../task/define/outcome.ts";
-import {
-  type StepContext,
-  type StepFailedError,
-  type StepOptions,
-  UndoFailedError,
-} from "../../../task/define/steps.ts";
+import { type StepContext, type StepOptions, UndoFailedError } from "../../../task/define/steps.ts";
 import { attachedKey } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
 import { hasBegun } from "../../../task/records/current.ts";
@@ -52,6 +47,8 @@ export class Undos {
   /** The keys of steps that have succeeded, and whose undos the replay has yet to give. */
   readonly #missing = new Set<string>();
   readonly #replayed = createDeferred<void>();
+  /** A step without a record at which the replay has stopped. */
+  #blockedAt: string | undefined;
 
   constructor(flow: Workflow) {
     const { host, journal } = flow;
@@ -122,6 +119,8 @@ export class Undos {
   endReplay(): void {
     if (this.phase === "undo") return;
     this.phase = "undo";
+    const isNew = ({ stored, kind }: Step) => !stored && kind !== "race";
+    this.#blockedAt = [...this.#flow.open].find(isNew)?.name;
     this.#flow.open.clear();
     this.#requested.clear();
     this.#replayed.resolve();
@@ -145,16 +144,17 @@ export class Undos {
   }
 
   async #inReverse(keys: readonly string[]): Promise<void> {
-    const failed: { readonly name: string; readonly error: StepFailedError }[] = [];
     const { phase } = this;
     for (const key of keys.toReversed()) {
       // A race that is replayed leaves the rest of its losers to `all`.
       if (phase !== this.phase) return new Promise(() => {});
       const step = this.#requested.get(key) ?? this.#request(key);
       const isNew = !step.hasEnded;
-      await step.promise.catch((error) => failed.push({ name: step.facts.name ?? key, error }));
+      await step.promise.catch(() => {});
       if (isNew) this.#report(key);
     }
+    const records = keys.map((key) => (this.#recordOf(key) as Remembered).record);
+    const failed = records.filter(({ error }) => error);
     const names = failed.map(({ name }) => name).join(", ");
     if (failed[0]) throw new UndoFailedError(this.#flow.host.attempt.id, names, failed[0].error);
   }
@@ -194,14 +194,14 @@ export class Undos {
 
   async #call(key: string, value: unknown, context: StepContext): Promise<unknown> {
     const given = this.#given.get(key);
-    if (!given) throw undoMissing(this.#recordOf(key)?.record.name ?? key);
+    if (!given) throw undoMissing(this.#recordOf(key)?.record.name ?? key, this.#blockedAt);
     const returned = await given.undo.run(copyJson(value), context);
     return isDirective(returned) ? returned : "undone";
   }
 
   /** How a step has ended; `undefined` if it is still running. */
   async #endOf(key: string): Promise<{ readonly value: unknown } | UndoResult | undefined> {
-    const { journal } = this.#flow;
+    const { host, journal } = this.#flow;
     const { work } = this.#given.get(key)?.step ?? {};
     const record = journal.get(key)?.record;
     if (record?.done) return record.error ? "needless" : { value: record.result };
@@ -211,6 +211,8 @@ export class Undos {
     }
     const { state } = await journal.readTask(key, journal.revision);
     if (!state || !isFinal(state.state)) return undefined;
+    if (isUndoing(state) && state.error)
+      throw new UndoFailedError(`${host.attempt.id}/${key}`, "its steps", state.error.cause);
     if (state.state === "succeeded") return { value: state.result };
     return state.state === "cancelled" && hasBegun(state) ? "cut-off" : "needless";
   }
