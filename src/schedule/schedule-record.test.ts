@@ -34,7 +34,7 @@ test("schedule record: what is written is what is read", () => {
 
 const { definition } = record;
 const damages: readonly [string, object][] = [
-  ["another version", { v: 4 }],
+  ["another version", { v: 5 }],
   ["no definition", { definition: undefined }],
   ["no task", { definition: { ...definition, task: "" } }],
   ["a queue that is none", { definition: { ...definition, queue: "a/b" } }],

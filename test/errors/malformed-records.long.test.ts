@@ -24,7 +24,7 @@ const damaged: Readonly<Record<string, Uint8Array>> = {
   null: Buffer.from("null"),
   bare: Buffer.from("{}"),
   versionless: Buffer.from('{"id":"a","name":"double"}'),
-  newer: Buffer.from('{"v":4,"id":"a","name":"double"}'),
+  newer: Buffer.from('{"v":5,"id":"a","name":"double"}'),
   shapes: Buffer.from('{"v":1,"id":7,"name":[],"state":{},"queues":[],"host":0,"percent":"1"}'),
   proto: Buffer.from('{"v":1,"id":"a","name":"double","__proto__":{"attempt":1}}'),
   "escaped-proto": Buffer.from('{"v":1,"id":"a","name":"double","\\u005f_proto__":{}}'),
