@@ -12,7 +12,7 @@
 import { PART_OPS_MAX } from "../store/limits.ts";
 import { PageReader, type RangeSource } from "../store/page-reader.ts";
 import { del, type Guard, keyPresent, type Part, put, type Write } from "../store/part.ts";
-import { afterKey, type KeyRange } from "../store/range.ts";
+import { pagesOf } from "../store/range.ts";
 import { readingSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { keysOf, readBelongings, stepEnded } from "./belongings.ts";
@@ -75,22 +75,9 @@ async function removeMany(store: Store, { id, since }: EndedTask): Promise<boole
 
 /** The keys of a task's step records and mail, page by page. */
 async function* remembered(source: RangeSource, id: string): AsyncGenerator<string[], void> {
-  yield* keysIn(source, stepRange(id), DELETIONS_MAX);
-  yield* keysIn(source, mailRange(id), MAIL_PAGE);
-}
-
-async function* keysIn(
-  source: RangeSource,
-  { start, end }: KeyRange,
-  limit: number,
-): AsyncGenerator<string[], void> {
-  for (let from = start; ; ) {
-    const { entries, more } = await source.range({ start: from, end }, { limit });
-    const last = entries.at(-1);
-    if (!last) return;
-    yield entries.map(({ key }) => key);
-    if (!more) return;
-    from = afterKey(last.key);
+  const steps = pagesOf(source, stepRange(id), { limit: DELETIONS_MAX });
+  for (const pages of [steps, pagesOf(source, mailRange(id), { limit: MAIL_PAGE })]) {
+    for await (const { entries } of pages) yield entries.map(({ key }) => key);
   }
 }
 

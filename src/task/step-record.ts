@@ -1,6 +1,6 @@
 /** The records of a task's steps, under `step/`. */
 import { decodeJson } from "../base/json.ts";
-import { afterKey, type KeyRange } from "../store/range.ts";
+import { afterKey, type KeyRange, pagesOf } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { isRaceKey, racesRange, stepKey, stepRange } from "./keys/step-keys.ts";
@@ -245,13 +245,9 @@ export async function remembersSince(
   since: Revision,
   seenAt: Revision,
 ): Promise<boolean> {
-  let { start, end } = stepRange(id);
-  for (;;) {
-    const { entries, more, revision } = await store.range({ start, end }, { limit: PAGE });
+  for await (const { entries, revision } of pagesOf(store, stepRange(id), { limit: PAGE })) {
     requireSince(seenAt, revision);
     if (entries.some(({ modRevision }) => modRevision >= since)) return true;
-    const last = entries.at(-1);
-    if (!more || !last) return false;
-    start = afterKey(last.key);
   }
+  return false;
 }

@@ -11,7 +11,7 @@
  */
 import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
-import { commitBulk } from "../../coordination/commit-bulk.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBetween } from "../../task/above.ts";
@@ -122,12 +122,7 @@ async function endWaiting(
     const current = currentState(task.spec, task.state);
     return cancelledPart(task, current, facts, { failedMs, parent });
   });
-  const { outcomes, error } = await commitBulk(store, parts);
-  if (error !== undefined) throw error;
-  const changed = tasks.filter((_, index) => {
-    const outcome = outcomes[index];
-    return outcome?.kind === "done" && !outcome.result.applied;
-  });
-  const orphans = changed.map((task) => task.id);
+  const applied = await commitEach(store, parts);
+  const orphans = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
   return cancelBelow(store, world, { id, stateRevision }, orphans);
 }

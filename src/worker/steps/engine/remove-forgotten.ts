@@ -3,7 +3,7 @@
  * no more room than one round. A record goes last: until then, the next attempt finds the rest.
  */
 import { cancelTask } from "../../../broker/moves/cancel.ts";
-import { commitBulk } from "../../../coordination/commit-bulk.ts";
+import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
@@ -79,9 +79,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remem
 }
 
 /** Commits the parts under the attempt's fence, and returns which of them were applied. */
-async function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
+function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
   const held = parts.map((part) => ({ ...part, guards: [attemptHolds(attempt), ...part.guards] }));
-  const { outcomes, error } = await commitBulk(store, held);
-  if (error !== undefined) throw error;
-  return outcomes.map((outcome) => outcome.kind === "done" && outcome.result.applied);
+  return commitEach(store, held);
 }
