@@ -55,6 +55,7 @@ export async function operate<Result>(
     operation.run(app, { ...input, ...more } as never, {
       clock: systemClock,
       ...(signal && { signal }),
+      ...(requester.redacts && { redact: requester.redact }),
     });
   if (requester.altersInput) await requireWholeInputs(requester, input, run);
   const result = await run();
@@ -102,8 +103,10 @@ async function requireWholeInputs(
 export function requireQueueKnown({ registry }: App, { name, queue, items }: OperationInput): void {
   if (typeof name !== "string" || registry.find(name) || queue) return;
   if (Array.isArray(items) && items.every((item) => item?.queue)) return;
+  const start =
+    registry.names.length === 0 ? "start the server with --app FILE" : "add it to the app";
   throw new InvalidOptionsError(
     `This server has no definition of the task ${shown(name)}, so it does not know its queue. ` +
-      "Check the name, start the server with --app FILE, or pass queue.",
+      `Check the name, ${start}, or pass queue.`,
   );
 }

@@ -3,7 +3,7 @@
  * no more room than one round. A record goes last: until then, the next attempt finds the rest.
  */
 import { cancelTask } from "../../../broker/moves/cancel.ts";
-import { commitBulk } from "../../../coordination/commit-bulk.ts";
+import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
@@ -15,13 +15,17 @@ import { inputsRange, recordKey, sentRange } from "../../../task/keys/step-keys.
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
 import type { Remembered } from "../../../task/step-record.ts";
+import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "./host.ts";
 
 /** A loop keeps the ids and answers of this many signals; it checks that in every n-th round. */
 const SENT_KEPT = 1_000;
 const SENT_ROUNDS = 64;
 
-/** Returns whether all is gone. Tasks that have not ended are cancelled, and stay for now. */
+/**
+ * Returns whether all is gone. Tasks that have not ended are cancelled, and stay until they have
+ * ended and are undone.
+ */
 export async function removeForgotten(
   host: StepsHost,
   forgotten: ReadonlyMap<string, Remembered>,
@@ -62,7 +66,8 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remem
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, world, task.id, { reason });
     const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
-    if (stepEnded(below) && (await isEmpty())) removals.push({ key, part: removePart(task) });
+    if (stepEnded(below) && !isUndoing(task.state) && (await isEmpty()))
+      removals.push({ key, part: removePart(task) });
     else left.add(key);
   }
   const applied = await commitAll(
@@ -74,9 +79,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remem
 }
 
 /** Commits the parts under the attempt's fence, and returns which of them were applied. */
-async function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
+function commitAll({ store, attempt }: StepsHost, parts: readonly Part[]) {
   const held = parts.map((part) => ({ ...part, guards: [attemptHolds(attempt), ...part.guards] }));
-  const { outcomes, error } = await commitBulk(store, held);
-  if (error !== undefined) throw error;
-  return outcomes.map((outcome) => outcome.kind === "done" && outcome.result.applied);
+  return commitEach(store, held);
 }
