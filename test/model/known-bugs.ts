@@ -1,5 +1,5 @@
 /**
- * Bugs that break the ten rules, as edits of the engine's sources.
+ * Bugs that break the rules, as edits of the engine's sources.
  *
  * Each listed seed showed its bug when it was chosen, and one is enough. A change of `generate.ts`
  * gives the seeds other programs: then try seeds from 1 on with `checksWith(edits)`.
@@ -23,12 +23,15 @@ export interface KnownBug {
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
 
+const FORGET = "src/broker/moves/forget.ts";
 const LOOP = "src/worker/steps/engine/loop.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
 const MANUAL_RETRY = "src/worker/steps/engine/manual-retry.ts";
 const RACE = "src/worker/steps/kinds/race.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
+const UNDO = "src/worker/steps/kinds/undo.ts";
 const WAIT = "src/worker/steps/kinds/wait.ts";
+const WORKFLOW = "src/worker/steps/engine/workflow.ts";
 
 const IO: Node = { id: "n3", kind: "plain", ms: 1_000 };
 const WORK: Node = { id: "f4", name: "f4", kind: "step", work: { id: "f4", ms: 50 }, options: {} };
@@ -235,5 +238,49 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     bug: "a manual retry keeps the fatal failure if a step has followed it",
     edits: [edit(MANUAL_RETRY, "(wasFatal || !this.#handled.has(key))", "!this.#handled.has(key)")],
     shownBy: { mode: "retry", seeds: [165, 422, 964] },
+  },
+  {
+    rule: 11,
+    bug: "steps are undone in the order of their requests",
+    edits: [edit(UNDO, "of keys.toReversed())", "of keys)")],
+    shownBy: { mode: "undo", seeds: [7, 59] },
+  },
+  {
+    rule: 11,
+    bug: "a race does not undo its losers",
+    edits: [edit(UNDO, "if (keys.length === 0) return undefined;", "return undefined;")],
+    shownBy: { mode: "undo", seeds: [14, 65] },
+  },
+  {
+    rule: 12,
+    bug: "a manual retry keeps the steps that were undone",
+    edits: [edit(FORGET, 'record.result === "undone"', "false")],
+    shownBy: { mode: "undo", seeds: [72] },
+  },
+  {
+    rule: 12,
+    bug: "a retry from a step keeps what has followed it",
+    edits: [edit(FORGET, "if (!end) return [first];", "return [first];")],
+    shownBy: { mode: "from", seeds: [5, 9] },
+  },
+  {
+    rule: 13,
+    bug: "since is true wherever the old code has been",
+    edits: [edit(WORKFLOW, "!history.hasPassed(", "true || history.hasPassed(")],
+    shownBy: { mode: "deploy", seeds: [4, 6] },
+  },
+  {
+    rule: 14,
+    bug: "a workflow that starts over leaves its senders waiting",
+    edits: [edit(WORKFLOW, "this.answers.refuseRest();", ";")],
+    shownBy: { mode: "again", seeds: [28, 40] },
+  },
+  {
+    rule: 14,
+    bug: "an answer goes to the first signal of its name",
+    edits: [
+      edit("src/worker/steps/kinds/answers.ts", "this.#received.findLast(", "this.#received.find("),
+    ],
+    shownBy: { mode: "ask", seeds: [5, 10] },
   },
 ];

@@ -66,6 +66,7 @@ export async function undoAll(
     if (fact.undo === undefined) continue;
     if (isRunning(fact)) await stopped(sim, [fact]);
     if (!goesOn()) return new Promise(() => {});
+    hasFailed ||= fact.child?.hasFailedUndo === true;
     if (fact.result === undefined) continue;
     fact.undoing ??= fact.undo();
     fact.undone = await fact.undoing;

@@ -74,14 +74,20 @@ export class Workflow {
       if (fact.undone && "error" in fact.undone)
         [fact.undoing, fact.undone] = [undefined, undefined];
     }
-    // Rule 12: after a failed undo, a plain retry only runs that again.
-    if (intended && from === undefined) return void this.#unwind(intended);
-    if (ending) forget(this.#facts, intended ?? ending, from);
+    // Rule 12: after a failed undo, a retry only runs that again.
+    if (intended) return void this.#unwind(intended);
+    if (ending) forget(this.#facts, ending, from);
     this.#call();
+  }
+
+  /** Whether it has ended without having undone all. */
+  get hasFailedUndo(): boolean {
+    return this.#intended !== undefined;
   }
 
   /** The names of the steps from which it can be retried. */
   get retryPoints(): string[] {
+    if (this.hasFailedUndo) return [];
     const fits = (fact: Fact) => fact.began && fact.outcome && !fact.lostIn && !fact.passesOn;
     return [...this.#facts].filter(([, fact]) => fits(fact)).map(([name]) => name);
   }
@@ -244,7 +250,8 @@ export class Workflow {
     await sim.agenda.lag(REQUEUE_MS);
     await stopped(sim, tasks, this.#hasForgotten);
     this.#isUnwinding = true;
-    const hasFailed = await undoAll(sim, facts);
+    const hasFailed =
+      (await undoAll(sim, facts)) || facts.some(({ child }) => child?.hasFailedUndo);
     this.#isUnwinding = false;
     if (hasFailed) this.#intended = ending;
     this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : ending);
@@ -390,7 +397,7 @@ export class Workflow {
       return;
     }
     // As the guide says of a retry: with another input, a workflow begins anew.
-    if (!isDeepStrictEqual(fact.input, input)) delete fact.child;
+    if (!isDeepStrictEqual(fact.input, input) && !fact.child?.hasFailedUndo) delete fact.child;
     fact.input = input;
     fact.child ??= new Workflow(this.#sim);
     const { child } = fact;
