@@ -6,7 +6,7 @@ import { compare, lineText, neverStarted } from "./compare.ts";
 import { generate, type Shares } from "./generate.ts";
 import { type Observation, playEngine, type Setting } from "./play-engine.ts";
 import { type Prediction, playModel } from "./play-model.ts";
-import { heeding, type Program, textOf } from "./program.ts";
+import { type Program, textOf } from "./program.ts";
 
 /** The modes for rules 1 to 10: what happens to a workflow. */
 const FATES = ["long", "awake", "asleep", "stop", "cancel", "downtime", "crash", "retry"] as const;
@@ -168,7 +168,7 @@ export async function checkProgram(
   if (engine.gap !== known) model = await predict(engine.gap);
   // Work that never started cannot hold up a cancel by ignoring its signal.
   const absent = neverStarted(model.lines, engine.lines);
-  if (absent.size > 0) model = await predict(engine.gap, heeding(program, absent));
+  if (absent.size > 0) model = await predict(engine.gap, { ...program, heeding: absent });
   if (model.ambiguous) return ambiguous;
   // For a program that is not timed, a downtime is no more than a crash.
   const downAt = program.timed ? undefined : setting.downtime?.from;

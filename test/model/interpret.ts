@@ -29,6 +29,7 @@ export interface Host {
   readonly memory: Map<string, number>;
   /** Which work has had an id first, and in which round. Missing if ids are not compared. */
   readonly owners: Map<string, string> | undefined;
+  readonly heeding?: ReadonlySet<string> | undefined;
   /** Whether the code has its `since` nodes. */
   isDeployed(): boolean;
   again(input: ChildInput): unknown;
@@ -94,7 +95,7 @@ async function perform(host: Host, work: Work, text: string, one: Try) {
   host.note(id, "start", `${label} with ${text}`);
   signal.addEventListener("abort", onAbort);
   try {
-    await host.wait(ms, signal, !work.stubborn);
+    await host.wait(ms, signal, !work.stubborn || host.heeding?.has(id));
   } catch {
     throw new Error("stopped");
   } finally {

@@ -2,7 +2,7 @@
 
 import type { Fact } from "./simulation.ts";
 
-/** A function without an undo has no record until a try has ended. A race has none until its end. */
+/** A function without an undo has no record until a try has ended, nor a race until its end. */
 export function hasRecord({ kind, undo, hasTried, outcome }: Fact): boolean {
   if (kind === "function") return Boolean(undo ?? hasTried ?? outcome);
   return kind !== "cleanup" && (kind !== "race" || outcome !== undefined);

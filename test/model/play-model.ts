@@ -99,6 +99,7 @@ export async function playModel(
     timed: program.timed,
     memory: new Map(),
     owners: program.notesIds && new Map(),
+    heeding: program.heeding,
     isDeployed: () => isDeployed,
     again: (input) => new Again(input),
     round: () => round,

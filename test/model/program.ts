@@ -91,6 +91,8 @@ export interface Program {
   readonly laps?: number;
   /** Whether work notes that it has got the id of an earlier step. */
   readonly notesIds?: true;
+  /** For the model: the works that heed their signals after all. */
+  readonly heeding?: ReadonlySet<string>;
 }
 
 /** The body for one lap: its steps keep their names, but the trace tells the laps apart. */
@@ -102,13 +104,6 @@ export function inLap(body: Node, lap: number): Node {
 
 /** An id without its laps. */
 export const plainId = (id: string): string => id.replace(/\..*/, "");
-
-/** The program in which these works heed their signals. */
-export function heeding(program: Program, ids: ReadonlySet<string>): Program {
-  return JSON.parse(JSON.stringify(program), (_key, value) =>
-    value?.stubborn && ids.has(value.id) ? { ...value, stubborn: undefined } : value,
-  );
-}
 
 const json = (value: unknown) => JSON.stringify(value).replaceAll(/"(\w+)":/g, "$1: ");
 const indent = (lines: readonly string[]) => lines.map((line) => `  ${line}`);
