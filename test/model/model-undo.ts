@@ -43,7 +43,7 @@ export async function stopped(
   needsBeat = false,
 ): Promise<void> {
   const { agenda } = sim;
-  const open = facts.filter((fact) => !fact.outcome || isRunning(fact));
+  const open = facts.filter((fact) => !fact.result);
   const beat =
     needsBeat || facts.some(({ kind, result }) => kind === "map" && !result) ? BEAT_MS : 0;
   if (open.length === 0 && beat === 0) return;

@@ -240,7 +240,7 @@ export class Workflow {
   async #unwind(ending: Ending): Promise<void> {
     const sim = this.#sim;
     const facts = this.#steps.map(({ fact }) => fact);
-    const tasks = this.#steps.filter(({ isTask }) => isTask).map(({ fact }) => fact);
+    const tasks = [...this.#facts.values()].filter(({ kind }) => kind === "task" || kind === "map");
     const functions = facts.filter(({ kind, undo }) => kind === "function" && undo);
     const undos = facts.filter(({ undoing, undone }) => undoing && !undone);
     // The same as in `#declareUndo`, for an undo that already waits for its next try.
