@@ -43,6 +43,8 @@ export class Workflow {
   /** Whether the handler is running. It is not while its steps are undone. */
   #isLive = false;
   #isUnwinding = false;
+  /** Whether a step with an undo has begun, even if a retry has forgotten it. */
+  #hasUndo = false;
   /** The ending that a failed undo has replaced. */
   #intended: Ending | undefined;
   #cancelled = false;
@@ -146,6 +148,7 @@ export class Workflow {
     this.#hasForgotten = this.#steps.some(({ isTask, fact }) => isTask && !fact.outcome);
     this.#facts.clear();
     this.#since.clear();
+    this.#hasUndo = false;
     this.#mail.startOver();
     [this.#input, this.#beganAt] = [input, undefined];
     await this.#sim.agenda.lag(REQUEUE_MS);
@@ -231,8 +234,7 @@ export class Workflow {
 
   #finish(ending: Ending): void {
     this.#leave();
-    const undoes = [...this.#facts.values()].some(({ undo }) => undo);
-    if (undoes && ending.state !== "succeeded") void this.#unwind(ending);
+    if (this.#hasUndo && ending.state !== "succeeded") void this.#unwind(ending);
     else this.#end(ending);
   }
 
@@ -337,7 +339,9 @@ export class Workflow {
       if (isEnding && "error" in outcome) this.#sim.agenda.ambiguous = true;
     };
     const place = { ...this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries }), onTryEnd };
-    if (options.undo) fact.undo = undoOf(this.#sim, place, fact, options);
+    if (!options.undo) return;
+    this.#hasUndo = true;
+    fact.undo = undoOf(this.#sim, place, fact, options);
   }
 
   #ctx(): Ctx<Task> {
