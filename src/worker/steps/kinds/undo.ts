@@ -174,7 +174,7 @@ export class Undos {
     const since = host.world.clock.now();
     const run = async (context: StepContext) => {
       const end = await this.#endOf(key);
-      if (!end) return snooze(checkAgainMs(host.world.clock.now() - since), `${name} to stop`);
+      if (!end) return snooze(checkAgainMs(host.world.clock.now() - since), "its step to stop");
       return typeof end === "string" ? end : this.#call(key, end.value, context);
     };
     const policy = this.#given.get(key)?.undo ?? {};
