@@ -178,6 +178,9 @@ export class Workflow {
 
   /** The worker dies: returns what begins the running functions again on the next one. */
   loseWorker(): (() => void)[] {
+    // An end that still waits for functions is not stored yet, so a replay may start them again.
+    const isEnding = !this.#isLive && !this.ending && !this.#isUnwinding;
+    if (isEnding && this.#hasUndo && this.#running.size > 0) this.#sim.agenda.ambiguous = true;
     return [...this.#running.values()].map((lose) => lose());
   }
 
