@@ -1,22 +1,23 @@
 /**
  * `npm run bench -- workflows [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--dry]
- * [--docs]`: etask's workflows side by side with BullMQ's flows and Celery's canvas.
+ * [--docs]`: etask's workflows side by side with BullMQ's flows, Celery's canvas and DBOS.
  *
  * It works as `npm run bench -- peers` does, and starts and removes all that it needs. `--docs`
  * puts the results into bench/RESULTS.md. bench/README.md says what is measured.
  */
 import { compare } from "./peers/compare.ts";
+import { dbos } from "./peers/contenders/dbos.ts";
 import { CONTENDERS } from "./peers/contenders.ts";
-import { chains, diamonds, fanOut } from "./peers/scenarios/workflows.ts";
+import { chains, diamonds, fanOut, functionSteps } from "./peers/scenarios/workflows.ts";
 import { FULL, QUICK } from "./peers/sizes.ts";
 
 const NAMES = ["etask-etcd", "etask-embedded", "bullmq-aof", "celery"];
 
 await compare({
   url: import.meta.url,
-  contenders: CONTENDERS.filter(({ name }) => NAMES.includes(name)),
-  scenarios: [fanOut, chains, diamonds],
-  full: { ...FULL, rounds: 3, minutesMax: 9 },
-  quick: { ...QUICK, minutesMax: 2.5 },
+  contenders: [...CONTENDERS.filter(({ name }) => NAMES.includes(name)), dbos],
+  scenarios: [fanOut, chains, diamonds, functionSteps],
+  full: { ...FULL, rounds: 3, minutesMax: 14 },
+  quick: { ...QUICK, minutesMax: 4.5 },
   mark: "workflows",
 });

@@ -91,9 +91,10 @@ export interface Destination {
 export interface Workflow {
   /**
    * `fan-out`: `parts` tasks side by side, and one that gets all their results. `chain`: one after
-   * the other. `diamond`: a, then b and c, then d, which gets the results of both.
+   * the other. `diamond`: a, then b and c, then d, which gets the results of both. `steps`: one
+   * handler that calls `parts` functions, and stores the result of each before it calls the next.
    */
-  readonly shape: "fan-out" | "chain" | "diamond";
+  readonly shape: "fan-out" | "chain" | "diamond" | "steps";
   readonly parts: number;
 }
 
@@ -123,6 +124,8 @@ export interface Client extends AsyncDisposable {
   call?(job: Job, to: Destination): Promise<unknown>;
   /** Begins so many workflows in {@link WORKFLOWS}. */
   begin?(workflow: Workflow, job: Job, count: number): Promise<unknown>;
+  /** Begins a workflow of so many function steps, and resolves when the producer has its result. */
+  callSteps?(steps: number, job: Job): Promise<unknown>;
   /** Resolves to what stops it, when it is ready to work. */
   work(work: Work): Promise<() => Promise<void>>;
   /** Prepares a queue, where that is a step of its own. */

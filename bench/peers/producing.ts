@@ -112,8 +112,9 @@ async function sendAll(
  */
 export async function enqueueFlow(
   client: Client,
-  { queue, rate, forMs, warmMs, bytes }: Commands["flow"],
+  { queue, rate, forMs, warmMs, bytes, steps }: Commands["flow"],
 ): Promise<FlowReply> {
+  const call = callOf(client, queue, steps);
   const results: number[] = [];
   const underWay = new Set<Promise<void>>();
   const startedAt = performance.now();
@@ -122,8 +123,7 @@ export async function enqueueFlow(
     const timed = elapsed() >= warmMs;
     const at = nowMs();
     const job: Job = timed ? { ...jobOf(bytes), at } : jobOf(bytes);
-    if (client.call === undefined) await client.enqueue(job, { queue });
-    else await client.call(job, { queue });
+    await (call ? call(job) : client.enqueue(job, { queue }));
     if (timed) results.push(nowMs() - at);
   };
   let sent = 0;
@@ -147,7 +147,14 @@ export async function enqueueFlow(
   }
   await within(LAST_MS_MAX, Promise.all(underWay), () => `${underWay.size} tasks are missing`);
   if (failure !== undefined) throw failure;
-  return { sent, skipped, ...(client.call && { results: latencyOf(results) }) };
+  return { sent, skipped, ...(call && { results: latencyOf(results) }) };
+}
+
+/** What enqueues a job and waits for its result, if the client can. */
+function callOf({ call, callSteps }: Client, queue: string, steps: number | undefined) {
+  if (steps === undefined) return call && ((job: Job) => call(job, { queue }));
+  if (callSteps === undefined) throw new Error("This client has no function steps.");
+  return (job: Job) => callSteps(steps, job);
 }
 
 /** Callers that each enqueue a task, wait for its result, and begin again. */

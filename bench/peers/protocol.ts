@@ -28,6 +28,8 @@ export interface Commands {
     readonly forMs: number;
     /** The first tasks are not timed. */
     readonly warmMs: number;
+    /** Each task is a workflow of so many function steps. */
+    readonly steps?: number;
     readonly bytes: number;
   };
   await: Limited & {

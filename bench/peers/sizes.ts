@@ -34,11 +34,12 @@ export interface Sizes {
   readonly fillMsMax: number;
   readonly progress: { readonly tasks: number; readonly forMs: number };
   readonly awaiting: { readonly callers: number; readonly forMs: number };
-  /** Tasks of the fan-out, chains and diamonds at once, and chains one after the other. */
+  /** Tasks of the fan-out; workflows at once, by shape; and chains one after the other. */
   readonly workflows: {
     readonly parts: number;
     readonly chains: number;
     readonly diamonds: number;
+    readonly steps: number;
     readonly alone: number;
   };
   /** How long a limit bites, and the tasks of the large customer. */
@@ -68,7 +69,7 @@ export const FULL: Sizes = {
   fillMsMax: 45_000,
   progress: { tasks: 1_000, forMs: 4_000 },
   awaiting: { callers: 500, forMs: 3_000 },
-  workflows: { parts: 10_000, chains: 1_000, diamonds: 1_000, alone: 30 },
+  workflows: { parts: 10_000, chains: 1_000, diamonds: 1_000, steps: 3_000, alone: 30 },
   limits: { forMs: 4_000, line: 1_000_000 },
 };
 
@@ -92,7 +93,7 @@ export const QUICK: Sizes = {
   fillMsMax: 20_000,
   progress: { tasks: 100, forMs: 2_000 },
   awaiting: { callers: 500, forMs: 2_000 },
-  workflows: { parts: 10_000, chains: 200, diamonds: 200, alone: 10 },
+  workflows: { parts: 10_000, chains: 200, diamonds: 200, steps: 600, alone: 10 },
   limits: { forMs: 3_000, line: 100_000 },
 };
 

@@ -77,7 +77,7 @@ export const bullMqContenders: readonly Contender[] = [
     ...common,
     name: "bullmq-aof",
     title: "BullMQ, Redis, AOF always",
-    cannot: { "limit-keys": BY_KEY, "limit-line": BY_KEY },
+    cannot: { "limit-keys": BY_KEY, "limit-line": BY_KEY, steps: "it has no function steps" },
     configuration: `${CONFIGURATION}Redis: appendonly yes, appendfsync always, save "".`,
     start: () => startRedis("always"),
   },

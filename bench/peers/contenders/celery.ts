@@ -33,6 +33,7 @@ export const celeryContenders: readonly Contender[] = [
       awaiting: "waiting for a result is for one thread at a time",
       due: HELD,
       delayed: HELD,
+      steps: "it has no function steps",
     },
     missing: missingCelery,
     versions: async () => [await firstLine(PYTHON, "-c", VERSIONS), await redisVersion()],

@@ -149,6 +149,7 @@ export async function open(connection: Connection): Promise<Client> {
       return handle.result({ timeout: RESULT_MS_MAX });
     },
     begin: workflows.begin,
+    callSteps: workflows.callSteps,
     work: async ({ queue, concurrency, limit, run, finished, called }) => {
       jobs.set(queue, run);
       const ended = (message: unknown) => {

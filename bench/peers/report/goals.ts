@@ -117,6 +117,10 @@ const GOALS: readonly Goal[] = [
       },
     ];
   }),
+  {
+    ...{ what: "workflows of function steps, beside DBOS", scenario: "steps", figure: "workflows" },
+    ...{ etcd: { beside: "dbos", atLeast: 2 }, embedded: { beside: "dbos", atLeast: 2 } },
+  },
   ...(
     [
       ["tasks a second with a limit that never bites, beside none", "limit-wide", 0.8],

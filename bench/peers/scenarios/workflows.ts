@@ -1,12 +1,17 @@
 import { WORKFLOWS, type Workflow } from "../contender.ts";
-import { type Figures, spreadOf } from "../figures.ts";
+import { type Figures, latencyFigures, spreadOf } from "../figures.ts";
 import type { ProgramProcess } from "../program-process.ts";
+import type { Sizes } from "../sizes.ts";
 import { endedBy, SLACK_MS, type Stage } from "../stage.ts";
 import { cpuSecondsOf } from "../usage.ts";
 import { BYTES, type Scenario } from "./scenario.ts";
 
 const CHAIN: Workflow = { shape: "chain", parts: 10 };
 const DIAMOND: Workflow = { shape: "diamond", parts: 4 };
+const STEPS: Workflow = { shape: "steps", parts: 3 };
+
+/** The steady load of workflows with function steps, in workflows a second. */
+const STEADY = 100;
 
 /** What a variant may take: all but Celery need a fraction of it. */
 const MS_MAX = 30_000;
@@ -74,6 +79,49 @@ export const diamonds: Scenario = {
   ],
 };
 
+/** Workflows whose steps are functions within one handler. */
+export const functionSteps: Scenario = {
+  name: "steps",
+  about:
+    `A handler calls ${STEPS.parts} functions, and the result of each is stored before the next ` +
+    "one starts. Each workflow is enqueued by a call of its own. Start: from that call to the " +
+    "first function. Result: until the producer has it. Costs are per step.",
+  variants: ({ workflows, flow }) => [
+    {
+      key: "steps-steady",
+      title: `Workflows of ${STEPS.parts} function steps, ${STEADY} a second`,
+      forMs: MS_MAX,
+      run: (stage) => runSteady(stage, flow),
+    },
+    {
+      key: "steps",
+      title: `${workflows.steps.toLocaleString("en-US")} workflows of ${STEPS.parts} function steps`,
+      forMs: MS_MAX,
+      run: (stage) => runMany(stage, STEPS, workflows.steps),
+    },
+  ],
+};
+
+/** Begins workflows at a steady rate, after a burst that warms the programs up. */
+async function runSteady(stage: Stage, flow: Sizes["flow"]): Promise<Figures> {
+  const [producer, workers] = await Promise.all([stage.producer(), stage.workers()]);
+  const queue = await stage.queue(WORKFLOWS);
+  const work = { queue, concurrency: stage.contender.concurrency };
+  await Promise.all(workers.map((worker) => worker.ask("work", work, SLACK_MS)));
+  const count = stage.sizes.workflows.steps;
+  await playOn(stage, { producer, workers }, { workflow: STEPS, count, begun: count });
+  await stage.settle();
+  const load = { queue, rate: STEADY, bytes: BYTES, steps: STEPS.parts, ...flow };
+  let flown: Figures = {};
+  const costs = await stage.measure([producer, ...workers], async () => {
+    const { sent, results } = await producer.ask("flow", load, PLAY_MS_MAX);
+    flown = latencyFigures(undefined, results);
+    return sent * STEPS.parts;
+  });
+  const [reply] = await stage.stop(workers);
+  return { ...flown, ...latencyFigures(reply?.starts, undefined), ...costs };
+}
+
 /** Begins workflows and waits for the last one. */
 type Play = (workflow: Workflow, count: number) => Promise<Figures & { readonly ms: number }>;
 
@@ -103,6 +151,7 @@ async function onWorkers(stage: Stage, act: (play: Play) => Promise<Figures>): P
     });
     const [reply] = await stage.stop(workers);
     if (reply?.calls) figures = { ...figures, calls: reply.calls / begun };
+    if (turn === 1) await stage.settle();
   }
   return figures;
 }

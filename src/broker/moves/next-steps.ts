@@ -4,7 +4,7 @@
  *
  * If a step waits for several others, the end of each is guarded by the states of the rest as they
  * were read. So if two end at once, one of the commits is refused, and the next try sees the
- * other's result.
+ * other's result. Within one worker they take turns instead (`parents.ts`).
  */
 import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";

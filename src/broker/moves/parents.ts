@@ -1,3 +1,4 @@
+import { TurnByKey } from "../../base/turn-by-key.ts";
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -15,6 +16,7 @@ const KNOWN_MAX = 1_000;
 export class Parents {
   readonly #readEntry: (key: string) => Promise<Entry | undefined>;
   readonly #known = new Map<string, Promise<ParentSeen>>();
+  readonly #joins = new TurnByKey();
 
   /** `read` reads an entry; it retries while the store is away. */
   constructor(read: (key: string) => Promise<Entry | undefined>) {
@@ -32,6 +34,15 @@ export class Parents {
     const read = others.map((each) => this.#readEntry(taskKey(each, "state")));
     const states = await Promise.all(read);
     return { ...seen, others: new Map(others.map((each, at) => [each, states[at]])) };
+  }
+
+  /**
+   * Calls `end`, which ends step `id`. The ends of steps that a next one waits for together take
+   * turns: each is guarded by the states of the others, so of two at once one would be refused.
+   */
+  async inTurn<T>(parent: string, id: string, end: () => Promise<T>): Promise<T> {
+    const seen = await (this.#known.get(parent) ?? this.#read(parent));
+    return othersOf(seen, id).length === 0 ? end() : this.#joins.pass(parent, end);
   }
 
   /** Caches a parent's state as it was read, and returns it. */

@@ -36,11 +36,9 @@ import { addedHeaders } from "../../task/define/headers.ts";
 import {
   type AttemptReport,
   aroundAttempt,
-  type Middleware,
   type MoreHeaders,
 } from "../../task/define/middleware.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
-import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { resultOf } from "../../task/read/task-payloads.ts";
@@ -65,7 +63,6 @@ import { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
 import { definedSpec, mayLackDefinition } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
-import { resultOfLast } from "./last-step.ts";
 import { LeftBehind } from "./left-behind.ts";
 import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
@@ -80,10 +77,7 @@ import { endIsolated, outlive } from "./zombies.ts";
 interface ExecutorWorld
   extends OutcomeRecorderWorld,
     Pick<StepsWorker, "rehearsal" | "hasOlderPeer"> {
-  readonly registry: Pick<Registry, "find">;
   readonly host: Host;
-  /** The app's middleware, called around every attempt. */
-  readonly middleware: readonly Middleware[];
   readonly resultBytesMax: number;
   readonly slots: Slots;
   readonly permits: Pick<PermitView, "late" | "back">;
@@ -318,14 +312,11 @@ export class Executor {
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
       const own = place ? spec.input : copyJson(spec.input);
       const input = place ? own : await checkedInput(task, spec, own);
-      const goesOn = !place && !run.batch && mayHaveHistory(run.attempt);
-      const last = goesOn ? await resultOfLast(run, task, spec, this.#with) : undefined;
-      if (goesOn && !last) await run.recall();
+      if (!place && !run.batch && mayHaveHistory(run.attempt)) await run.recall();
       // An abort that came while the spec was read must keep the handler from starting.
       if (run.isCalledOff) return unfinished(run, this.#with, run.signal.reason);
       if (isOver(spec, world.clock)) return totalTimeoutVerdict(judged());
       if (startsLate(run.attempt, this.#with)) return { kind: "released" };
-      if (last) return { kind: "succeeded", result: resultOf(spec.name, last.result, max) };
       // A task that calls an agent begins there, unless its handler runs in a runner.
       if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#with);
       if (!given) this.#armLimits(run);

@@ -37,18 +37,23 @@ import type { AttemptEnding } from "../../task/records/statistics.ts";
 import type { StepNews } from "../steps/step-news.ts";
 import type { Hands } from "../take/hands.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
-import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
 import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
+import {
+  type CanvasAttempt,
+  type CanvasEnd,
+  type CanvasEndWorld,
+  canvasEnd,
+} from "./canvas-end.ts";
 import type { MinuteBook } from "./minute-book.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 import { StepsEnded } from "./steps-ended.ts";
 
 /** Dependencies of an {@link OutcomeRecorder}. */
-export interface OutcomeRecorderWorld extends AttemptRunWorld {
+export interface OutcomeRecorderWorld extends CanvasEndWorld {
   readonly worker: string;
   readonly hands: Hands;
   readonly settings: QueueSettingsView;
@@ -56,9 +61,14 @@ export interface OutcomeRecorderWorld extends AttemptRunWorld {
   /** `undefined`: no statistics are kept. */
   readonly book: MinuteBook | undefined;
   readonly news: StepNews;
-  /** Commits the ends of tasks, and takes tasks that become ready by them. */
-  next(): Pick<NextTaker, "commit">;
 }
+
+/** What is reported of an attempt. */
+type Reported = Pick<AttemptRun, "attempt" | "spec"> &
+  Partial<Pick<AttemptRun, "task" | "ended" | "workflow">>;
+
+/** The end of an attempt, and that of its canvas if they were one commit. */
+type Recorded = Ended & { readonly canvas?: CanvasEnd };
 
 /** Records the outcomes of one worker's attempts. */
 export class OutcomeRecorder {
@@ -97,9 +107,9 @@ export class OutcomeRecorder {
     if (stays) return this.#handOver(run, writes, []);
     const [attempt, facts] = [run.ending(), this.#facts(run, writes)];
     for (let outcome = decided; ; ) {
-      let ended: Ended | undefined;
+      let ended: Recorded | undefined;
       try {
-        ended = await endAttempt(this.#commitOf(run, outcome), attempt, outcome, facts);
+        ended = await this.#end(run, attempt, outcome, facts);
       } catch (error) {
         if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
         // A result that is too large for a commit would be so in every attempt.
@@ -110,8 +120,49 @@ export class OutcomeRecorder {
       }
       if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
       this.#release(run, outcome, facts, ended);
+      if (ended?.canvas) this.#tellCanvas(ended.canvas, outcome);
       return ended !== undefined;
     }
+  }
+
+  /** Commits an outcome. The success of a step may start the next ones, or end its canvas. */
+  #end(run: AttemptRun, step: Attempt, outcome: Outcome, facts: FinishFacts) {
+    const { parent } = step.ready;
+    if (!parent || outcome.kind !== "succeeded") {
+      return endAttempt(commitOf(run, outcome, this.#commit), step, outcome, facts);
+    }
+    let canvas: CanvasEnd | undefined;
+    const commit: EndingCommit = async (ending) => {
+      const end = { step, result: outcome.result, part: ending.part };
+      // A faulty plan must fail its canvas, in the replay, and not keep this step from ending.
+      const both = await canvasEnd(end, this.#with, this.#canvasFacts).catch(() => undefined);
+      const answer = both && (await this.#commit({ part: both.part }).catch(unlessTooLarge));
+      if (!answer?.applied) return this.#commit(ending);
+      canvas = both;
+      return answer;
+    };
+    return this.#parents.inTurn(parent.id, step.id, async (): Promise<Recorded | undefined> => {
+      const ended = await endAttempt(commitOf(run, outcome, commit), step, outcome, facts);
+      return ended && canvas ? { ...ended, canvas } : ended;
+    });
+  }
+
+  readonly #canvasFacts = (canvas: CanvasAttempt): FinishFacts => ({
+    at: this.#with.world.clock.now(),
+    nextSequence: this.#nextSequence,
+    retention: this.#retention(canvas),
+    spec: canvas.spec,
+    parents: this.#parents,
+    stepsEnded: true,
+    also: [],
+  });
+
+  #tellCanvas(canvas: CanvasEnd, outcome: Outcome): void {
+    const { worker } = this.#with;
+    const { id, ready, state } = canvas.attempt;
+    publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
+    this.#tell(canvas, outcome, state.at);
+    if (canvas.parent) this.#heard(canvas, outcome, canvas.parent);
   }
 
   async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
@@ -134,13 +185,13 @@ export class OutcomeRecorder {
   }
 
   /** A step has ended: its parent may sleep, or be awake in this worker. */
-  #heard({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
+  #heard({ attempt: { id, ready } }: Reported, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent);
     this.#with.news.wrote(taskKey(id, "state"));
     if (kind !== "succeeded" || ready.parent?.wakes) this.#with.news.wrote(bellKey(parent.id));
   }
 
-  #tell(run: AttemptRun, outcome: Outcome | { readonly kind: "cancelled" }, endedAt: number): void {
+  #tell(run: Reported, outcome: Outcome | { readonly kind: "cancelled" }, endedAt: number): void {
     const { attempt, spec, ended } = run;
     const { worker, book } = this.#with;
     const { id, ready, state, position } = attempt;
@@ -158,12 +209,6 @@ export class OutcomeRecorder {
     const late = ending === "timeout" ? { timedOut: true as const } : undefined;
     const told = { id, ...about, attempt: state.attempt, state: outcome.kind, ...late, worker };
     publish("etask:task:finished", failure ? { ...told, failure } : told);
-  }
-
-  #commitOf({ agentCalls }: AttemptRun, outcome: Outcome): EndingCommit {
-    if (!agentCalls) return this.#commit;
-    return (ending) =>
-      agentCalls.commit(outcome, ending.part, (part) => this.#commit({ ...ending, part }));
   }
 
   readonly #commit = (ending: Ending) => {
@@ -233,11 +278,25 @@ export class OutcomeRecorder {
     };
   }
 
-  #retention({ spec, task, attempt }: AttemptRun): RetentionRecord {
+  #retention({ spec, task, attempt }: Reported): RetentionRecord {
     if (spec?.retention) return spec.retention;
     if (task?.retention !== undefined) return resolveRetention(task.retention);
     return this.#with.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
+}
+
+function commitOf(
+  { agentCalls }: AttemptRun,
+  outcome: Outcome,
+  commit: EndingCommit,
+): EndingCommit {
+  if (!agentCalls) return commit;
+  return (ending) => agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
+}
+
+/** Two ends may not fit into one part, although each does. */
+function unlessTooLarge(error: unknown): undefined {
+  if (!(error instanceof InvalidCommitError)) throw error;
 }
 
 /** A task has begun if any call of its attempt was accepted, although the last one was not. */
@@ -272,7 +331,7 @@ function endingOf(outcome: Outcome | { readonly kind: "cancelled" }): AttemptEnd
 
 /** How long a task with steps took in all, if this was its end. */
 function lastedMs(
-  { attempt, spec, workflow }: AttemptRun,
+  { attempt, spec, workflow }: Reported,
   ending: AttemptEnding,
   endedAt: number,
 ): number | undefined {

@@ -15,7 +15,13 @@ import { nextTurn } from "../../base/clock.ts";
 import { voidTakes } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
-import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
+import {
+  type EndWithNext,
+  endWithNext,
+  type PassingTake,
+  passingTake,
+  readiedBy,
+} from "../../broker/moves/take-next.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
@@ -24,7 +30,8 @@ import type { PartResult, Revision } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { isStrict, obstacleTo } from "./may-start.ts";
+import { takesFrom } from "../../task/keys/names.ts";
+import { foreign, isStrict, obstacleIn, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerWorld } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
 import type { Seating } from "./slots.ts";
@@ -83,6 +90,23 @@ export class NextTaker {
     const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
+  }
+
+  /**
+   * The take of task `id`, if `part` wakes it, for an attempt that ends in the same commit. That
+   * needs no slot and delays no other task, so it does not matter what else waits.
+   */
+  passing(part: Part, id: string): PassingTake | undefined {
+    const here = this.#with;
+    const stateKey = taskKey(id, "state");
+    const entry = part.writes.some(({ key }) => key === stateKey) && readiedBy(part);
+    const next = entry && here.isOpen() && readReady(entry);
+    if (!next || next.position.idle || next.record.limits) return undefined;
+    const { queue } = next.position;
+    if (isSuspect(next.record) || isStrict(queue, here)) return undefined;
+    const mayStart = !foreign(next, here) && !obstacleIn(queue, here);
+    if (!mayStart || !takesFrom(here.options.queues, queue)) return undefined;
+    return passingTake(part, next, here.taker(), here.world.clock.now());
   }
 
   /** Called when the worker stops. Resolves when no new task is being taken. */

@@ -1,13 +1,16 @@
 import { type BaseTask, defineTask } from "etask";
 import { chain, group } from "etask/canvas";
 import { type Client, type Job, WORKFLOWS, type Workflow } from "../../contender.ts";
+import { runSteps } from "./steps.ts";
 
 const queue = WORKFLOWS;
+const RESULT_MS_MAX = 60_000;
 
 /** The tasks of workflows, all of which call one handler, and what begins them. */
 export function defineWorkflows(handle: (job: Job, queue: string) => unknown): {
   readonly tasks: readonly BaseTask<never, unknown>[];
   readonly begin: NonNullable<Client["begin"]>;
+  readonly callSteps: NonNullable<Client["callSteps"]>;
 } {
   const run = async (job: Job) => {
     await handle(job, queue);
@@ -29,6 +32,12 @@ export function defineWorkflows(handle: (job: Job, queue: string) => unknown): {
       await run(job);
     },
   });
+  const steps = defineTask({
+    name: "bench.steps",
+    queue,
+    run: ({ parts, job }: { readonly parts: number; readonly job: Job }, context) =>
+      runSteps(parts, job, run, (name, step) => context.step(name, step)),
+  });
   const canvasOf = ({ shape, parts }: Workflow): BaseTask<Job, Job> => {
     if (shape === "diamond") return chain(part, group({ b: part, c: part }), join);
     let whole: BaseTask<Job, Job> = part;
@@ -39,7 +48,11 @@ export function defineWorkflows(handle: (job: Job, queue: string) => unknown): {
     const each = <Input>(input: Input) => Array.from({ length: count }, () => input);
     const { shape, parts } = workflow;
     if (shape === "fan-out") return fanOut.delayMany(each({ parts, job }));
+    // One call each, because DBOS has no other.
+    if (shape === "steps") return Promise.all(each({ parts, job }).map((one) => steps.delay(one)));
     return canvasOf(workflow).delayMany(each(job), { queue });
   };
-  return { tasks: [part, join, fanOut], begin };
+  const callSteps = async (parts: number, job: Job) =>
+    (await steps.delay({ parts, job })).result({ timeout: RESULT_MS_MAX });
+  return { tasks: [part, join, fanOut, steps], begin, callSteps };
 }

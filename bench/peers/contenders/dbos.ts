@@ -1,0 +1,107 @@
+import {
+  type Client,
+  CONCURRENCY,
+  type Connection,
+  type Contender,
+  type Job,
+  WORKFLOWS,
+  type Work,
+} from "../contender.ts";
+import { nodeProgram } from "../node-program.ts";
+import { importPeer, peerVersion } from "../packages/import-peer.ts";
+import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
+import { runSteps } from "./workflows/steps.ts";
+
+/** What is used of DBOS. */
+interface DbosModule {
+  readonly DBOS: Dbos;
+  readonly DBOSClient: { create(options: object): Promise<DbosClient> };
+}
+
+interface Dbos {
+  setConfig(config: object): void;
+  launch(): Promise<void>;
+  shutdown(options: object): Promise<void>;
+  registerQueue(name: string, options: object): Promise<unknown>;
+  registerWorkflow(run: (steps: number, job: Job) => Promise<Job>, options: object): unknown;
+  runStep(run: () => Promise<Job>, options: object): Promise<Job>;
+}
+
+interface DbosClient {
+  enqueue(
+    options: object,
+    steps: number,
+    job: Job,
+  ): Promise<{ getResult(options: object): Promise<unknown> }>;
+  destroy(): Promise<void>;
+}
+
+const PACKAGE = "@dbos-inc/dbos-sdk";
+const NAME = "bench";
+/** With its default of a second, 100 at once would be at most 100 workflows a second. */
+const POLL_MS = 10;
+const STOP_MS_MAX = 30_000;
+
+const ONLY_STEPS = "it is compared only in function steps";
+
+/** DBOS Transact. It has workflows only, so a task of the warm-up is a workflow of one step. */
+export const dbos: Contender = {
+  name: "dbos",
+  title: "DBOS, PostgreSQL",
+  configuration:
+    `DBOSClient.enqueue, and a queue with a workerConcurrency of ${CONCURRENCY}. The queue and ` +
+    `getResult poll every ${POLL_MS} ms instead of every second; its default pool of 10 connections. ` +
+    "PostgreSQL: fsync and synchronous_commit on.",
+  program: nodeProgram("dbos"),
+  concurrency: CONCURRENCY,
+  cannot: { "fan-out": ONLY_STEPS, chains: ONLY_STEPS, diamonds: ONLY_STEPS },
+  missing: missingPostgres,
+  versions: async () => [await peerVersion(PACKAGE), await postgresVersion()],
+  start: startPostgres,
+};
+
+/** The client of `program.ts`. */
+export async function open({ url }: Connection): Promise<Client> {
+  const { DBOS, DBOSClient } = (await importPeer(PACKAGE)) as DbosModule;
+  const database = { systemDatabaseUrl: String(url) };
+  const client = await DBOSClient.create({ ...database, applicationName: NAME });
+  const launch = (listenQueues: readonly string[]) => {
+    const app = { name: NAME, applicationVersion: NAME, logLevel: "error" };
+    DBOS.setConfig({ ...database, ...app, listenQueues });
+    return DBOS.launch();
+  };
+  const stop = () => DBOS.shutdown({ deregister: true, workflowCompletionTimeoutMS: STOP_MS_MAX });
+  const enqueue = (queueName: string, steps: number, job: Job) =>
+    client.enqueue({ queueName, workflowName: NAME }, steps, job);
+  return {
+    // A launch creates the tables.
+    prepare: async (queue) => {
+      await launch([]);
+      const options = { workerConcurrency: CONCURRENCY, minPollingIntervalMs: POLL_MS };
+      await DBOS.registerQueue(queue, options);
+      await stop();
+    },
+    enqueue: (job, { queue }) => enqueue(queue, 1, job),
+    enqueueMany: (jobs, { queue }) => Promise.all(jobs.map((job) => enqueue(queue, 1, job))),
+    begin: ({ parts }, job, count) =>
+      Promise.all(Array.from({ length: count }, () => enqueue(WORKFLOWS, parts, job))),
+    callSteps: async (steps, job) =>
+      (await enqueue(WORKFLOWS, steps, job)).getResult({ pollingIntervalMs: POLL_MS }),
+    work: async (work) => {
+      DBOS.registerWorkflow(workflowOf(DBOS, work), { name: NAME });
+      await launch([work.queue]);
+      return stop;
+    },
+    [Symbol.asyncDispose]: () => client.destroy(),
+  };
+}
+
+/** DBOS has no event for the end of a workflow, so it counts as ended before its last commit. */
+function workflowOf(DBOS: Dbos, { run, finished }: Work) {
+  const handle = (job: Job) => run(job, () => {});
+  return async (steps: number, job: Job) => {
+    const result = await runSteps(steps, job, handle, (name, step) => DBOS.runStep(step, { name }));
+    finished(1);
+    return result;
+  };
+}

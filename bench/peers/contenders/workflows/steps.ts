@@ -1,0 +1,22 @@
+import type { Job } from "../../contender.ts";
+
+/**
+ * The handler of a workflow of function steps, the same for all contenders. Each step gets the
+ * result of the one before. That has only the payload, so only the start of the first is timed.
+ */
+export async function runSteps(
+  count: number,
+  job: Job,
+  run: (job: Job) => unknown,
+  step: (name: string, call: () => Promise<Job>) => Promise<Job>,
+): Promise<Job> {
+  let result = job;
+  for (let number = 1; number <= count; number += 1) {
+    const given = result;
+    result = await step(`step-${number}`, async () => {
+      await run(given);
+      return { payload: given.payload };
+    });
+  }
+  return result;
+}
