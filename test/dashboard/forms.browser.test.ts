@@ -141,8 +141,8 @@ const stories = {
     await using watched = await openPage(browser, `${served.url}#/task/order-7`);
     const { page } = watched;
     await page.getByLabel("Step to retry from").selectOption("ship");
-    await press(page, "Retry from this step");
-    await page.getByRole("dialog").getByRole("button", { name: "Retry" }).click();
+    await page.getByRole("button", { name: "Retry from this step" }).click();
+    await press(page, "Retry");
     await expect.poll(() => ran).toEqual(["charge", "ship", "mail", "ship", "mail"]);
   },
 };
