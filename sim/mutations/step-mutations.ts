@@ -352,6 +352,12 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         find: "  const guards = othersOf(sleeper, id).map((other) =>",
         replace: "  const guards = othersOf({ ...sleeper, state: undefined }, id).map((other) =>",
       },
+      // As if the two ran on different workers, which do not take turns.
+      {
+        file: "src/broker/moves/parents.ts",
+        find: "othersOf(seen, id).length === 0 ? end()",
+        replace: "othersOf(seen, id).length >= 0 ? end()",
+      },
     ],
     caughtBy: ["W4"],
     when: "A third task waits for two, and the end of the first is still being written when the second ends.",

@@ -23,7 +23,7 @@ export interface Level {
   readonly version: number;
   /** Prefix of such a task's id in entries that are ordered by time; no id contains it. */
   readonly mark: string;
-  /** The first of the shards for such tasks: a multiple of 10. */
+  /** The first of the shards for such tasks: a multiple of 10. As text, it sorts after shard 7. */
   readonly shard: number;
   /** Whether a task needs this level; `ended`: for the entries that it has after its end. */
   needs(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean;
@@ -32,14 +32,14 @@ export interface Level {
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
  * needs. Another feature that older versions must not handle takes one more line, with version 5,
- * shard 50 and the mark `.`: ranges go from the first mark to the last. Only the lines of limits
+ * shard 890 and the mark `.`: ranges go from the first mark to the last. Only the lines of limits
  * are common to all levels: older workers report the record of such a task there and skip it.
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, mark: "", shard: 0, needs: () => true },
   { version: 2, mark: "+", shard: 80, needs: hasStepsOrLimits },
   { version: 3, mark: ",", shard: 70, needs: beginsOnce },
-  { version: 4, mark: "-", shard: 60, needs: undoesOrForgets },
+  { version: 4, mark: "-", shard: 880, needs: undoesOrForgets },
 ];
 
 function hasStepsOrLimits(task: TaskNeeds, counts: Partial<Counts>, ended: boolean): boolean {
