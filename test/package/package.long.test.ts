@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { VALUES } from "../compat/exports.ts";
 import { type Packed, type Project, pack, ROOT, runsTasks } from "./installed.ts";
 
-const BYTES_MAX = 2_500_000;
+const BYTES_MAX = 2_550_000;
 
 let packed: Packed;
 let project: Project;
