@@ -81,7 +81,7 @@ export class BackendHandle implements TaskHandle {
 
   async result(options: WaitOptions = {}): Promise<unknown> {
     requireKnownKeys("result", options, WAIT_OPTIONS);
-    const end = await this.settle(options);
+    const end = await this.#wait(options);
     switch (end.state) {
       case "succeeded":
         return end.result;
@@ -96,9 +96,16 @@ export class BackendHandle implements TaskHandle {
 
   async settle(options: WaitOptions = {}): Promise<Settlement> {
     requireKnownKeys("settle", options, WAIT_OPTIONS);
-    const { timeout, signal } = options;
+    return this.#wait(options);
+  }
+
+  /** Not async: a handle that waits keeps each promise and frame on its way. */
+  #wait({ timeout, signal }: WaitOptions): Promise<Settlement> {
     const ms = waitMs(timeout);
-    if (ms === undefined) return this.#settled(signal);
+    return ms === undefined ? this.#settled(signal) : this.#settledWithin(ms, signal);
+  }
+
+  async #settledWithin(ms: number, signal: AbortSignal | undefined): Promise<Settlement> {
     const { clock } = this.#backend();
     const late = () =>
       `Timed out after ${ms} ms waiting for task ${this.id}. The task itself continues.`;
@@ -120,7 +127,7 @@ export class BackendHandle implements TaskHandle {
   }
 
   async state(): Promise<TaskView> {
-    const task = await this.#ask(({ store }) => readTask(store, this.id));
+    const task = await this.#use(({ store }) => readTask(store, this.id));
     if (!task) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
@@ -146,15 +153,15 @@ export class BackendHandle implements TaskHandle {
   }
 
   log(options?: LogOptions): Promise<LogPage> {
-    return this.#ask(({ store }) => readLog(store, this.id, options));
+    return this.#use(({ store }) => readLog(store, this.id, options));
   }
 
   cancel(options?: CancelOptions): Promise<CancelReceipt> {
-    return this.#ask(({ control }) => control.cancel(this.id, options));
+    return this.#use(({ control }) => control.cancel(this.id, options));
   }
 
   signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
-    return this.#ask(({ control }) => control.signal(this.id, signal, value, options));
+    return this.#use(({ control }) => control.signal(this.id, signal, value, options));
   }
 
   async ask(signal: Signal, value?: unknown, options: AskOptions = {}): Promise<never> {
@@ -162,7 +169,7 @@ export class BackendHandle implements TaskHandle {
     const { id, timeout, signal: abort } = options;
     const ms = waitMs(timeout);
     const once = id === undefined ? {} : { id };
-    const { key, at } = await this.#ask(({ control }) =>
+    const { key, at } = await this.#use(({ control }) =>
       control.sendAsking(this.id, signal, value, once),
     );
     const { store, clock } = this.#backend();
@@ -185,30 +192,30 @@ export class BackendHandle implements TaskHandle {
   }
 
   reschedule(when: Reschedule): Promise<Revision> {
-    return this.#ask(({ control }) => control.reschedule(this.id, when));
+    return this.#use(({ control }) => control.reschedule(this.id, when));
   }
 
   setPriority(priority: number): Promise<Revision> {
-    return this.#ask(({ control }) => control.update(this.id, { priority }));
+    return this.#use(({ control }) => control.update(this.id, { priority }));
   }
 
   edit(input: unknown): Promise<Revision> {
-    return this.#ask(({ control }) => control.edit(this.id, input));
+    return this.#use(({ control }) => control.edit(this.id, input));
   }
 
   async retry(options?: ManualRetryOptions): Promise<BackendHandle> {
-    const { revision } = await this.#ask(({ control }) => control.retry(this.id, options));
+    const { revision } = await this.#use(({ control }) => control.retry(this.id, options));
     this.#openAt = revision;
     return new BackendHandle(this.#backend, { id: this.id, revision, created: false }, revision);
   }
 
-  async #ask<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
+  async #use<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
     const backend = this.#backend();
     try {
       return await use(backend);
     } catch (error) {
       if (!this.#hasMoved(backend, error)) throw error;
-      return this.#ask(use);
+      return this.#use(use);
     }
   }
 

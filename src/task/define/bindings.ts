@@ -38,6 +38,8 @@ const HOSTS = processWide("apps", () => new Set<Host>());
 const HERE = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
 /** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
 const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
+/** The tasks that several open apps list, and whether a test has set a context. */
+const IN_DOUBT = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
 /** The access to apps that open when it is used first. */
 const COMING = new WeakMap<Named, Enqueuer>();
 const ENQUEUERS = new WeakMap<Named, Enqueuer[]>();
@@ -51,10 +53,11 @@ const NONE: readonly Enqueuer[] = [];
 export function bindTask(task: Named, enqueuer: Enqueuer): () => void {
   const enqueuers = ENQUEUERS.get(task) ?? [];
   ENQUEUERS.set(task, enqueuers);
-  enqueuers.push(enqueuer);
+  if (enqueuers.push(enqueuer) > 1) IN_DOUBT.tasks.add(task);
   return () => {
     const index = enqueuers.indexOf(enqueuer);
     if (index >= 0) enqueuers.splice(index, 1);
+    if (enqueuers.length <= 1) IN_DOUBT.tasks.delete(task);
     LEFT.add(enqueuers);
   };
 }
@@ -80,7 +83,9 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
   HOSTS.add(host);
   return () => {
     HOSTS.delete(host);
-    if (HOSTS.size === 0 && !IS_CHEAP) HERE.disable();
+    if (HOSTS.size > 0 || IS_CHEAP) return;
+    HERE.disable();
+    IN_DOUBT.isTested = false;
   };
 }
 
@@ -91,11 +96,12 @@ export function hostFor(host: Host): Host {
 
 /**
  * Runs an attempt of an app, so that `delay()` in it goes to that app. Where an async context is
- * expensive, the handlers of the only open app get none. If another app opens while they run, they
- * cannot be told from code outside of handlers, so that code uses their app until they have ended.
+ * expensive, handlers get none while each task has one app. If a second app lists a task while they
+ * run, they cannot be told from other code, so that code uses their app until they have ended.
  */
 export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
-  if (IS_CHEAP || HOSTS.size > 1) return HERE.run(() => host, attempt);
+  const isNeeded = IN_DOUBT.tasks.size > 0 || IN_DOUBT.isTested;
+  if (IS_CHEAP || isNeeded) return HERE.run(() => host, attempt);
   const running = attempt();
   const ended = () => (host.unmarked -= 1);
   host.unmarked += 1;
@@ -105,6 +111,7 @@ export function runFor<Out>(host: Host, attempt: () => Promise<Out>): Promise<Ou
 
 /** Assigns the rest of the calling function, a test, to the app that `host` returns. */
 export function enterHost(host: () => Host | undefined): void {
+  IN_DOUBT.isTested = true;
   HERE.enterWith(host);
 }
 
