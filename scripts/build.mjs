@@ -237,6 +237,7 @@ async function writeTraced(work) {
     ...["fs", "os", "path"].map((name) => `const ${name} = require("node:${name}");`),
     ...ENTRIES.map((path) => `require("./${path}");`),
     'require("lmdb");',
+    'try { require("pg"); } catch {}',
     // LMDB's dictionary and native library, each in two ways: Turbopack evaluates
     // `require.resolve`, but the tracer of `next build --webpack` needs the files by name.
     'fs.readFileSync(path.join(path.dirname(require.resolve("lmdb")), "../dict/dict.txt"));',

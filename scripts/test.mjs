@@ -11,6 +11,7 @@ import { relative } from "node:path";
 import { ensureBrowser, findBrowser } from "./browser.mjs";
 import { buildIfStale } from "./build.mjs";
 import { hasPackages, MissingProgram } from "./debian.mjs";
+import { ensurePostgres, findPostgres } from "./postgres.mjs";
 import { complain, ensureInstalled, Refusal, ROOT, run, say } from "./setup.mjs";
 
 const ETCD_LINES = ["3.4", "3.5", "next"];
@@ -73,8 +74,9 @@ async function prepare(all) {
   await ensureInstalled();
   // Once for all test files, because apt locks its package lists.
   if (all && hasPackages()) await ensureBrowser();
+  if (all) await ensurePostgres();
   const building = buildIfStale();
-  const missing = await Promise.all(ETCD_LINES.map(lookForServer));
+  const missing = [...(await Promise.all(ETCD_LINES.map(lookForServer))), lookForPostgres()];
   await building;
   if (findBrowser()) return missing.flat();
   const how = hasPackages() ? "apt-get install chromium" : "install Chrome or Chromium";
@@ -93,6 +95,15 @@ async function lookForServer(line) {
     }
     // So that no test looks again, and those on any store take another one.
     process.env[variable(line)] = "none";
+    return [error.message];
+  }
+}
+
+function lookForPostgres() {
+  try {
+    say(`PostgreSQL: ${findPostgres().file}`);
+    return [];
+  } catch (error) {
     return [error.message];
   }
 }

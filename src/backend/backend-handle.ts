@@ -19,17 +19,21 @@ import {
   TaskFailedError,
   TaskNotFoundError,
 } from "../task/failure.ts";
-import { TASK_KEYS_MAX, taskRange } from "../task/keys/keyspace.ts";
+import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
-import { joinTask, readTask } from "../task/read/task-reader.ts";
+import { requireSameName } from "../task/read/same-name.ts";
+import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
+import { undecidedTask, untilDecided } from "./deposited.ts";
 import type { Waiters } from "./waiters.ts";
 
 const WAIT_OPTIONS = ["timeout", "signal"];
+const STILL_OPEN = "Its transaction is still open. Commit it first, or roll it back.";
+const ROLLED_BACK = "Its transaction was rolled back, or its retention period has passed.";
 
 /** The parts of a backend that its handles use. */
 export interface HandleParts {
@@ -48,6 +52,8 @@ export interface HandleFacts {
   readonly revision: Revision;
   readonly created: boolean;
   readonly replaced?: boolean;
+  /** The task's name, if it was enqueued in a transaction. */
+  readonly deposited?: string;
 }
 
 /** A {@link TaskHandle} over a store. */
@@ -60,12 +66,16 @@ export class BackendHandle implements TaskHandle {
   readonly #backend: () => HandleParts;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
+  /**
+   * The name of a task from a transaction, until it was found. Another task may get its id first.
+   */
+  #deposited: string | undefined;
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
     backend: () => HandleParts,
-    { id, revision, created, replaced = false }: HandleFacts,
-    openAt: Revision | undefined = created ? revision : undefined,
+    { id, revision, created, replaced = false, deposited }: HandleFacts,
+    openAt: Revision | undefined = created && deposited === undefined ? revision : undefined,
   ) {
     this.#backend = backend;
     this.id = id;
@@ -73,6 +83,7 @@ export class BackendHandle implements TaskHandle {
     this.created = created;
     this.enqueued = created ? "created" : replaced ? "replaced" : "joined";
     this.#openAt = openAt;
+    this.#deposited = deposited;
   }
 
   toJSON(): string {
@@ -117,6 +128,7 @@ export class BackendHandle implements TaskHandle {
     const backend = this.#backend();
     backend.attendance.begin();
     try {
+      if (backend.store.inbox) await this.#arrived(backend.store, signal);
       const ended = await backend.waiters.wait(this.id, this.#openAt, signal);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return settlementOf(ended);
@@ -127,7 +139,8 @@ export class BackendHandle implements TaskHandle {
   }
 
   async state(): Promise<TaskView> {
-    const task = await this.#use(({ store }) => readTask(store, this.id));
+    const read = ({ store }: HandleParts) => readTask(store, this.id);
+    const task = await this.#use(read, (undecided) => undecided);
     if (!task) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
@@ -139,12 +152,14 @@ export class BackendHandle implements TaskHandle {
     watched.push(this.id);
     attendance.begin();
     try {
+      if (store.inbox) await this.#arrived(store, options.signal);
       const views = watchTask(store, this.id, options.signal);
       for await (const view of awaited(views, options.signal)) {
         yield view;
         if (isFinal(view.state)) return;
       }
     } catch (error) {
+      if (options.signal?.aborted && error === options.signal.reason) return;
       if (!this.#hasMoved(backend, error)) throw error;
       yield* this.watch(options);
     } finally {
@@ -153,7 +168,8 @@ export class BackendHandle implements TaskHandle {
   }
 
   log(options?: LogOptions): Promise<LogPage> {
-    return this.#use(({ store }) => readLog(store, this.id, options));
+    const read = ({ store }: HandleParts) => readLog(store, this.id, options);
+    return this.#use(read, () => read(this.#backend()));
   }
 
   cancel(options?: CancelOptions): Promise<CancelReceipt> {
@@ -209,14 +225,39 @@ export class BackendHandle implements TaskHandle {
     return new BackendHandle(this.#backend, { id: this.id, revision, created: false }, revision);
   }
 
-  async #use<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
+  /** `meanwhile` answers while the task's transaction is open. To wait could be a deadlock. */
+  async #use<T>(
+    use: (backend: HandleParts) => Promise<T>,
+    meanwhile?: (undecided: StoredTask) => T | Promise<T>,
+  ): Promise<T> {
     const backend = this.#backend();
     try {
+      if (backend.store.inbox) {
+        const undecided = await undecidedTask(backend.store, this.id);
+        if (undecided && meanwhile) return await meanwhile(undecided);
+        if (undecided) throw new TaskNotFoundError(this.id, STILL_OPEN);
+        await this.#arrived(backend.store, undefined);
+      }
       return await use(backend);
     } catch (error) {
       if (!this.#hasMoved(backend, error)) throw error;
-      return this.#use(use);
+      return this.#use(use, meanwhile);
     }
+  }
+
+  /** Waits for the end of the task's transaction, if it has one, and checks what came of it. */
+  async #arrived(store: Store, signal: AbortSignal | undefined): Promise<void> {
+    const { id } = this;
+    await untilDecided(store, id, signal);
+    const name = this.#deposited;
+    if (name === undefined) return;
+    const read = () => store.get(taskKey(id, "spec"));
+    // An outage is for the caller to report, or to wait out.
+    const there = await read().catch(() => null);
+    if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
+    if (there === null) return;
+    requireSameName({ id, name }, there);
+    this.#deposited = undefined;
   }
 
   /** Whether a call failed only because its app closed, and another app can repeat it. */

@@ -32,6 +32,7 @@ import { runLostCalls } from "./lost-calls.ts";
 import { runLostWorkers } from "./lost-workers.ts";
 import { runPermitSweeper } from "./permit-sweeper.ts";
 import { runPromoter } from "./promoter.ts";
+import { runRefusedDeposits } from "./refused-deposits.ts";
 import { runRescueAudit } from "./rescue-audit.ts";
 import { runSpaceWatch } from "./space.ts";
 import { runStatistician } from "./statistician.ts";
@@ -50,6 +51,7 @@ const LOOPS: Loops = {
   "away agents": runAwayAgents,
   "lost calls": runLostCalls,
   "lost workers": runLostWorkers,
+  "refused deposits": runRefusedDeposits,
   ticker: runTicker,
   "rescue audit": runRescueAudit,
   sweeper: runSweeper,

@@ -1,4 +1,5 @@
 import { Breather } from "../base/breather.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
 import { createIdSource, type IdSource } from "../base/ids.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { TurnByKey } from "../base/turn-by-key.ts";
@@ -40,6 +41,7 @@ import {
 import type { Sending } from "./enqueue/enqueue-batch.ts";
 import { enqueueClaimed } from "./enqueue/enqueue-claimed.ts";
 import { enqueueEach } from "./enqueue/enqueue-each.ts";
+import { depositTasks, inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { enqueueMany, type HandleMaker } from "./enqueue/enqueue-many.ts";
 import {
   type EncodedSpec,
@@ -125,6 +127,10 @@ export class Broker implements TaskControl {
    */
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
     const taken = takenRequest(request, this.#payloadBytesMax);
+    if (taken.tx !== undefined) {
+      const receipts = await this.#sending(wait, ({ store }) => this.#deposit([taken], store));
+      return receipts[0] as EnqueueReceipt;
+    }
     const sequence = this.#nextSequence();
     const call = { ...kindOf(request), count: 1 };
     const told = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
@@ -168,6 +174,9 @@ export class Broker implements TaskControl {
         if (breather.isDue) await store.until(() => breather.breathe());
       }
       if (!checked[0]) return [];
+      if (checked.some(({ tx }) => tx !== undefined)) {
+        return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
+      }
       const enqueue = (headers: TaskHeaders) => {
         const world = {
           sending: this.#sending,
@@ -198,6 +207,11 @@ export class Broker implements TaskControl {
     requireSource(requests, "next");
     const encode = (headers: TaskHeaders) => (request: EnqueueRequest, index: number) => {
       const taken = takenRequest(request, this.#payloadBytesMax, `[${index}]`);
+      if (taken.tx !== undefined) {
+        throw new InvalidOptionsError(
+          "tx cannot be used with an iterable. Pass an array of inputs.",
+        );
+      }
       const facts = { createdAt: this.#world.clock.now(), sequence: this.#nextSequence() };
       return encodeSpec(withHeaders(taken, headers), facts);
     };
@@ -360,6 +374,32 @@ export class Broker implements TaskControl {
     this.#tally.add(spec, receipt);
     this.#tally.tell();
     return receipt;
+  }
+
+  /** Enqueues in the transaction of the requests; see `enqueue/enqueue-in-transaction.ts`. */
+  async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
+    const inbox = inboxFor(store, requests);
+    const [first] = requests as readonly [EnqueueRequest];
+    for (const { options } of requests) {
+      const { limits } = options.settings;
+      if (limits) await store.until(() => this.#limits.use(limits));
+    }
+    const enqueue = async (headers: TaskHeaders) => {
+      const createdAt = this.#world.clock.now();
+      const tasks = requests.map((request) => {
+        const sequence = this.#nextSequence();
+        return { ...encodeSpec(withHeaders(request, headers), { createdAt, sequence }), sequence };
+      });
+      const receipts = await depositTasks(store, inbox, first.tx, tasks);
+      for (const [at, { spec }] of tasks.entries())
+        this.#tally.add(spec, receipts[at] as EnqueueReceipt);
+      this.#tally.tell();
+      return receipts;
+    };
+    const call = { ...kindOf(first), count: requests.length };
+    const told = ([one, ...more]: readonly EnqueueReceipt[]) =>
+      one && more.length === 0 ? { id: one.id, count: 1 } : { count: requests.length };
+    return aroundEnqueue(this.#middleware, call, enqueue, told, store.signal);
   }
 
   async #edit(id: string, given: Edit): Promise<Revision> {

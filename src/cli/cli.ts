@@ -54,7 +54,7 @@ export function storeUrlOf({ env }: Cli, choice: StoreChoice): string {
   if (parseStoreUrl(url).driver !== "memory") return url;
   throw new InvalidOptionsError(
     "A memory: store exists only in one process and would be lost when this command exits. " +
-      "Use embedded:DIRECTORY or etcd://HOST:PORT.",
+      "Use embedded:DIRECTORY, postgres://HOST:PORT/DATABASE or etcd://HOST:PORT.",
   );
 }
 

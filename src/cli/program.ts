@@ -11,6 +11,7 @@ import { addEnqueue } from "./commands/enqueue.ts";
 import { addInit } from "./commands/init.ts";
 import { addLimits } from "./commands/limits.ts";
 import { addMetrics } from "./commands/metrics.ts";
+import { addPostgres } from "./commands/postgres.ts";
 import { addQueues } from "./commands/queues.ts";
 import { addSchedules } from "./commands/schedules.ts";
 import { addTasks } from "./commands/tasks.ts";
@@ -119,6 +120,7 @@ export function createProgram(cli: Cli): Command {
     addDashboard,
     addDoctor,
     addMetrics,
+    addPostgres,
     addCompletion,
   ]) {
     add(program, cli);

@@ -9,6 +9,7 @@
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { App } from "../app/app.ts";
+import { undecidedTask } from "../backend/deposited.ts";
 import { bearerOf } from "../base/bearer.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { type Duration, durationMs } from "../base/duration.ts";
@@ -136,7 +137,8 @@ async function refusalOf(
     return { status: 401, message: "The token is invalid or has expired." };
   }
   const app = await appOf();
-  if (await app.tasks.get(grant.id)) return undefined;
+  if ((await undecidedTask(app.store, grant.id)) ?? (await app.tasks.get(grant.id)))
+    return undefined;
   return { status: 404, message: "The task no longer exists." };
 }
 

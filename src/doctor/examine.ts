@@ -9,6 +9,7 @@ import type { Store } from "../index.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { SCHEMA_VERSION } from "../task/records/meta.ts";
 import { checkEtcd } from "./etcd.ts";
+import { checkPostgres } from "./postgres.ts";
 import { probeStore } from "./probe.ts";
 import { listenForRecords, readSomeTasks, recordFindings } from "./records.ts";
 import { checkWrittenAhead } from "./written-ahead.ts";
@@ -49,7 +50,8 @@ export async function* examineWork(
   yield* await checkWork(store, () => clock.now(), options);
   const ahead = await checkWrittenAhead(app, clock.now());
   yield* ahead;
-  if (parseStoreUrl(url).driver !== "etcd" && ahead.length === 0) {
+  const { driver } = parseStoreUrl(url);
+  if ((driver === "embedded" || driver === "memory") && ahead.length === 0) {
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
   yield recordFindings(records, tasks);
@@ -59,6 +61,8 @@ async function checkDriver(location: StoreLocation): Promise<Finding[]> {
   switch (location.driver) {
     case "etcd":
       return checkEtcd(location);
+    case "postgres":
+      return checkPostgres(location);
     case "embedded":
       return [await checkDisk(location.directory)];
     case "memory":

@@ -50,6 +50,11 @@ class NamespacedStore extends PassingStore {
     this.#prefix = prefix;
   }
 
+  /** Deposits would lie outside of the namespace. */
+  override get inbox(): undefined {
+    return undefined;
+  }
+
   override async get(key: string): Promise<Entry | undefined> {
     const entry = await this.below.get(this.#prefix + key);
     return entry && this.#inner(entry);

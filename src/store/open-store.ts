@@ -16,9 +16,10 @@ import "./embedded/exit-gate.ts";
 
 /**
  * Most commits in flight. An embedded store writes one after the other, so more would only queue
- * there; etcd receives and reads some while it writes another.
+ * there; etcd receives and reads some while it writes another. On PostgreSQL each needs a
+ * connection.
  */
-const FLIGHTS_MAX = { memory: 4, embedded: 4, etcd: 12 } as const;
+const FLIGHTS_MAX = { memory: 4, embedded: 4, etcd: 12, postgres: 3 } as const;
 
 /** Options for opening a store. */
 export interface OpenStoreOptions {
@@ -78,6 +79,10 @@ async function openDriver(
       const { openEtcdStore } = await import("./etcd/index.ts").catch(refuse);
       const { driver: _, ...address } = location;
       return openEtcdStore({ ...world, ...address, url });
+    }
+    case "postgres": {
+      const { openPostgresStore } = await import("./postgres/postgres-store.ts");
+      return openPostgresStore(location, { ...world, url, tend: options.tend ?? true });
     }
   }
 }

@@ -1,3 +1,4 @@
+import type { Inbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
 import type {
@@ -32,6 +33,10 @@ export class PassingStore implements Store {
 
   get upkeep(): StoreUpkeep | undefined {
     return this.below.upkeep;
+  }
+
+  get inbox(): Inbox | undefined {
+    return this.below.inbox;
   }
 
   get(key: string): Promise<Entry | undefined> {

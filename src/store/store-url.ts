@@ -6,6 +6,7 @@ import { EtaskError } from "../base/errors.ts";
 import { expandHome } from "../base/home-path.ts";
 import { shown } from "../base/options.ts";
 import { NAMESPACE_LENGTH_MAX } from "./limits.ts";
+import { type PostgresLocation, parsePostgresUrl } from "./postgres/url.ts";
 
 /** A store URL is malformed. The message shows the allowed forms, and never a password. */
 export class StoreUrlError extends EtaskError {
@@ -16,7 +17,8 @@ export class StoreUrlError extends EtaskError {
 export type StoreLocation =
   | { readonly driver: "memory" }
   | { readonly driver: "embedded"; readonly directory: string }
-  | EtcdLocation;
+  | EtcdLocation
+  | PostgresLocation;
 
 /** The address of an etcd cluster, and the user. */
 export interface EtcdLocation {
@@ -43,7 +45,9 @@ export interface EtcdLocation {
 export const DEFAULT_NAMESPACE = "etask";
 
 const FORMS =
-  "Store URLs are memory:, embedded:DIRECTORY, etcd://HOST:PORT[,HOST:PORT…][/NAMESPACE] and " +
+  "Store URLs are memory:, embedded:DIRECTORY, " +
+  "postgres://[USER:PASSWORD@]HOST:PORT/DATABASE[?schema=NAME&sslmode=MODE], " +
+  "etcd://HOST:PORT[,HOST:PORT…][/NAMESPACE] and " +
   "etcds://[USER:PASSWORD@]HOST:PORT…[/NAMESPACE][?ca=FILE&cert=FILE&key=FILE&serverName=NAME]; " +
   "the last two take quota=SIZE, such as quota=4GiB.";
 const ETCD = /^(etcds?):\/\/(?:([^@/?#]*)@)?([^@/?#]+)(?:\/([^@?#]*))?(?:\?([^#]*))?$/;
@@ -69,6 +73,12 @@ export function parseStoreUrl(url: string): StoreLocation {
     case "etcd:":
     case "etcds:":
       return parseEtcdUrl(scheme, rest);
+    case "postgres:":
+    case "postgresql:": {
+      const location = parsePostgresUrl(url);
+      if (typeof location === "string") throw malformed(location);
+      return location;
+    }
     case undefined:
       throw malformed("it has no known scheme");
     default:
@@ -116,7 +126,7 @@ export function redactStoreUrl(url: string): string {
   } catch {
     userInfo = /^([^:]*:\/\/).*@/s;
   }
-  return url.replace(userInfo, "$1");
+  return url.replace(userInfo, "$1").replace(/([?&][a-z]*password=).*/is, "$1…");
 }
 
 function parseEtcdUrl(scheme: "etcd:" | "etcds:", rest: string): EtcdLocation {

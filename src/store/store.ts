@@ -1,3 +1,4 @@
+import type { Inbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
@@ -13,7 +14,8 @@ import type { StoreUpkeep } from "./upkeep.ts";
  * order. Keys of other programs may contain anything and are returned unchanged.
  *
  * **Revisions** are safe integers. Each commit that changes something raises the revision by one; a
- * commit that changes nothing (no part held, or only absent keys were deleted) does not. An entry's
+ * commit that changes nothing (no part held, or only absent keys were deleted) does not. After a
+ * restart of its server a store may skip numbers. An entry's
  * `modRevision` is that of its last write, its `createRevision` that of the put which created it,
  * and its `version` counts the puts since then, from 1.
  *
@@ -36,6 +38,9 @@ export interface Store extends AsyncDisposable {
 
   /** Maintenance that the store leaves to its clients; absent if it needs none. */
   readonly upkeep?: StoreUpkeep | undefined;
+
+  /** Writes within the caller's own transactions; absent if the store is not in such a database. */
+  readonly inbox?: Inbox | undefined;
 
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */
   get(key: string): Promise<Entry | undefined>;

@@ -173,8 +173,8 @@ export class TaskExpiredError extends EtaskError {
 export class TaskNotFoundError extends EtaskError {
   readonly code = "TASK_NOT_FOUND";
 
-  constructor(id: string) {
-    super(`Task ${id} was not found. It never existed, or its retention period has passed.`);
+  constructor(id: string, why = "It never existed, or its retention period has passed.") {
+    super(`Task ${id} was not found. ${why}`);
   }
 }
 

@@ -12,6 +12,7 @@ import type {
   TaskView,
   WorkerOptions,
 } from "../index.ts";
+import type { Inbox } from "../store/inbox.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
@@ -26,6 +27,7 @@ import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
 import { HandlerIo } from "./handler-io.ts";
 import { requireRealTimers } from "./real-timers.ts";
 import { StuckTest, whyAwaited } from "./stuck-test.ts";
+import { testInbox } from "./test-inbox.ts";
 import { TimeSkipper } from "./time-skipper.ts";
 import { createVirtualClock, PASSING_MS_MAX, VirtualClock } from "./virtual-clock.ts";
 
@@ -289,6 +291,10 @@ class KeptStore extends PassingStore {
   constructor(below: Store, changed: () => void) {
     super(below);
     this.#changed = changed;
+  }
+
+  override get inbox(): Inbox {
+    return testInbox(this);
   }
 
   override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {

@@ -1,5 +1,7 @@
 import { openEmbeddedStore } from "../../src/store/embedded/index.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
+import type { Store } from "../../src/store/store.ts";
+import type { StoreUpkeep } from "../../src/store/upkeep.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock } from "../../src/testing/virtual-clock.ts";
 import { openStoreOn } from "../support/etcd-harness.ts";
@@ -41,11 +43,15 @@ export async function openEmbeddedWorld(directory: string): Promise<SubjectWorld
   };
 }
 
-/** A store on a real etcd, where expiry is played by revoking: it deletes the same keys alike. */
+/** A store on a real etcd. */
 export async function openEtcdWorld(server: EtcdServer): Promise<SubjectWorld> {
-  const store = await openStoreOn(server);
+  return serverWorld("etcd", await openStoreOn(server));
+}
+
+/** A store on a server, where expiry is played by revoking: it deletes the same keys alike. */
+export function serverWorld(name: string, store: Store & StoreUpkeep): SubjectWorld {
   return {
-    name: "etcd",
+    name,
     store,
     shortTtlMs: REAL_TTL_MS,
     compact: (revision) => store.compact(revision),

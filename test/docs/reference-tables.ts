@@ -85,8 +85,8 @@ export function optionsText(interfaces: string): string {
 
 function placeOf(option: string): string {
   const places = (OPTION_TABLE as Record<string, OptionRow>)[option]?.for ?? [];
-  if (!places.includes("delay")) return " (definition only)";
-  return places.includes("definition") ? "" : " (`delay` only)";
+  if (!places.includes("definition")) return " (`delay` only)";
+  return places.includes("delay") ? "" : " (definition only)";
 }
 
 function sentencesOf(text: string): string[] {

@@ -1,8 +1,8 @@
 import { fileURLToPath } from "node:url";
+import { findProgram } from "../../../test/support/server-process.ts";
 import type { Contender } from "../contender.ts";
 import { firstLine } from "../packages/import-peer.ts";
 import { missingRedis, redisVersion, startRedis } from "../servers/redis.ts";
-import { findProgram } from "../servers/server-process.ts";
 
 const PROGRAM = fileURLToPath(new URL("./celery-program.py", import.meta.url));
 

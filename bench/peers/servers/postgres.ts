@@ -4,8 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { freePort } from "../../../scripts/etcd.mjs";
+import {
+  findProgram,
+  startServer,
+  type User,
+  unprivileged,
+  versionsIn,
+} from "../../../test/support/server-process.ts";
 import type { Servers } from "../contender.ts";
-import { findProgram, startServer, type User, unprivileged, versionsIn } from "./server-process.ts";
 
 const run = promisify(execFile);
 
@@ -76,7 +82,7 @@ export async function startPostgres(): Promise<Servers> {
     args: ["-D", data, "-p", String(port), "-k", directory, "-h", "127.0.0.1"],
     port,
     directory,
-    user,
+    spawn: user,
     // The last line of this file says so, as pg_ctl knows it.
     isReady: async () => /\nready *\n$/.test(await readFile(join(data, "postmaster.pid"), "utf8")),
   });

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { freePort } from "../../../scripts/etcd.mjs";
+import { findProgram, startServer } from "../../../test/support/server-process.ts";
 import type { Servers } from "../contender.ts";
-import { findProgram, startServer } from "./server-process.ts";
 
 const REWRITE_MS_MAX = 60_000;
 const POLL_MS = 50;

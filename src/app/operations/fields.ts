@@ -1,6 +1,6 @@
 /** The fields of operations' inputs, with those that several operations share. */
 import type { Right } from "../../base/rights.ts";
-import { type DelayOptions, optionsFor } from "../../task/define/enqueue-options.ts";
+import { type OptionFor, optionsFor } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
 
@@ -140,7 +140,7 @@ export const CHANGE: InputFields = eachWith(
 );
 
 /** The options of `delay`. */
-export const DELAY_FIELDS: Readonly<Record<keyof DelayOptions, Field>> = {
+export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
   id: textField("id", "task id; if it already exists, no task is created (default: generated)"),
   idPrefix: textField("prefix", "prefix of the generated id"),
   ...WHEN,

@@ -1,6 +1,6 @@
 import { type Events, isHeard, publish } from "../../base/events.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
-import type { Entry, PartResult, Revision } from "../../store/store.ts";
+import type { PartResult, Revision } from "../../store/store.ts";
 import {
   isUnavailable,
   StoreClosedError,
@@ -9,10 +9,9 @@ import {
   StoreUnavailableError,
 } from "../../store/store-errors.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { type EnqueueRequest, IdTakenError } from "../../task/define/enqueuer.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
-import { readOr } from "../../task/read/task-reader.ts";
-import { decodeSpec } from "../../task/records/decode.ts";
+import { requireSameName } from "../../task/read/same-name.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
@@ -31,6 +30,8 @@ export interface EnqueueReceipt {
   readonly created: boolean;
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
+  /** The task's name, if it was enqueued in a transaction; it is created after `revision`. */
+  readonly deposited?: string;
 }
 
 /**
@@ -77,20 +78,6 @@ export function receiptOf(
   if (!applied && !there) throw nearlyFull(id);
   if (there) requireSameName(spec, there);
   return { id, revision, created: applied };
-}
-
-/**
- * Checks that the existing task with this id has the same name.
- *
- * @throws IdTakenError (`ID_TAKEN`)
- */
-export function requireSameName({ id, name }: Pick<SpecRecord, "id" | "name">, there: Entry): void {
-  const other = readOr(there, decodeSpec)?.name;
-  if (other === undefined || other === name) return;
-  throw new IdTakenError(
-    `ID ${id} is already used by task ${other}; ${name} was not enqueued. Use a distinct ` +
-      `id, such as ${name}/${id}.`,
-  );
 }
 
 /** The error for a task that was refused although neither its id nor its claim was taken. */

@@ -4,6 +4,7 @@ import type { Random } from "../../base/random.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision, WatchOptions } from "../store.ts";
 import { HistoryLostError, StoreClosedError, type StoreError } from "../store-errors.ts";
+import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Caller } from "./caller.ts";
 import type { EndpointPool } from "./endpoints.ts";
 import { isEmptyRange } from "./kv.ts";
@@ -21,7 +22,6 @@ import {
   WatchStream,
   type WatchStreamListener,
 } from "./watch-stream.ts";
-import { Subscription, type SubscriptionOwner } from "./watch-subscription.ts";
 
 const PAUSE_FIRST_MS = 50;
 const PAUSE_MAX_MS = 2_000;

@@ -1,6 +1,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { limitSilence } from "../../base/silence.ts";
 import type { WatchEvent } from "../store.ts";
+import type { Subscription } from "../watch-subscription.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { eventOf, rangeBounds } from "./kv.ts";
 import {
@@ -10,7 +11,6 @@ import {
 } from "./proto/generated/etcd.ts";
 import { isTimeout, silence } from "./status.ts";
 import type { Duplex, Headers, RpcError, Transport } from "./transport.ts";
-import type { Subscription } from "./watch-subscription.ts";
 
 /** Silence after which the server is probed. */
 const PROBE_MS = 10_000;

@@ -117,6 +117,11 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   readonly limit?: FixedLimit | readonly FixedLimit[] | false;
   /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
+  /**
+   * An open transaction of pg, Drizzle, Kysely, Knex or Prisma, on a PostgreSQL store: the task
+   * exists exactly if it commits.
+   */
+  readonly tx?: object | undefined;
 }
 
 /** A limit with a fixed key. */
@@ -134,12 +139,13 @@ export interface ResolvedDelayOptions {
 }
 
 /** Where an option of a task can be given. */
-type Place = "definition" | "delay" | "schedule" | "step";
+type Place = "definition" | "delay" | "program" | "schedule" | "step";
 
 /**
  * All options of a task; {@link TaskOptions} and {@link DelayOptions} describe them.
  *
- * - `for`: where it is allowed; `"step"` means `ctx.run` and `ctx.map`.
+ * - `for`: where it is allowed; `"step"` means `ctx.run` and `ctx.map`, and `"program"` a `delay`
+ *   that does not come over HTTP or from the command.
  * - `stored`: the member of {@link TaskSettings} that holds the result of `check`, unless that is
  *   `undefined`. With `inherits` the definition's value is stored as the default; without it the
  *   worker takes the default from its own definition.
@@ -219,6 +225,7 @@ export const OPTION_TABLE = {
   in: { for: ["delay"] },
   at: { for: ["delay"] },
   expiresAt: { for: ["delay", "step"] },
+  tx: { for: ["program"] },
 } as const;
 
 type Table = typeof OPTION_TABLE;
@@ -265,7 +272,7 @@ export const LATE = [
   "expiresIn",
   "totalTimeout",
 ] as const;
-const DELAY_OPTIONS = optionsFor("delay");
+const DELAY_OPTIONS = [...optionsFor("delay"), ...optionsFor("program")];
 
 /**
  * Merges a definition's options with those of one enqueue; `undefined`: the definition is unknown.

@@ -38,7 +38,8 @@ export function requestOf(
     const own = resolveLimits(name, task.limit, delay.limit, checked);
     const limits = withOnceMore(name, scoped, own);
     const settings = limits ? { ...options.settings, limits } : options.settings;
-    const request = { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const alone = { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const request = delay.tx === undefined ? alone : { ...alone, tx: delay.tx };
     const agent = task.agentOf?.(checked as never);
     return agent === undefined ? request : { ...request, agent };
   };

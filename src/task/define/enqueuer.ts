@@ -19,6 +19,8 @@ export interface EnqueueRequest {
   readonly agent?: string;
   /** Its handler runs for each member of its input. */
   readonly chunk?: true;
+  /** The caller's transaction, as it was given. */
+  readonly tx?: unknown;
 }
 
 /** A value, or a promise of it. */

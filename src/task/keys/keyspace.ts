@@ -334,6 +334,14 @@ export const LEADER_KEY = "beat/leader";
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY = "beat/admission";
 
+/** `refused/{sequence}`: the spec of a task from a committed transaction whose id was taken. */
+export function refusedKey(sequence: string): string {
+  return `refused/${sequence}`;
+}
+
+/** All such specs. */
+export const REFUSED_RANGE: KeyRange = prefixRange("refused/");
+
 /**
  * `{prefix}~`: written by the leading Beat at regular intervals, so that watchers of the prefix can
  * tell a quiet store from a dead watch. No id or name begins with `~`.

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { WatchBatch, WatchEvent } from "../store.ts";
+import type { WatchBatch, WatchEvent } from "./store.ts";
 import { BUFFER_BYTES_MAX, BUFFER_EVENTS_MAX, WatchFeed } from "./watch-feed.ts";
 
 function event(modRevision: number, key = "k"): WatchEvent {

@@ -1,8 +1,8 @@
-import { onAbort } from "../../base/aborted.ts";
-import { Wakeup } from "../../base/wakeup.ts";
-import type { KeyRange } from "../range.ts";
-import type { Revision, WatchBatch } from "../store.ts";
-import type { StoreError } from "../store-errors.ts";
+import { onAbort } from "../base/aborted.ts";
+import { Wakeup } from "../base/wakeup.ts";
+import type { KeyRange } from "./range.ts";
+import type { Revision, WatchBatch } from "./store.ts";
+import type { StoreError } from "./store-errors.ts";
 import { WatchFeed } from "./watch-feed.ts";
 
 /** What a subscription reports to its hub. */

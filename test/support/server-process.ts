@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, type SpawnOptions, spawn } from "node:child_process";
 import { once } from "node:events";
 import { access, constants, readdir, readFile } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
@@ -26,8 +26,8 @@ export interface ServerOptions {
   readonly isReady?: () => Promise<boolean>;
   /** Removed when this process dies without having stopped the server. */
   readonly directory: string;
-  /** Run as this user, which takes root. */
-  readonly user?: User | undefined;
+  /** Its user, which takes root, and its environment. */
+  readonly spawn?: Pick<SpawnOptions, "uid" | "gid" | "env"> | undefined;
 }
 
 export interface User {
@@ -37,8 +37,8 @@ export interface User {
 
 /** Starts a server and waits until it is ready. */
 export async function startServer(options: ServerOptions): Promise<ServerProcess> {
-  const { file, args, port, directory, user, isReady = async () => true } = options;
-  const child = spawn(file, args, { stdio: ["ignore", "pipe", "pipe"], ...user });
+  const { file, args, port, directory, isReady = async () => true } = options;
+  const child = spawn(file, args, { stdio: ["ignore", "pipe", "pipe"], ...options.spawn });
   const said: string[] = [];
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8").on("data", (text: string) => {

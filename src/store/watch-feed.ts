@@ -1,4 +1,4 @@
-import type { Revision, WatchBatch, WatchEvent } from "../store.ts";
+import type { Revision, WatchBatch, WatchEvent } from "./store.ts";
 
 /** Most events that one watch buffers for its consumer before the server is asked to stop. */
 export const BUFFER_EVENTS_MAX = 20_000;

@@ -1,0 +1,34 @@
+/** Tasks that this process has enqueued in a transaction which may still be open. */
+import { holdProcess, releaseProcess } from "../base/clock.ts";
+import { within } from "../base/within.ts";
+import { unwritten } from "../store/inbox.ts";
+import type { Store } from "../store/store.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
+import { joinTask, type StoredTask } from "../task/read/task-reader.ts";
+
+/**
+ * Waits until the task's transaction has ended; rejects with the signal's reason. `undefined` if
+ * there is nothing to wait for. Afterwards a read shows whether the task exists.
+ */
+export function untilDecided(
+  store: Store,
+  id: string,
+  signal: AbortSignal | undefined,
+): Promise<void> | undefined {
+  const ended = store.inbox?.pending(taskKey(id, "spec"))?.ended;
+  return ended && heldFor(ended, signal);
+}
+
+async function heldFor(ended: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  holdProcess();
+  await within(ended, { signals: signal ? [signal] : [] }).finally(releaseProcess);
+  signal?.throwIfAborted();
+}
+
+/** The task as it will be after the commit, if its transaction is open now. */
+export async function undecidedTask(store: Store, id: string): Promise<StoredTask | undefined> {
+  const key = taskKey(id, "spec");
+  const pending = store.inbox?.pending(key);
+  if (!pending || !(await pending.isOpen())) return undefined;
+  return joinTask([unwritten({ key, value: pending.value })], 0);
+}

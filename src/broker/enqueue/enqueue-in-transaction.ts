@@ -1,0 +1,135 @@
+/**
+ * Enqueues tasks within a transaction of the caller, through the store's inbox.
+ *
+ * The deposit has the writes of an ordinary enqueue, and the store makes them after the commit if
+ * the id is still free. The caller has gone by then, so nothing that needs an answer can be
+ * offered: `unique`, `throttle` and `debounce` are refused. If the id was taken meanwhile, the
+ * store keeps the spec under `refused/`, and the Beat decides what that means (`settleRefused`).
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { inLanes } from "../../base/lanes.ts";
+import { type Deposit, type Inbox, type NewValue, unwritten } from "../../store/inbox.ts";
+import { del, keyAbsent, keyUnchanged, put } from "../../store/part.ts";
+import type { Entry, PartResult, Store } from "../../store/store.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { failureOf } from "../../task/failure.ts";
+import { refusedKey, taskKey } from "../../task/keys/keyspace.ts";
+import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import { clashWith, requireSameName } from "../../task/read/same-name.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { decodeSpec } from "../../task/records/decode.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { moveWrites } from "../moves/move-writes.ts";
+import { finalState } from "../moves/next-state.ts";
+import { readRetention } from "../queues/queue-settings.ts";
+import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
+import type { EncodedSpec } from "./spec.ts";
+
+/** A task to deposit, with the fresh ULID of its call. */
+export interface DepositedSpec extends EncodedSpec {
+  readonly sequence: string;
+}
+
+/**
+ * The inbox for requests of which some have a transaction.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming what cannot be done in a transaction.
+ */
+export function inboxFor({ inbox, url }: Store, requests: readonly EnqueueRequest[]): Inbox {
+  if (!inbox) {
+    const kind = url?.split(":", 1)[0] ?? "memory";
+    throw new InvalidOptionsError(
+      `tx needs a postgres: store in the database of the transaction, and this store is ${kind}:. ` +
+        "Change the store URL, or remove tx and enqueue after the commit.",
+    );
+  }
+  for (const { name, claim, tx } of requests) {
+    if (tx !== requests[0]?.tx) {
+      throw new InvalidOptionsError("tx must be the same for all tasks of one call.");
+    }
+    if (!claim) continue;
+    throw new InvalidOptionsError(
+      `${claim.kind} cannot be used with tx (task ${name}), because it is decided only after the ` +
+        "commit. Use id to avoid duplicates, or enqueue without tx.",
+    );
+  }
+  return inbox;
+}
+
+/**
+ * Deposits tasks. Those whose id exists already join that task, as without a transaction.
+ *
+ * @throws IdTakenError (`ID_TAKEN`) when an id belongs to a task of another name; then nothing is
+ *   deposited.
+ */
+export async function depositTasks(
+  store: Store,
+  inbox: Inbox,
+  tx: unknown,
+  tasks: readonly DepositedSpec[],
+): Promise<EnqueueReceipt[]> {
+  const named = tasks.filter(({ spec }) => spec.sequence !== undefined);
+  const found = await inLanes(named, ({ spec }) => store.get(taskKey(spec.id, "spec")));
+  const known = new Map(found.flatMap((entry) => (entry ? [[entry.key, entry]] : [])));
+  const fresh = new Set<DepositedSpec>();
+  for (const task of tasks) {
+    const key = taskKey(task.spec.id, "spec");
+    const there = known.get(key);
+    if (there) requireSameName(task.spec, there);
+    else {
+      fresh.add(task);
+      known.set(key, unwritten({ key, value: task.bytes }));
+    }
+  }
+  const revision = await inbox.put(tx, [...fresh].map(depositOf));
+  return tasks.map((task) => {
+    const { id, name } = task.spec;
+    return { id, revision, created: fresh.has(task), deposited: name };
+  });
+}
+
+function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
+  // Without a claim, an enqueue only puts, and its spec comes first.
+  const [own, ...others] = enqueuePart(spec, bytes).writes as readonly NewValue[];
+  return { ...(own as NewValue), others, refusedKey: refusedKey(sequence) };
+}
+
+/**
+ * Settles an entry of `refused/`. If a task of the same name has the id, the deposit has joined it.
+ * If that task is gone again, the deposit becomes a task after all. Otherwise it becomes a failed
+ * task whose id is the entry's key, so that it shows, and can be retried.
+ */
+export async function settleRefused(store: Store, entry: Entry, now: number): Promise<void> {
+  const guards = [keyUnchanged(entry.key, entry.modRevision)];
+  const writes = [del(entry.key)];
+  const spec = readOr(entry, decodeSpec);
+  let failure: unknown = new Error("A row of the inbox does not describe a task.");
+  if (spec) {
+    const part = enqueuePart(spec, entry.value);
+    const whole = {
+      ...part,
+      guards: [...part.guards, ...guards],
+      writes: [...part.writes, ...writes],
+    };
+    const [there] = ((await store.commit([whole]))[0] as PartResult).reads;
+    if (!there) return;
+    failure = clashWith(spec, there);
+  }
+  if (failure === undefined) {
+    await store.commit([{ guards, writes }]);
+    return;
+  }
+  const failed: SpecRecord = { ...(spec ?? unreadable(now)), id: entry.key };
+  const { failedMs } = await readRetention(store, failed, failed.queue);
+  const from = currentState(failed, undefined);
+  const state = finalState(from, "failed", now, failedMs, { error: failureOf(failure) });
+  const key = taskKey(failed.id, "spec");
+  const own = [put(key, formOf(failed).encode(failed)), ...moveWrites(failed, from, state)];
+  await store.commit([{ guards: [...guards, keyAbsent(key)], writes: [...writes, ...own] }]);
+}
+
+function unreadable(createdAt: number): Omit<SpecRecord, "id"> {
+  return { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY, createdAt };
+}

@@ -1,0 +1,53 @@
+import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
+import { mebibytes } from "../diagnosis/space.ts";
+import type { PostgresReport } from "../store/postgres/report.ts";
+import type { PostgresLocation } from "../store/postgres/url.ts";
+
+const CHECK = "postgres";
+/** An open transaction matters from this age on, or once this many others have followed it. */
+const LONG = { seconds: 60, behind: 100_000 };
+const CONNECTIONS_SHARE = 0.9;
+
+/** Asks the server about itself. */
+export async function checkPostgres(location: PostgresLocation): Promise<Finding[]> {
+  const { reportPostgres } = await import("../store/postgres/report.ts");
+  return postgresFindings(location, await reportPostgres(location));
+}
+
+function postgresFindings({ schema }: PostgresLocation, report: PostgresReport): Finding[] {
+  const { version, bytes, connections, connectionsMax, oldest } = report;
+  const used = `${connections} of ${connectionsMax} connections are in use`;
+  const found = [
+    ok(CHECK, `PostgreSQL ${version}; schema ${schema} has ${mebibytes(bytes)}; ${used}`),
+  ];
+  if (!report.fsync) {
+    const message = "fsync is off: a power failure can lose tasks and damage the database";
+    found.push(error(CHECK, message, "Run: ALTER SYSTEM SET fsync = on; SELECT pg_reload_conf()"));
+  }
+  if (!report.autovacuum) {
+    const advice = "Run: ALTER SYSTEM SET autovacuum = on; SELECT pg_reload_conf()";
+    found.push(error(CHECK, "autovacuum is off: the tables grow without limit", advice));
+  }
+  if (connections >= CONNECTIONS_SHARE * connectionsMax) {
+    found.push(warning(CHECK, used, "Raise max_connections, or connect through PgBouncer."));
+  }
+  if (!report.listens) {
+    const message =
+      "notifications do not arrive, as behind a pooler: tasks start up to 100 ms later";
+    const advice = "Name the server itself in the store URL: ?listen=HOST:PORT";
+    found.push(warning(CHECK, message, advice));
+  }
+  if (report.replicas > 0 && !report.synchronous) {
+    const message = "replication is asynchronous: a failover can lose the last accepted tasks";
+    found.push(warning(CHECK, message, "To prevent that, set synchronous_standby_names."));
+  }
+  if (oldest && ((oldest.seconds ?? 0) >= LONG.seconds || oldest.behind >= LONG.behind)) {
+    const { pid, user, application, seconds, behind } = oldest;
+    const age = seconds === null ? `${behind} transactions` : `${seconds} s`;
+    const message =
+      `a transaction of ${user} (process ${pid}${application && `, ${application}`}) has been open ` +
+      `for ${age}: until it ends, nothing is vacuumed and the tables grow`;
+    found.push(warning(CHECK, message, `End it, or run: SELECT pg_terminate_backend(${pid})`));
+  }
+  return found;
+}

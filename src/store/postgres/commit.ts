@@ -1,0 +1,76 @@
+/** A commit as the arguments of the procedure `commit`, and its answer as results. */
+import type { Guard, Part } from "../part.ts";
+import type { LeaseId, PartResult } from "../store.ts";
+import type { Row, Statement } from "./connection.ts";
+import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
+
+const KINDS: Readonly<Record<Guard["is"], number>> = {
+  ...{ absent: 0, present: 1, unchanged: 2, created: 3 },
+};
+const NONE: readonly never[] = [];
+
+/** The number of a lease; for text that cannot be one of ours, a number that no lease has. */
+export function leaseNumber(lease: LeaseId): number {
+  return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1;
+}
+
+/** The call that commits `parts` in the quoted schema `s`. */
+export function commitStatement(s: string, parts: readonly Part[]): Statement {
+  const guardParts: number[] = [];
+  const guardKeys: string[] = [];
+  const guardKinds: number[] = [];
+  const readParts: number[] = [];
+  const readKeys: string[] = [];
+  const writeParts: number[] = [];
+  const writeKeys: string[] = [];
+  const guardRevisions: (number | undefined)[] = [];
+  const values: (Uint8Array | undefined)[] = [];
+  const leases: (number | undefined)[] = [];
+  for (const [index, { guards, writes, otherwise = NONE }] of parts.entries()) {
+    for (const guard of guards) {
+      guardParts.push(index);
+      guardKeys.push(guard.key);
+      guardKinds.push(KINDS[guard.is]);
+      guardRevisions.push(revisionIn(guard));
+    }
+    for (const key of otherwise) {
+      readParts.push(index);
+      readKeys.push(key);
+    }
+    for (const write of writes) {
+      const { value, lease } = write.op === "put" ? write : { value: undefined, lease: undefined };
+      writeParts.push(index);
+      writeKeys.push(write.key);
+      values.push(value);
+      leases.push(lease === undefined ? undefined : leaseNumber(lease));
+    }
+  }
+  return {
+    text: `call ${s}.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, null, null, null, null)`,
+    values: [
+      ...[ints(guardParts), byteArrays(guardKeys), ints(guardKinds), bigints(guardRevisions)],
+      ...[ints(readParts), byteArrays(readKeys)],
+      ...[ints(writeParts), byteArrays(writeKeys), byteArrays(values), bigints(leases)],
+    ],
+  };
+}
+
+/** The results of `parts` in the answer to {@link commitStatement}. */
+export function resultsIn(
+  [judged, revision, refused, reads]: Row,
+  parts: readonly Part[],
+): PartResult[] {
+  const failed = new Set(membersIn(refused).map(Number));
+  const entries = new Map(entriesIn(reads).map((entry) => [entry.key, entry]));
+  const applied: PartResult = { applied: true, revision: Number(revision), reads: NONE };
+  return parts.map(({ otherwise = NONE }, index) => {
+    if (!failed.has(index)) return applied;
+    const found = otherwise.map((key) => entries.get(key));
+    return { applied: false, revision: Number(judged), reads: found };
+  });
+}
+
+function revisionIn(guard: Guard): number | undefined {
+  if (guard.is === "unchanged") return guard.modRevision;
+  return guard.is === "created" ? guard.createRevision : undefined;
+}

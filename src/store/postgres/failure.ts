@@ -1,0 +1,87 @@
+/** What the errors of PostgreSQL and of `pg` mean in terms of the store contract. */
+import { messageOf } from "../../base/errors.ts";
+import {
+  HistoryLostError,
+  LeaseLostError,
+  StoreDeniedError,
+  type StoreError,
+  StoreFullError,
+  StoreRefusedError,
+  StoreUnavailableError,
+} from "../store-errors.ts";
+import { RAISED } from "./sql/common.ts";
+
+/** A schema, table, function or row of ours is missing, as during a restore. */
+const TABLES_MISSING = ["3F000", "42P01", "42883", "P0002"];
+const READ_ONLY = "25006";
+/** The server is starting, ending or overloaded, or the statement met another one. */
+const PASSING = /^(08|40|53|55P03|57|58)/;
+/** PgBouncer gives all of its refusals one code, and `pg` gives its own none. */
+const NOT_ADMITTED =
+  /authentication failed|password must be|no such user|SSL required|not support SSL/i;
+const TLS_REFUSED = /CERT|^ERR_(TLS|SSL|OSSL)|^UNABLE_TO_/;
+
+/** The SQLSTATE of an error of the server. */
+export function sqlStateOf(error: unknown): string | undefined {
+  const { code } = Object(error) as { readonly code?: unknown };
+  // The codes of sockets, such as EPIPE, have no digit.
+  return typeof code === "string" && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
+}
+
+/** Whether the connection that failed so is of no further use. */
+export function endsConnection(error: unknown): boolean {
+  const state = sqlStateOf(error);
+  return state === undefined || state === READ_ONLY || /^(08|57)/.test(state);
+}
+
+/** Whether the same statement may succeed later. */
+export function mayPass(error: unknown): boolean {
+  if (!(error instanceof StoreUnavailableError)) return false;
+  const state = sqlStateOf(error.cause) ?? "08";
+  return PASSING.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
+}
+
+/** The error for a server with another default isolation level. */
+export function wrongIsolation(address: string, level: string): StoreRefusedError {
+  return new StoreRefusedError(
+    `PostgreSQL at ${address} uses the isolation level ${level}, and etask needs read committed. ` +
+      "Add options=-c%20default_transaction_isolation%3Dread%5C%20committed to the store URL, or " +
+      "run: ALTER ROLE CURRENT_USER SET default_transaction_isolation = 'read committed'",
+  );
+}
+
+/** The error for a failed statement or connection. `mayHaveWritten`: a write had been sent. */
+export function postgresError(
+  address: string,
+  error: unknown,
+  mayHaveWritten: boolean,
+): StoreError {
+  const state = sqlStateOf(error) ?? "";
+  const { detail = "", code = "" } = Object(error) as { detail?: string; code?: string };
+  // Node reports a refusal by several addresses without a message.
+  const said = messageOf(error) || code;
+  const text = `PostgreSQL at ${address}: ${said}.`;
+  const cause = { cause: error };
+  if (state === RAISED.isolation) return wrongIsolation(address, said);
+  if (state === RAISED.leaseLost) return new LeaseLostError(detail);
+  if (state === RAISED.historyLost) return new HistoryLostError(said, Number(detail));
+  if (state === RAISED.ahead) return new StoreUnavailableError(said, "no", error);
+  if (state === "42501") return new StoreDeniedError(text, cause);
+  if (state.startsWith("28") || NOT_ADMITTED.test(said)) {
+    return new StoreDeniedError(`${text} Check user, password and sslmode in the URL.`, cause);
+  }
+  if (TLS_REFUSED.test(code) || (code === "ENOENT" && said.includes("open"))) {
+    return new StoreDeniedError(`${text} Check the host name, and sslrootcert in the URL.`, cause);
+  }
+  if (state === "3D000" || said.startsWith("no such database")) {
+    return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
+  }
+  if (TABLES_MISSING.includes(state)) {
+    const advice = "The tables of etask are missing. Restore them, or restart to create new ones.";
+    return new StoreUnavailableError(`${text} ${advice}`, "no", error);
+  }
+  const isUnknown = mayHaveWritten && state !== READ_ONLY && state !== RAISED.otherServer;
+  const applied = isUnknown ? "unknown" : "no";
+  if (state === "53100") return new StoreFullError(`${text} Free up disk space.`, applied, error);
+  return new StoreUnavailableError(text, applied, error);
+}

@@ -1,0 +1,85 @@
+import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import type { KeyRange } from "../range.ts";
+import type { RangePage, Revision } from "../store.ts";
+import type { Row } from "./connection.ts";
+import type { Database } from "./database.ts";
+import { boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
+
+/** Most pages in one statement. */
+const TOGETHER_MAX = 64;
+/** A read takes in at most this many revisions of deposits, in case they keep coming. */
+const INTAKES_MAX = 40;
+
+/** A page to read. */
+export interface Wanted {
+  readonly range: KeyRange;
+  readonly limit: number;
+  readonly revision: Revision | undefined;
+  readonly count: boolean;
+}
+
+interface Waiting {
+  readonly wanted: Wanted;
+  readonly answer: Deferred<Row>;
+}
+
+/**
+ * Reads pages. A statement costs more than a key, so the reads of one turn of microtasks share one.
+ * Counts and reads of the past may take long, and go alone.
+ */
+export class PageSource {
+  readonly #database: Database;
+  #waiting: Waiting[] = [];
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  /** Reads a page. Deposits for its range are taken in first, so it shows them. */
+  async read(wanted: Wanted): Promise<RangePage> {
+    let row = await this.#ask(wanted);
+    if (row[1] === "t") {
+      for (let round = 0; round < INTAKES_MAX; round += 1) {
+        if (!(await this.#database.tend(wanted.range)).more) break;
+      }
+      row = await this.#ask(wanted);
+    }
+    const [asOf, , more, count, entries] = row;
+    const revision = this.#database.note(asOf);
+    const page = { entries: entriesIn(entries), revision, more: more === "t" };
+    return wanted.count ? { ...page, count: Number(count) } : page;
+  }
+
+  #ask(wanted: Wanted): Promise<Row> {
+    const waiting = { wanted, answer: createDeferred<Row>() };
+    if (wanted.count || wanted.revision !== undefined) void this.#send([waiting], wanted);
+    else if (this.#waiting.push(waiting) === 1) queueMicrotask(this.#flush);
+    else if (this.#waiting.length === TOGETHER_MAX) this.#flush();
+    return waiting.answer.promise;
+  }
+
+  readonly #flush = (): void => {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    if (waiting.length > 0) void this.#send(waiting);
+  };
+
+  async #send(waiting: readonly Waiting[], alone?: Wanted): Promise<void> {
+    const ranges = waiting.map(({ wanted }) => wanted.range);
+    try {
+      const rows = await this.#database.read({
+        text: `select * from ${this.#database.s}.pages($1, $2, $3, $4, $5, $6)`,
+        values: [
+          byteArrays(ranges.map(({ start }) => start)),
+          byteArrays(ranges.map(({ end }) => end)),
+          ints(waiting.map(({ wanted }) => wanted.limit)),
+          ...[boundsOf(ranges), alone?.revision ?? null, alone?.count ?? false],
+        ],
+        isSlow: alone !== undefined,
+      });
+      for (const [index, { answer }] of waiting.entries()) answer.resolve(rows[index] as Row);
+    } catch (error) {
+      for (const { answer } of waiting) answer.reject(error);
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/** The SQLSTATE codes that our functions raise, always before anything is committed. */
+export const RAISED = {
+  isolation: "ET001",
+  /** The detail is the lease. */
+  leaseLost: "ET002",
+  /** The detail is the next revision that the log has. */
+  historyLost: "ET003",
+  ahead: "ET004",
+  /** Nothing was written on this server yet, so its revisions may repeat those of another. */
+  otherServer: "ET005",
+} as const;
+
+/**
+ * Settings of every function. Plans must not depend on statistics, which are always out of date for
+ * tables that grow and shrink within seconds.
+ */
+export const PINNED = `set enable_seqscan = off set enable_bitmapscan = off set jit = off
+  set plan_cache_mode = force_generic_plan`;
+
+/** The expression for the bytes of the entry `e`; `wire.ts` reads them. */
+export function packed(e: string): string {
+  return `int4send(length(${e}.key)) || int4send(coalesce(length(${e}.value), -1))
+      || int8send(${e}.created) || int8send(${e}.modified) || int8send(${e}.version)
+      || int8send(coalesce(${e}.lease, 0)) || ${e}.key || coalesce(${e}.value, '')`;
+}

@@ -1,0 +1,77 @@
+/** Version of the tables and functions. A release that changes them raises it, and migrates. */
+export const TABLES_VERSION = 1;
+
+/** The table that marks a schema as ours. */
+export const MARKER_TABLE = "etask_store";
+
+/** All tables; a role needs to read and write each of them. */
+export const TABLES: readonly string[] = [
+  ...[MARKER_TABLE, "entries", "log", "durable", "leases", "inbox"],
+];
+
+/** Rows come and go all the time, so they are vacuumed by number, and at full speed. */
+const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
+  autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off)`;
+
+/** The tables of the schema `s`, a quoted name. They know nothing of tasks. */
+export function tablesSql(s: string): string {
+  return `
+-- "server" is where the last revision was written, see server().
+create table ${s}.${MARKER_TABLE} (version int primary key, server text not null);
+insert into ${s}.${MARKER_TABLE} values (${TABLES_VERSION}, '');
+
+-- The current entries. Keys are bytes, because collations would reorder text.
+create table ${s}.entries (
+  key bytea primary key,
+  value bytea,
+  created bigint not null,
+  modified bigint not null,
+  version bigint not null,
+  lease bigint
+) ${BUSY};
+create index on ${s}.entries (lease) where lease is not null;
+
+-- One row for each revision: what it wrote (no value: deleted), and what that replaced.
+create table ${s}.log (
+  revision bigint primary key,
+  bytes int not null default 0,
+  written ${s}.entries[] not null default '{}',
+  replaced ${s}.entries[] not null default '{}'
+) ${BUSY};
+insert into ${s}.log values (0);
+
+-- The highest row says up to which revision no crash can undo anything.
+create table ${s}.durable (revision bigint not null) ${BUSY};
+create index on ${s}.durable (revision);
+alter table ${s}.durable replica identity full;
+insert into ${s}.durable values (0);
+
+create table ${s}.leases (
+  id bigint primary key,
+  ttl interval not null,
+  expires timestamptz not null
+) with (fillfactor = 50);
+
+-- What transactions of the application have left. The checks admit no row that cannot be taken in.
+create domain ${s}.inbox_key as bytea check (coalesce(length(value), 0) between 1 and 1024);
+create domain ${s}.inbox_value as bytea check (value is not null);
+create table ${s}.inbox (
+  key ${s}.inbox_key,
+  refused_key ${s}.inbox_key,
+  value bytea not null,
+  other_keys ${s}.inbox_key[] not null,
+  other_values ${s}.inbox_value[] not null,
+  primary key (key, refused_key),
+  check (cardinality(other_keys) = cardinality(other_values))
+) ${BUSY};
+
+do $$ begin
+  alter table ${s}.log alter written set compression lz4, alter replaced set compression lz4;
+  alter table ${s}.entries alter value set compression lz4;
+  alter table ${s}.inbox alter value set compression lz4;
+exception when feature_not_supported then
+  -- The server's other method costs more time than it saves.
+  alter table ${s}.log alter written set storage external, alter replaced set storage external;
+end $$;
+`;
+}

@@ -1,0 +1,271 @@
+/**
+ * # How a revision is written
+ *
+ * 1. **One at a time.** A writer holds an advisory lock until its revision is visible, so revisions
+ *    are in order. A write is one statement: a frozen client never holds the lock.
+ * 2. **A revision counts once it is durable.** A lock that is held over the disk's flush allows one
+ *    commit per flush. So `commit` writes without waiting for the disk and releases the lock. Then
+ *    a second transaction, which does wait, inserts the revision into `durable`. PostgreSQL shows
+ *    that row only after everything before it is on disk, and on the synchronous replicas. Nobody
+ *    is told of a revision above the highest such row: not the writer, not readers, not watches. If
+ *    a writer dies in between, the next write or tick inserts the row.
+ * 3. **Revisions never repeat.** A server that was promoted or restored may have lost revisions
+ *    that clients have seen, and cannot know. So the first write after any start or restore jumps
+ *    ahead, to a number taken from the clock. It also renews all leases, whose holders could not
+ *    reach the server. A revision that was lost has no row in `log`, which tells its readers.
+ * 4. **Notifications come last**, in a transaction that writes nothing. NOTIFY takes one lock for
+ *    the whole server and would hold it over the flush.
+ */
+import { PINNED, packed, RAISED } from "./common.ts";
+import { MARKER_TABLE } from "./tables.ts";
+
+/** A jump is at least this far, in case the clock of the new server is behind. */
+export const JUMP_MIN = 1_000_000;
+
+/** Most rows of the inbox in one revision, and the bytes after which no more are added. */
+const INTAKE = { rows: 256, bytes: 1_048_576 };
+
+/** The first half of our advisory locks: "etas" in ASCII. */
+export const LOCK_CLASS = 0x65746173;
+
+/** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
+export function writingSql(s: string, channel: string): string {
+  return revisionSql(s, channel) + commitSql(s) + inboxSql(s) + upkeepSql(s);
+}
+
+function revisionSql(s: string, channel: string): string {
+  return `
+-- Differs after a start of the server, on any other server, and after a dump was loaded.
+create function ${s}.server() returns text language sql stable as $$
+  select extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text
+    || '/' || pg_relation_filenode('${s}.${MARKER_TABLE}')::text $$;
+
+-- Takes the lock of writers; returns the newest revision.
+create function ${s}.lock() returns bigint language plpgsql ${PINNED}
+  set lock_timeout = '2500ms' as $$
+declare head bigint; is_same boolean;
+begin
+  if current_setting('transaction_isolation') <> 'read committed' then
+    raise '%', current_setting('transaction_isolation') using errcode = '${RAISED.isolation}';
+  end if;
+  perform pg_advisory_xact_lock(${LOCK_CLASS}, '${s}.log'::regclass::oid::int);
+  select (select max(revision) from ${s}.log), server = ${s}.server()
+    into strict head, is_same from ${s}.${MARKER_TABLE};
+  if is_same then return head; end if;
+  update ${s}.${MARKER_TABLE} set server = ${s}.server();
+  update ${s}.leases set expires = clock_timestamp() + ttl;
+  -- 100,000 revisions for each second since 2020: more than any server has written.
+  head := greatest(head + ${JUMP_MIN}, (extract(epoch from now())::bigint - 1577836800) * 100000);
+  insert into ${s}.log values (head);
+  return head;
+end $$;
+
+-- Writes one revision after "head", unless nothing changes; returns the newest revision.
+create function ${s}.write(head bigint, keys bytea[], vals bytea[], leases bigint[])
+returns bigint language plpgsql ${PINNED} set enable_nestloop = off as $$
+declare written ${s}.entries[]; replaced ${s}.entries[]; bytes int;
+begin
+  with old as (delete from ${s}.entries e where e.key = any(keys) returning e.*)
+  select
+    array_agg(row(w.key, w.value, coalesce(o.created, head + 1), head + 1,
+      coalesce(o.version, 0) + 1, w.lease)::${s}.entries order by w.n),
+    array_agg(row(o.*)::${s}.entries) filter (where o.key is not null),
+    sum(length(w.key) + coalesce(length(w.value), 0))
+  into written, replaced, bytes
+  from unnest(keys, vals, leases) with ordinality w(key, value, lease, n)
+    left join old o on o.key = w.key
+  where w.value is not null or o.key is not null;
+  if written is null then return head; end if;
+  insert into ${s}.entries select * from unnest(written) w where w.value is not null;
+  insert into ${s}.log values (head + 1, bytes, written, coalesce(replaced, '{}'));
+  return head + 1;
+end $$;
+
+create function ${s}.durable_revision() returns bigint language plpgsql stable ${PINNED} as $$
+begin return (select max(revision) from ${s}.durable); end $$;
+
+-- Makes the current transaction wait for the disk, whatever the server's default is.
+create function ${s}.require_flush() returns text language sql as $$
+  select set_config('synchronous_commit', 'on', true)
+  where current_setting('synchronous_commit') = 'off' $$;
+
+-- Returns when "head" and the current transaction are durable, and tells the watches.
+create procedure ${s}.publish(head bigint) language plpgsql as $$
+begin
+  if head <= ${s}.durable_revision() then return; end if;
+  if current_setting('synchronous_commit') = 'off' then perform ${s}.require_flush(); end if;
+  insert into ${s}.durable values (head);
+  commit;
+  perform pg_notify('${channel}', head::text);
+end $$;
+`;
+}
+
+function commitSql(s: string): string {
+  const parameters = `
+  guard_parts int[], guard_keys bytea[], guard_kinds int[], guard_revisions bigint[],
+  read_parts int[], read_keys bytea[],
+  write_parts int[], write_keys bytea[], write_values bytea[], write_leases bigint[]`;
+  return `
+-- Judges the parts of a commit, and writes those that hold. The kinds of guards are: absent,
+-- present, unchanged, created.
+create function ${s}.apply(${parameters},
+  out judged bigint, out revision bigint, out refused int[], out reads text
+) language plpgsql ${PINNED} as $$
+declare lost bigint;
+begin
+  judged := ${s}.lock();
+  select array_agg(g.part) into refused
+  from unnest(guard_parts, guard_keys, guard_kinds, guard_revisions) g(part, key, kind, number)
+    left join lateral (select created, modified from ${s}.entries where key = g.key limit 1) e
+      on true
+  where case g.kind when 0 then e.created is null when 1 then e.created is not null
+    when 2 then e.modified = g.number else e.created = g.number end is not true;
+  if refused is not null then
+    select encode(string_agg(${packed("e")}, ''), 'hex') into reads
+    from ${s}.entries e where e.key = any(array(
+      select r.key from unnest(read_parts, read_keys) r(part, key) where r.part = any(refused)));
+    select array_agg(w.key), array_agg(w.value), array_agg(w.lease)
+    into write_keys, write_values, write_leases
+    from unnest(write_parts, write_keys, write_values, write_leases) w(part, key, value, lease)
+    where w.part <> all(refused);
+  end if;
+  if array_remove(write_leases, null) <> '{}' then
+    select w.lease into lost from unnest(array_remove(write_leases, null)) w(lease)
+    where (select l.id from ${s}.leases l where l.id = w.lease) is null limit 1;
+    if found then raise 'lease lost' using errcode = '${RAISED.leaseLost}', detail = lost; end if;
+  end if;
+  revision := ${s}.write(judged, write_keys, write_values, write_leases);
+end $$;
+
+create procedure ${s}.commit(${parameters},
+  out judged bigint, out revision bigint, out refused int[], out reads text
+) language plpgsql as $$
+declare outcome record;
+begin
+  outcome := ${s}.apply(guard_parts, guard_keys, guard_kinds, guard_revisions,
+    read_parts, read_keys, write_parts, write_keys, write_values, write_leases);
+  judged := outcome.judged;
+  revision := outcome.revision;
+  refused := outcome.refused;
+  reads := set_config('synchronous_commit', 'off', true);
+  reads := outcome.reads;
+  commit;
+  call ${s}.publish(revision);
+end $$;
+`;
+}
+
+function inboxSql(s: string): string {
+  return `
+-- Runs in a transaction of the application: takes no lock of ours, and notifies nobody. Returns the
+-- transaction's id, or null if it does not run on "expected".
+create function ${s}.deposit(expected text, deposits text) returns text language plpgsql as $$
+begin
+  if ${s}.server() <> expected then return null; end if;
+  insert into ${s}.inbox select * from json_populate_recordset(null::${s}.inbox, deposits::json);
+  return pg_current_xact_id()::text;
+end $$;
+
+-- Moves some rows of a range of the inbox into one revision. There is no cursor, because
+-- transactions commit in any order.
+create function ${s}.take_in(head bigint, start bytea, stop bytea)
+returns bigint language plpgsql ${PINNED} as $$
+declare keys bytea[]; vals bytea[];
+begin
+  with taken as (
+    delete from ${s}.inbox where ctid = any(array(
+      select place from (
+        select place, sum(bytes) over (rows unbounded preceding) - bytes as before from (
+          select ctid as place, length(value) as bytes from ${s}.inbox
+          where key >= start and key < stop order by key, refused_key limit ${INTAKE.rows}) first
+      ) sized where before < ${INTAKE.bytes}))
+    returning *
+  ), judged as materialized (
+    select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
+      and (select true from ${s}.entries e where e.key = t.key) is null as holds
+    from taken t
+  )
+  select array_agg(key::bytea), array_agg(value::bytea) into keys, vals from (
+    select distinct on (key) * from (
+      select case when holds then key else refused_key end as key, value from judged
+      union all
+      select o.* from judged, unnest(other_keys, other_values) o where holds) writes
+  ) once;
+  return ${s}.write(head, keys, vals, null);
+end $$;
+`;
+}
+
+function upkeepSql(s: string): string {
+  return `
+-- Ends a lease and deletes its keys; returns the newest revision.
+create function ${s}.end_lease(head bigint, ending bigint) returns bigint language plpgsql ${PINNED}
+as $$
+begin
+  delete from ${s}.leases where id = ending;
+  return ${s}.write(head,
+    array(select key from ${s}.entries where lease = ending order by key || ''), null, null);
+end $$;
+
+create procedure ${s}.revoke(ending bigint) language plpgsql as $$
+declare head bigint := ${s}.end_lease(${s}.lock(), ending);
+begin call ${s}.publish(head); end $$;
+
+-- Grants a lease, or with a null "ms" renews it; returns whether it exists.
+create function ${s}.lease(named bigint, ms int) returns boolean language plpgsql ${PINNED} as $$
+begin
+  perform ${s}.require_flush();
+  insert into ${s}.leases select named, ms * interval '1 ms', now() where ms is not null
+    on conflict do nothing;
+  update ${s}.leases set expires = clock_timestamp() + ttl where id = named;
+  return found;
+end $$;
+
+-- Does what is due, and takes the lock only then; returns the newest revision.
+create function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more boolean)
+language plpgsql ${PINNED} as $$
+declare expired bigint;
+begin
+  more := exists (select from ${s}.inbox where key >= start and key < stop);
+  if not more and not exists (select from ${s}.leases where expires < now())
+    and exists (select from ${s}.${MARKER_TABLE} where server = ${s}.server()) then
+    head := (select max(revision) from ${s}.log);
+    return;
+  end if;
+  head := ${s}.lock();
+  for expired in select id from ${s}.leases where expires < now() for update skip locked loop
+    head := ${s}.end_lease(head, expired);
+  end loop;
+  if not more then return; end if;
+  head := ${s}.take_in(head, start, stop);
+  more := exists (select from ${s}.inbox where key >= start and key < stop);
+end $$;
+
+-- The tick of a client. Unlike a commit, it holds the lock until it is durable, so that a deposit is
+-- always visible in the inbox or as an entry. "open" are those of "asked" that had not ended before.
+create procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
+  out revision bigint, out more boolean, out open xid8[], out server text
+) language plpgsql as $$
+begin
+  open := array(select x from unnest(asked) x
+    where not pg_visible_in_snapshot(x, pg_current_snapshot()));
+  server := ${s}.server();
+  select c.head, c.more into revision, more from ${s}.catch_up(start, stop) c;
+  call ${s}.publish(revision);
+end $$;
+
+-- Deletes some of the history below "target"; returns whether there may be more.
+create function ${s}.compact(target bigint) returns boolean language plpgsql ${PINNED} as $$
+declare kept bigint; reached bigint;
+begin
+  select max(revision) into kept from ${s}.log
+    where revision <= least(target, ${s}.durable_revision());
+  select max(revision) into reached from (
+    select revision from ${s}.log where revision <= kept order by revision limit 2000) oldest;
+  delete from ${s}.log where revision < reached;
+  delete from ${s}.durable where revision < reached;
+  return coalesce(reached < kept, false);
+end $$;
+`;
+}

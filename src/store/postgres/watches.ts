@@ -1,0 +1,183 @@
+import { type CancelTimer, type Clock, holdProcess, releaseProcess } from "../../base/clock.ts";
+import { inRange, type KeyRange } from "../range.ts";
+import type { Revision, WatchEvent, WatchOptions } from "../store.ts";
+import {
+  HistoryLostError,
+  isUnavailable,
+  StoreClosedError,
+  type StoreError,
+} from "../store-errors.ts";
+import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
+import type { Database } from "./database.ts";
+import { sqlStateOf } from "./failure.ts";
+import { Listener } from "./listener.ts";
+import { RAISED } from "./sql/common.ts";
+import { JUMP_MIN } from "./sql/writing.ts";
+import type { PostgresLocation } from "./url.ts";
+import { boundsOf, eventsIn } from "./wire.ts";
+
+/** After this many revisions without a change of its range, a watch reports its position. */
+const SILENT_REVISIONS_MAX = 1_000;
+/** Pause after a failed read of the log. */
+const AGAIN_MS = 250;
+/** The listener stays for this long after the last watch, because the next one often follows. */
+const LINGER_MS = 10_000;
+
+interface Place {
+  /** Everything up to here is in the watch's buffer. */
+  position: Revision;
+  readonly holdsProcess: boolean;
+}
+
+/**
+ * # All watches of a store
+ *
+ * A watch is a position in the log. Watches at the same position share one statement, in which the
+ * server selects their ranges; since that moves all of them to the newest revision, one statement
+ * serves all watches that keep up. A watch whose buffer is full stays behind until it has room.
+ *
+ * - **The server restarts**: watches go on without a gap.
+ * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
+ *   answer, all of its watches end with `HistoryLostError`.
+ * - **The server is away**: watches wait without limit.
+ */
+export class Watches implements SubscriptionOwner {
+  readonly #database: Database;
+  readonly #location: PostgresLocation;
+  readonly #clock: Clock;
+  readonly #places = new Map<Subscription, Place>();
+  #listener: Listener | undefined;
+  #cancelLinger: CancelTimer = () => {};
+  /** The last revision that was seen before a jump; the log may lack it. */
+  #doubted: Revision | undefined;
+  /** Whether there may be revisions above `database.seen`. */
+  #isStale = false;
+  #isReading = false;
+  #isClosed = false;
+
+  constructor(database: Database, location: PostgresLocation, clock: Clock) {
+    this.#database = database;
+    this.#location = location;
+    this.#clock = clock;
+    database.pool.onLost = () => this.#listener?.renew();
+    database.onRevision = (revision) => {
+      const { seen } = database;
+      if (this.#places.size > 0 && revision - seen >= JUMP_MIN) this.#doubted ??= seen;
+      this.#read();
+    };
+  }
+
+  watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
+    const watch = new Subscription(range, after, signal, this);
+    if (this.#isClosed) watch.close(new StoreClosedError());
+    if (watch.over || this.#isClosed) return watch;
+    this.#places.set(watch, { position: after, holdsProcess: !background });
+    if (!background) holdProcess();
+    this.#cancelLinger();
+    this.#listener ??= new Listener(this.#location, this.#clock, (revision) => {
+      // Only a hint: any role may send a notification.
+      if (revision !== undefined && revision <= this.#database.seen) return;
+      this.#isStale = true;
+      this.#read();
+    });
+    this.#isStale ||= after > this.#database.seen;
+    this.#read();
+    return watch;
+  }
+
+  drained(watch: Subscription): void {
+    watch.paused = false;
+    this.#read();
+  }
+
+  left(watch: Subscription): void {
+    if (this.#places.get(watch)?.holdsProcess) releaseProcess();
+    if (!this.#places.delete(watch) || this.#places.size > 0) return;
+    this.#cancelLinger = this.#clock.after(LINGER_MS, () => this.#stopListening());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const watch of [...this.#places.keys()]) watch.close(new StoreClosedError());
+    this.#cancelLinger();
+    this.#stopListening();
+  }
+
+  #stopListening(): void {
+    this.#listener?.close();
+    this.#listener = undefined;
+  }
+
+  /** Makes sure that the log is read, after what the current turn adds. */
+  #read(): void {
+    if (this.#isReading || this.#places.size === 0) return;
+    this.#isReading = true;
+    queueMicrotask(this.#catchUp);
+  }
+
+  readonly #catchUp = async (): Promise<void> => {
+    try {
+      for (let groups = this.#behind(); groups.size > 0; groups = this.#behind()) {
+        await this.#checkDoubted();
+        for (const [position, watches] of groups) await this.#advance(position, watches);
+      }
+      this.#isReading = false;
+    } catch {
+      this.#isStale = true;
+      this.#clock.after(AGAIN_MS, this.#catchUp);
+    }
+  };
+
+  /** The watches that may lack something, by position. */
+  #behind(): Map<Revision, Subscription[]> {
+    const groups = new Map<Revision, Subscription[]>();
+    for (const [watch, { position }] of this.#places) {
+      if (watch.paused || (position >= this.#database.seen && !this.#isStale)) continue;
+      groups.set(position, [...(groups.get(position) ?? []), watch]);
+    }
+    this.#isStale = false;
+    return groups;
+  }
+
+  async #checkDoubted(): Promise<void> {
+    if (this.#doubted === undefined) return;
+    const text = `select ${this.#database.s}.readable($1)`;
+    const checked = this.#database.read({ text, values: [this.#doubted], isOnce: true });
+    await checked.catch((error) => this.#fail([...this.#places.keys()], error));
+    this.#doubted = undefined;
+  }
+
+  async #advance(after: Revision, watches: readonly Subscription[]): Promise<void> {
+    const text = `select * from ${this.#database.s}.changes($1, $2)`;
+    const values = [after, boundsOf(watches.map(({ range }) => range))];
+    const read = this.#database.read({ text, values, isOnce: true });
+    const [row] = (await read.catch((error) => this.#fail(watches, error))) ?? [];
+    if (!row) return;
+    const [reached, newest, changes] = row;
+    this.#database.note(newest);
+    await this.#checkDoubted();
+    const events = eventsIn(changes);
+    for (const watch of watches) this.#deliver(watch, events, Number(reached));
+  }
+
+  #deliver(watch: Subscription, all: readonly WatchEvent[], reached: Revision): void {
+    const place = this.#places.get(watch);
+    if (!place) return;
+    place.position = reached;
+    const { feed, range } = watch;
+    const events = all.filter(({ key }) => inRange(range, key));
+    if (events.length > 0) feed.accept({ events, fragment: false });
+    else if (reached - feed.position >= SILENT_REVISIONS_MAX) feed.progress(reached);
+    else return;
+    watch.paused = feed.full;
+    watch.ring();
+  }
+
+  /** Ends the watches with a final error, and throws any other. */
+  #fail(watches: readonly Subscription[], error: StoreError): undefined {
+    const isAhead = sqlStateOf(error.cause) === RAISED.ahead;
+    if (isUnavailable(error) && !isAhead) throw error;
+    const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
+    for (const watch of watches) watch.fail(final);
+  }
+}

@@ -1,0 +1,160 @@
+import { execFile } from "node:child_process";
+import { chown, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import pg from "pg";
+import { freePort } from "../../scripts/etcd.mjs";
+import { findPostgres } from "../../scripts/postgres.mjs";
+import { type ServerProcess, startServer } from "./server-process.ts";
+
+/** The superuser, who needs no password. All other roles do. */
+const ADMIN = "admin";
+const ACCESS = `host all ${ADMIN} 127.0.0.1/32 trust
+host replication ${ADMIN} 127.0.0.1/32 trust
+host all all 127.0.0.1/32 scram-sha-256
+`;
+
+type Settings = Readonly<Record<string, string | number>>;
+
+/** A PostgreSQL server of our own on the loopback address, with a new cluster. */
+export class PostgresServer implements AsyncDisposable {
+  readonly directory: string;
+  port: number;
+  #settings: Settings;
+  #process: ServerProcess | undefined;
+
+  constructor(directory: string, port: number, settings: Settings) {
+    this.directory = directory;
+    this.port = port;
+    this.#settings = settings;
+  }
+
+  get url(): string {
+    return `postgres://${ADMIN}@127.0.0.1:${this.port}/postgres`;
+  }
+
+  get data(): string {
+    return join(this.directory, "data");
+  }
+
+  get pid(): number {
+    return this.#process?.pid ?? 0;
+  }
+
+  /** Starts it, also again; `settings` are added to the earlier ones. */
+  async start(settings: Settings = {}): Promise<void> {
+    this.#settings = { ...this.#settings, ...settings };
+    const { file, options } = findPostgres();
+    const given = Object.entries(this.#settings).flatMap(([name, to]) => ["-c", `${name}=${to}`]);
+    const status = () => readFile(join(this.data, "postmaster.pid"), "utf8").catch(() => "");
+    // That of a server which was killed says "ready", too.
+    await rm(join(this.data, "postmaster.pid"), { force: true });
+    this.#process = await startServer({
+      file,
+      args: ["-D", this.data, "-p", String(this.port), "-k", "", "-h", "127.0.0.1", ...given],
+      port: this.port,
+      directory: this.directory,
+      spawn: options,
+      isReady: async () => /\n(ready|standby) *\n$/.test(await status()),
+    });
+  }
+
+  /** Ends it without a checkpoint, as a crash does: what was not written to the WAL is lost. */
+  async crash(): Promise<void> {
+    await this.#process?.stop("SIGQUIT");
+    this.#process = undefined;
+  }
+
+  /** Runs statements as the superuser; returns the rows of the last one. */
+  async sql(text: string, database = "postgres"): Promise<Record<string, unknown>[]> {
+    const client = new pg.Client({ host: "127.0.0.1", port: this.port, user: ADMIN, database });
+    client.on("error", () => {});
+    await client.connect();
+    try {
+      return [await client.query(text)].flat().at(-1)?.rows ?? [];
+    } finally {
+      await client.end();
+    }
+  }
+
+  /** Ends the connections of all clients, as an administrator or a proxy may. */
+  async killBackends(): Promise<number> {
+    const killed = await this.sql(`select pg_terminate_backend(pid) from pg_stat_activity
+      where backend_type = 'client backend' and pid <> pg_backend_pid()`);
+    return killed.length;
+  }
+
+  /** Runs one of PostgreSQL's clients against it; returns the output. */
+  run(program: string, ...args: readonly string[]): Promise<string> {
+    const server = ["-h", "127.0.0.1", "-p", String(this.port), "-U", ADMIN];
+    return runProgram(program, this.directory, [...server, ...args]);
+  }
+
+  /** A copy of its files that has not been started. With `follows`, it is a streaming replica. */
+  async copy({ follows = false } = {}): Promise<PostgresServer> {
+    const copy = new PostgresServer(await ownDirectory(), await freePort(), this.#settings);
+    const flags = ["--checkpoint=fast", "--no-sync", ...(follows ? ["--write-recovery-conf"] : [])];
+    await this.run("pg_basebackup", "-D", copy.data, ...flags);
+    return copy;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.crash();
+    await rm(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** @throws MissingProgram if there is no PostgreSQL. */
+export async function startPostgres(settings: Settings = {}): Promise<PostgresServer> {
+  findPostgres();
+  const server = new PostgresServer(await ownDirectory(), await freePort(), settings);
+  const flags = ["-U", ADMIN, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
+  await runProgram("initdb", server.directory, ["-D", server.data, ...flags]);
+  await writeFile(join(server.data, "pg_hba.conf"), ACCESS);
+  await server.start();
+  return server;
+}
+
+/** PgBouncer in transaction mode before `server`, with fewer connections than it has clients. */
+export async function startPgBouncer(
+  server: PostgresServer,
+): Promise<AsyncDisposable & { readonly url: string }> {
+  const { file, options } = findPostgres("pgbouncer");
+  const [directory, port] = [await ownDirectory(), await freePort()];
+  const [settings, users] = [join(directory, "pgbouncer.ini"), join(directory, "users")];
+  await writeFile(users, `"${ADMIN}" ""\n`);
+  const lines = [
+    ...["[databases]", `postgres = host=127.0.0.1 port=${server.port}`, "[pgbouncer]"],
+    ...["listen_addr = 127.0.0.1", `listen_port = ${port}`, "unix_socket_dir ="],
+    ...["auth_type = trust", `auth_file = ${users}`],
+    ...["pool_mode = transaction", "default_pool_size = 4"],
+  ];
+  await writeFile(settings, `${lines.join("\n")}\n`);
+  const running = await startServer({ file, args: [settings], port, directory, spawn: options });
+  return {
+    url: `postgres://${ADMIN}@127.0.0.1:${port}/postgres`,
+    async [Symbol.asyncDispose]() {
+      await running.stop("SIGKILL");
+      await rm(directory, { recursive: true, force: true });
+    },
+  };
+}
+
+/** Gives a file to the user that the servers run as. */
+export async function handOver(path: string): Promise<void> {
+  const { uid, gid } = findPostgres().options;
+  if (uid !== undefined && gid !== undefined) await chown(path, uid, gid);
+}
+
+async function ownDirectory(): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), "etask-postgres-"));
+  await handOver(directory);
+  return directory;
+}
+
+async function runProgram(name: string, cwd: string, args: readonly string[]): Promise<string> {
+  const { file, options } = findPostgres(name);
+  const { stdout } = await promisify(execFile)(file, args, { ...options, cwd, timeout: 120_000 });
+  return stdout;
+}
