@@ -8,6 +8,8 @@ export interface Servers extends AsyncDisposable {
   readonly pids: readonly number[];
   /** Does the background maintenance that a long-running server would have done by now. */
   maintain?(): Promise<void>;
+  /** Makes every flush to the disk take so much longer. */
+  delayFlushes?(ms: number): Promise<void>;
 }
 
 /** How to start a program that produces or works; it speaks `protocol.ts`. */
@@ -119,6 +121,8 @@ export interface Work {
 export interface Client extends AsyncDisposable {
   /** Resolves when the task is as durable as this contender makes it. */
   enqueue(job: Job, to: Destination): Promise<unknown>;
+  /** The same in a transaction of the application, which is committed. */
+  enqueueInTransaction?(job: Job, to: Destination): Promise<unknown>;
   enqueueMany(jobs: readonly Job[], to: Destination): Promise<unknown>;
   /** Enqueues, and resolves when the producer has the result. */
   call?(job: Job, to: Destination): Promise<unknown>;

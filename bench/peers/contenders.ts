@@ -18,5 +18,9 @@ export const CONTENDERS: readonly Contender[] = [
   ...rawLmdbContenders,
 ];
 
-/** The contenders that others are compared with. */
-export const BASELINES = ["etask-etcd", "etask-embedded"] as const;
+/** The contenders that others are compared with, and the titles of their columns. */
+export const BASELINES: Readonly<Record<string, string>> = {
+  "etask-etcd": "etcd ×",
+  "etask-embedded": "embedded ×",
+  "etask-postgres": "PostgreSQL ×",
+};

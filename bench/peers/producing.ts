@@ -26,11 +26,13 @@ const ENVELOPE_BYTES = 14;
 /** Enqueues one task a call, `inFlight` callers at once. */
 export function enqueueSingles(
   client: Client,
-  { queue, count, inFlight, bytes, forMs }: Commands["enqueue"],
+  { queue, count, inFlight, bytes, forMs, inTransaction }: Commands["enqueue"],
 ): Promise<Sent> {
   const job = jobOf(bytes);
   const to: Destination = { queue };
-  return sendAll({ count, forMs, callers: inFlight, most: 1 }, () => client.enqueue(job, to));
+  const enqueue = inTransaction ? client.enqueueInTransaction : client.enqueue;
+  if (enqueue === undefined) throw new Error("This client has no transactions.");
+  return sendAll({ count, forMs, callers: inFlight, most: 1 }, () => enqueue.call(client, job, to));
 }
 
 /** Enqueues a thousand tasks a call, several calls at once. */

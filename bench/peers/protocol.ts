@@ -13,7 +13,7 @@ import type { Connection, Limit, Workflow } from "./contender.ts";
 export interface Commands {
   open: { readonly connection: Connection };
   prepare: { readonly queue: string };
-  enqueue: Load & { readonly inFlight: number };
+  enqueue: Load & { readonly inFlight: number; readonly inTransaction?: boolean };
   bulk: Load &
     Limited & {
       readonly dueAt?: number;

@@ -9,6 +9,7 @@ import { payload } from "./scenarios/payload.ts";
 import { progress } from "./scenarios/progress.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { singles } from "./scenarios/singles.ts";
+import { slowFlush } from "./scenarios/slow-flush.ts";
 import { workers } from "./scenarios/workers.ts";
 
 /** Everything that can be measured, in the order in which it is. */
@@ -18,6 +19,7 @@ export const SCENARIOS: readonly Scenario[] = [
   drain,
   light,
   steady,
+  slowFlush,
   due,
   payload,
   workers,

@@ -47,7 +47,7 @@ export class Stage implements AsyncDisposable {
   readonly contender: Contender;
   readonly sizes: Sizes;
   readonly rates: Rates;
-  readonly #servers: Servers;
+  readonly servers: Servers;
   readonly #crew: Crew;
   readonly #programs: ProgramProcess[] = [];
   #producer: Promise<ProgramProcess> | undefined;
@@ -63,7 +63,7 @@ export class Stage implements AsyncDisposable {
     this.#crew = crew;
     this.sizes = sizes;
     this.rates = rates;
-    this.#servers = servers;
+    this.servers = servers;
   }
 
   /** The program that produces. */
@@ -89,7 +89,7 @@ export class Stage implements AsyncDisposable {
 
   /** Gives the servers the state of ones that have held this data for a while. */
   async settle(): Promise<void> {
-    await this.#servers.maintain?.();
+    await this.servers.maintain?.();
   }
 
   /**
@@ -161,7 +161,7 @@ export class Stage implements AsyncDisposable {
   async #open(role: Role): Promise<ProgramProcess> {
     const program = this.#crew.member(role);
     this.#programs.push(program);
-    await program.ask("open", { connection: this.#servers.connection }, OPEN_MS_MAX);
+    await program.ask("open", { connection: this.servers.connection }, OPEN_MS_MAX);
     await resetPeaks([program.pid]);
     return program;
   }
@@ -188,14 +188,14 @@ export class Stage implements AsyncDisposable {
   async #usage(programs: readonly ProgramProcess[]): Promise<Usage> {
     const [client, server, written] = await Promise.all([
       cpuSecondsOf(programs.map(({ pid }) => pid)),
-      cpuSecondsOf(this.#servers.pids),
+      cpuSecondsOf(this.servers.pids),
       diskWrittenBytes(tmpdir()),
     ]);
     return { client, server, written };
   }
 
   async #peaks(programs: readonly ProgramProcess[]): Promise<Figures> {
-    const { pids } = this.#servers;
+    const { pids } = this.servers;
     const [client, server] = await Promise.all([
       peakBytes(programs.map(({ pid }) => pid)),
       peakBytes(pids),

@@ -18,7 +18,9 @@ import {
   type Work,
 } from "../contender.ts";
 import { nodeProgram } from "../node-program.ts";
+import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
 import { LimitedApps } from "./limits/etask.ts";
+import { Transactions } from "./transactions.ts";
 import { defineWorkflows } from "./workflows/etask.ts";
 
 const GIB = 1024 ** 3;
@@ -35,7 +37,7 @@ const common = {
 
 const ONE_PROCESS = "producer and worker are one process";
 
-/** etask on its two stores. */
+/** etask on its stores. */
 export const etaskContenders: readonly Contender[] = [
   {
     ...common,
@@ -78,6 +80,15 @@ export const etaskContenders: readonly Contender[] = [
     configuration: "createApp with an embedded store; producer and workers are separate processes.",
     versions: async () => [await etaskVersion()],
     start: startEmbedded,
+  },
+  {
+    ...common,
+    name: "etask-postgres",
+    title: "etask, PostgreSQL",
+    configuration: "createApp with its defaults; the same server as its peers have.",
+    missing: missingPostgres,
+    versions: async () => [await etaskVersion(), await postgresVersion()],
+    start: startPostgres,
   },
 ];
 
@@ -141,8 +152,11 @@ export async function open(connection: Connection): Promise<Client> {
   const app = await createApp({ store, tasks });
   const limited = new LimitedApps(store, handle);
   const taskFor = async (limit?: Limit) => (limit ? (await limited.with(limit)).task : task);
+  const transactions = new Transactions(store);
   return {
     enqueue: (job, to) => task.delay(job, optionsOf(to)),
+    enqueueInTransaction: (job, to) =>
+      transactions.around((tx) => task.delay(job, { ...optionsOf(to), tx })),
     enqueueMany: async (many, to) => (await taskFor(to.limit)).delayMany([...many], optionsOf(to)),
     call: async (job, to) => {
       const handle = await (await taskFor(to.limit)).delay(job, optionsOf(to));
@@ -169,6 +183,7 @@ export async function open(connection: Connection): Promise<Client> {
       };
     },
     async [Symbol.asyncDispose]() {
+      await transactions.close();
       await limited[Symbol.asyncDispose]();
       await app[Symbol.asyncDispose]();
     },

@@ -10,6 +10,7 @@ import {
 import { nodeProgram } from "../node-program.ts";
 import { importPeer, peerVersion } from "../packages/import-peer.ts";
 import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
+import { Transactions } from "./transactions.ts";
 
 /** What is used of graphile-worker. */
 interface Graphile {
@@ -80,8 +81,13 @@ export async function open({ url, tuned }: Connection): Promise<Client> {
   const connectionString = String(url);
   const utils = await makeWorkerUtils({ connectionString, logger });
   await utils.migrate();
+  const transactions = new Transactions(connectionString);
   return {
     enqueue: (job, to) => utils.addJob(to.queue, job, specOf(to)),
+    enqueueInTransaction: (job, to) =>
+      transactions.around((tx) =>
+        tx.query("select graphile_worker.add_job($1, $2::json)", [to.queue, JSON.stringify(job)]),
+      ),
     enqueueMany: (jobs, to) =>
       utils.addJobs(jobs.map((payload) => ({ ...specOf(to), identifier: to.queue, payload }))),
     work: async (work) => {
@@ -97,7 +103,7 @@ export async function open({ url, tuned }: Connection): Promise<Client> {
       runner.events.on("job:complete", () => work.finished(1));
       return () => runner.stop();
     },
-    [Symbol.asyncDispose]: () => utils.release(),
+    [Symbol.asyncDispose]: () => transactions.close().then(() => utils.release()),
   };
 }
 

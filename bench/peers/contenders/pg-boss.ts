@@ -9,6 +9,7 @@ import {
 import { nodeProgram } from "../node-program.ts";
 import { importPeer, peerVersion } from "../packages/import-peer.ts";
 import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
+import { Transactions } from "./transactions.ts";
 
 /** What is used of pg-boss. */
 interface PgBossModule {
@@ -62,7 +63,13 @@ export async function open({ url }: Connection): Promise<Client> {
   const boss = new PgBoss({ connectionString: String(url), useListenNotify: true });
   boss.on("error", () => {});
   await boss.start();
+  const transactions = new Transactions(String(url));
   return {
+    enqueueInTransaction: (job, to) =>
+      transactions.around((tx) => {
+        const db = { executeSql: (text: string, values: unknown[]) => tx.query(text, values) };
+        return boss.send(to.queue, job, { db });
+      }),
     prepare: (queue) => boss.createQueue(queue, { notify: true }),
     enqueue: (job, to) => boss.send(to.queue, job, startOf(to)),
     enqueueMany: (jobs, to) =>
@@ -88,7 +95,7 @@ export async function open({ url }: Connection): Promise<Client> {
       });
       return () => boss.offWork(queue);
     },
-    [Symbol.asyncDispose]: () => boss.stop({ graceful: false }),
+    [Symbol.asyncDispose]: () => transactions.close().then(() => boss.stop({ graceful: false })),
   };
 }
 

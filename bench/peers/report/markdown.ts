@@ -71,8 +71,8 @@ export function writeReport(report: Report, { goals } = { goals: true }): string
     `Versions: ${versions.join(", ")}.`,
     "",
     "Each cell is the median of the rounds, for the main figure with minimum and maximum in " +
-      'parentheses. "etcd ×" and "embedded ×" say how many times better etask on etcd (one ' +
-      "member) and etask embedded (separate processes) are than the row.",
+      "parentheses. A column with × says how many times better etask is on that store than the " +
+      "row (etcd: one member; embedded: separate processes).",
     "",
   ];
   if (goals) lines.push(...goalLines(report));
@@ -109,7 +109,7 @@ function tableOf(report: Report, key: string, rounds: number): readonly string[]
   if (main === undefined) return absences(report, key, rounds);
   const others = names.filter((name) => name !== main);
   const head = [
-    ...["", FIGURES[main].title, "etcd ×", "embedded ×"],
+    ...["", FIGURES[main].title, ...baselinesOf(report).map((name) => BASELINES[name] ?? "")],
     ...others.map((name) => FIGURES[name].title),
   ];
   const rows = report.contenders.flatMap(({ name, title }) => {
@@ -137,12 +137,16 @@ function ratios(
   own: FigureName,
 ): readonly string[] {
   const value = spreadIn(report, name, key, own)?.median;
-  return BASELINES.map((baseline) => {
+  return baselinesOf(report).map((baseline) => {
     const base = spreadIn(report, baseline, key, main)?.median;
     if (base === undefined || value === undefined) return "–";
     if (baseline === name) return "1";
     return timesBetter(main, base, value).toFixed(2);
   });
+}
+
+function baselinesOf({ contenders }: Report): readonly string[] {
+  return Object.keys(BASELINES).filter((name) => contenders.some((each) => each.name === name));
 }
 
 /** Who is not in the table, and why. */

@@ -63,7 +63,8 @@ async function runPuts(stage: Stage): Promise<Figures> {
   return { ...latency, ...costs };
 }
 
-async function runFlow(stage: Stage, name: "light" | "steady"): Promise<Figures> {
+/** Measures latencies under a light load, or at half of the capacity. */
+export async function runFlow(stage: Stage, name: "light" | "steady"): Promise<Figures> {
   const [producer, workers] = await Promise.all([stage.producer(), stage.workers()]);
   const queue = await stage.queue(name);
   const { concurrency } = stage.contender;

@@ -87,15 +87,22 @@ export async function startPostgres(): Promise<Servers> {
     isReady: async () => /\nready *\n$/.test(await readFile(join(data, "postmaster.pid"), "utf8")),
   });
   const url = `postgres://bench@127.0.0.1:${port}/postgres`;
+  const sql = async (...statements: readonly string[]) => {
+    const args = ["-X", ...statements.flatMap((text) => ["-c", text]), url];
+    await run((await programOf("psql")) ?? "psql", args, { timeout: MAINTAIN_MS_MAX });
+  };
   return {
     connection: { url },
     pids: [server.pid],
     // Autovacuum would do this within a minute, but a scenario is over in seconds. Without
     // statistics the planner can choose a plan for fetching jobs that is several times slower.
-    async maintain() {
-      const psql = (await programOf("psql")) ?? "psql";
-      await run(psql, ["-X", "-c", "VACUUM (ANALYZE)", url], { timeout: MAINTAIN_MS_MAX });
-    },
+    maintain: () => sql("VACUUM (ANALYZE)"),
+    delayFlushes: (ms) =>
+      sql(
+        `ALTER SYSTEM SET commit_delay = ${ms * 1_000}`,
+        "ALTER SYSTEM SET commit_siblings = 0",
+        "SELECT pg_reload_conf()",
+      ),
     async [Symbol.asyncDispose]() {
       // Immediate shutdown: nobody wants its data.
       await server.stop("SIGQUIT");
