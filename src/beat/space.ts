@@ -38,6 +38,7 @@ const OPEN_SHARE = 0.7;
 const FILE_RESERVE_BYTES = 3 * COMMIT_BYTES_MAX;
 const FILE_RESERVE_SHARE = 0.1;
 const POLL_MS = 5_000;
+const POLL_WITHOUT_QUOTA_MS = 60_000;
 /** Interval for a store that is half full: load can fill 30 % of a small quota within seconds. */
 const POLL_CLOSELY_MS = 1_000;
 const CLOSELY_SHARE = 0.5;
@@ -63,9 +64,13 @@ export async function runSpaceWatch(
   while (!signal.aborted) {
     const usage = await upkeep.usage();
     await adjust(store, usage, { at: clock.now(), leader });
-    const closely = usage !== undefined && usedShare(usage) > CLOSELY_SHARE;
-    await pause(beat, closely ? POLL_CLOSELY_MS : POLL_MS, signal);
+    await pause(beat, pauseFor(usage), signal);
   }
+}
+
+function pauseFor(usage: StoreUsage | undefined): number {
+  if (!usage) return POLL_WITHOUT_QUOTA_MS;
+  return usedShare(usage) > CLOSELY_SHARE ? POLL_CLOSELY_MS : POLL_MS;
 }
 
 async function adjust(

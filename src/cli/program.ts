@@ -86,11 +86,11 @@ function spelledOut(program: Command, args: readonly string[]): readonly string[
 /** Defines the whole command line; help and completions are generated from it. */
 export function createProgram(cli: Cli): Command {
   const program = new Command("etask")
-    .description("A task queue with durable workflows, on etcd or an embedded store.")
+    .description("A task queue with durable workflows, on PostgreSQL, etcd or an embedded store.")
     .version(VERSION, "--version", "show the version (also -v)")
     .option(
       "--store <url>",
-      "embedded:DIRECTORY or etcd://HOST:PORT/NAMESPACE " +
+      "embedded:DIRECTORY, postgres://HOST:PORT/DATABASE or etcd://HOST:PORT/NAMESPACE " +
         "(default: that of --app, else ETASK_STORE, else .etask in the project)",
     )
     .option("--app <file>", "module that exports the app, for its store, tasks and options")

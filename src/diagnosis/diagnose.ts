@@ -86,7 +86,9 @@ export async function checkWork(
     ...(await checkBeat(store, now)),
     ok("schedules", "no schedule skips runs, or is left over from older code"),
     // Other stores are on one machine.
-    ...(store.url?.startsWith("etcd") ? clockFindings(workers, running.tasks, now()) : []),
+    ...(/^(etcd|postgres)/.test(store.url ?? "")
+      ? clockFindings(workers, running.tasks, now())
+      : []),
   ];
   const isRefuted = ({ level, check }: Finding) =>
     level === "ok" && problems.some((problem) => problem.check === check);

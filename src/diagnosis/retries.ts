@@ -1,9 +1,8 @@
 /** Finds tasks whose attempts fail and will be retried. */
-import { INSTANT_MS_MAX } from "../base/date.ts";
 import { inLanes } from "../base/lanes.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
-import { parseTroubleKey, troubleRange } from "../task/keys/keyspace.ts";
+import { parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -25,8 +24,7 @@ export async function readRetrying(
   store: Store,
   others: readonly string[] = [],
 ): Promise<{ readonly tasks: readonly Retrying[]; readonly more: boolean }> {
-  const range = troubleRange("retry", 0, INSTANT_MS_MAX);
-  const { entries, more } = await new PageReader(store).range(range, { limit: READS_MAX });
+  const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit: READS_MAX });
   const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
   const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
   const tasks = await inLanes([...ids], (id) => readTask(store, id));

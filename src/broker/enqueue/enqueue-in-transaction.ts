@@ -25,7 +25,9 @@ import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
-import type { EncodedSpec } from "./spec.ts";
+import type { EncodedSpec, SpecFacts } from "./spec.ts";
+
+const UNREADABLE = { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY };
 
 /** A task to deposit, with the fresh ULID of its call. */
 export interface DepositedSpec extends EncodedSpec {
@@ -101,7 +103,8 @@ function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
  * If that task is gone again, the deposit becomes a task after all. Otherwise it becomes a failed
  * task whose id is the entry's key, so that it shows, and can be retried.
  */
-export async function settleRefused(store: Store, entry: Entry, now: number): Promise<void> {
+export async function settleRefused(store: Store, entry: Entry, facts: SpecFacts): Promise<void> {
+  const now = facts.createdAt;
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];
   const spec = readOr(entry, decodeSpec);
@@ -121,15 +124,11 @@ export async function settleRefused(store: Store, entry: Entry, now: number): Pr
     await store.commit([{ guards, writes }]);
     return;
   }
-  const failed: SpecRecord = { ...(spec ?? unreadable(now)), id: entry.key };
+  const failed: SpecRecord = { ...(spec ?? { ...UNREADABLE, ...facts }), id: entry.key };
   const { failedMs } = await readRetention(store, failed, failed.queue);
   const from = currentState(failed, undefined);
   const state = finalState(from, "failed", now, failedMs, { error: failureOf(failure) });
   const key = taskKey(failed.id, "spec");
   const own = [put(key, formOf(failed).encode(failed)), ...moveWrites(failed, from, state)];
   await store.commit([{ guards: [...guards, keyAbsent(key)], writes: [...writes, ...own] }]);
-}
-
-function unreadable(createdAt: number): Omit<SpecRecord, "id"> {
-  return { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY, createdAt };
 }

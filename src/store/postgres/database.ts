@@ -16,6 +16,8 @@ export interface Tended {
   /** Those of the given transactions that had not ended before the inbox was read. */
   readonly open: readonly string[];
   readonly server: string;
+  /** Time until the next lease expires, unless it is renewed. */
+  readonly expiryMs: number;
 }
 
 /** The schema of a store, and what its answers have shown so far. */
@@ -62,13 +64,14 @@ export class Database {
     asked: readonly string[] = [],
     isOnce = false,
   ): Promise<Tended> {
-    const [revision, more, open, server] = await this.pool.row({
-      text: `call ${this.s}.tend($1, $2, $3, null, null, null, null)`,
+    const [revision, more, open, server, expiry] = await this.pool.row({
+      text: `call ${this.s}.tend($1, $2, $3, null, null, null, null, null)`,
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       isOnce,
     });
     this.server = String(server);
     this.note(revision);
-    return { more: more === "t", open: membersIn(open), server: this.server };
+    const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);
+    return { more: more === "t", open: membersIn(open), server: this.server, expiryMs };
   }
 }

@@ -8,7 +8,9 @@ import { StoreClosedError } from "../store-errors.ts";
 import type { Database } from "./database.ts";
 import { type InTransaction, transactionOf } from "./transaction.ts";
 
-const TICK_MS = 1_000;
+const TICK_MS = 2_000;
+/** Longest pause while a transaction with deposits is open, or after a failure. */
+const ALERT_MS = 500;
 /** The first tick after a deposit; the pauses double while its transaction stays open. */
 const SOON_MS = 10;
 /** One statement takes no further deposit after this many bytes. */
@@ -28,10 +30,11 @@ interface Open {
 /**
  * The inbox, and the tick that empties it.
  *
- * Every process ticks once a second, which also ends expired leases and reveals revisions that were
- * not announced. The caller's transaction notifies nobody, because that would make all commits of
- * the application wait for each other. Instead the process that made a deposit ticks more often
- * until the transaction has ended. If it dies, the tick of any other process takes the deposit in.
+ * Every process ticks at least every two seconds, and when a lease is about to expire. A tick also
+ * reveals revisions that were not announced. The caller's transaction notifies nobody, because that
+ * would make all commits of the application wait for each other. Instead the process that made a
+ * deposit ticks more often until the transaction has ended. If it dies, the tick of any other
+ * process takes the deposit in.
  */
 export class TickingInbox implements Inbox {
   readonly #database: Database;
@@ -50,7 +53,7 @@ export class TickingInbox implements Inbox {
     this.#address = address;
     this.#clock = clock;
     this.#isTending = isTending;
-    this.#tickAfter(TICK_MS);
+    this.#tickAfter(ALERT_MS);
   }
 
   async put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision> {
@@ -114,24 +117,24 @@ export class TickingInbox implements Inbox {
     this.#cancelTick = this.#clock.after(ms, async () => {
       this.#cancelTick = undefined;
       const isNeeded = this.#isTending || this.#open.size > 0;
-      const more = isNeeded && (await this.#tend(true).catch(() => false));
-      this.#pauseMs = this.#open.size > 0 ? Math.min(TICK_MS, 2 * this.#pauseMs) : TICK_MS;
-      if (!this.#isClosed) this.#tickAfter(more ? 0 : this.#pauseMs);
+      const nextMs = isNeeded ? await this.#tend(true).catch(() => ALERT_MS) : TICK_MS;
+      this.#pauseMs = this.#open.size > 0 ? Math.min(ALERT_MS, 2 * this.#pauseMs) : TICK_MS;
+      if (!this.#isClosed) this.#tickAfter(Math.min(nextMs, this.#pauseMs));
     });
   }
 
-  /** Ticks once; returns whether the inbox has more. */
-  async #tend(isOnce: boolean): Promise<boolean> {
+  /** Ticks once; returns the time until there is more to do. */
+  async #tend(isOnce: boolean): Promise<number> {
     const asked = [...this.#open];
     const ids = asked.map(([id]) => id);
-    const { more, open, server } = await this.#database.tend(EVERYTHING, ids, isOnce);
+    const { more, open, server, expiryMs } = await this.#database.tend(EVERYTHING, ids, isOnce);
     const still = new Set(open);
     for (const [id, transaction] of asked) {
       if (still.has(id) && transaction.server === server) continue;
       this.#open.delete(id);
       transaction.ended.resolve();
     }
-    return more;
+    return more ? 0 : Math.max(0, expiryMs) + SOON_MS;
   }
 }
 

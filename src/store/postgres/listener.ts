@@ -10,7 +10,7 @@ const AGAIN_MS = 1_000;
 
 /**
  * Says when there may be new revisions. Nothing depends on it but speed: the log is the only source
- * of changes, and the tick of each second shows what was not announced.
+ * of changes, and the regular tick shows what was not announced.
  *
  * It listens on a connection of its own. A pooler would hand that connection's notifications to
  * other clients, so behind one it polls instead, as it does while it cannot connect.

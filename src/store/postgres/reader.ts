@@ -1,5 +1,5 @@
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import type { KeyRange } from "../range.ts";
+import { type KeyRange, prefixRange } from "../range.ts";
 import type { RangePage, Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
@@ -30,6 +30,7 @@ interface Waiting {
 export class PageSource {
   readonly #database: Database;
   #waiting: Waiting[] = [];
+  #intake: Promise<void> | undefined;
 
   constructor(database: Database) {
     this.#database = database;
@@ -38,16 +39,24 @@ export class PageSource {
   /** Reads a page. Deposits for its range are taken in first, so it shows them. */
   async read(wanted: Wanted): Promise<RangePage> {
     let row = await this.#ask(wanted);
-    if (row[1] === "t") {
-      for (let round = 0; round < INTAKES_MAX; round += 1) {
-        if (!(await this.#database.tend(wanted.range)).more) break;
-      }
-      row = await this.#ask(wanted);
+    if (isDeposited(row)) {
+      // Shared, because all handles of a transaction ask at once.
+      this.#intake ??= this.#takeIn(prefixRange("")).finally(() => {
+        this.#intake = undefined;
+      });
+      row = await this.#intake.then(() => this.#ask(wanted));
     }
+    if (isDeposited(row)) row = await this.#takeIn(wanted.range).then(() => this.#ask(wanted));
     const [asOf, , more, count, entries] = row;
     const revision = this.#database.note(asOf);
     const page = { entries: entriesIn(entries), revision, more: more === "t" };
     return wanted.count ? { ...page, count: Number(count) } : page;
+  }
+
+  async #takeIn(range: KeyRange): Promise<void> {
+    for (let round = 0; round < INTAKES_MAX; round += 1) {
+      if (!(await this.#database.tend(range)).more) return;
+    }
   }
 
   #ask(wanted: Wanted): Promise<Row> {
@@ -82,4 +91,8 @@ export class PageSource {
       for (const { answer } of waiting) answer.reject(error);
     }
   }
+}
+
+function isDeposited([, deposited]: Row): boolean {
+  return deposited === "t";
 }

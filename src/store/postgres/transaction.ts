@@ -20,6 +20,7 @@ interface Foreign {
   readonly executeQuery: Method;
   readonly execute: Method;
   readonly rollback?: unknown;
+  readonly session?: { readonly client?: Foreign };
   readonly $queryRawUnsafe: Method;
   readonly $connect?: unknown;
 }
@@ -57,8 +58,11 @@ const LIBRARIES: readonly Library[] = [
   },
   {
     has: "execute",
-    expected: "Drizzle's database. Pass the argument of db.transaction(async (tx) => …)",
-    isOpen: (tx) => typeof tx.rollback === "function",
+    expected:
+      "Drizzle's database, or a transaction that has ended. Pass the argument of db.transaction(async (tx) => …)",
+    // Its transactions go on working after their end, each statement for itself.
+    isOpen: ({ rollback, session }) =>
+      typeof rollback === "function" && session?.client?.getTransactionStatus?.() !== "I",
     run: (tx, sql, params) => tx.execute({ getSQL: () => ({ toQuery: () => ({ sql, params }) }) }),
   },
   {

@@ -18,6 +18,7 @@ export const DEFAULT_SCHEMA = "etask";
 const SCHEMA = /^[a-z_][a-z0-9_]{0,49}$/;
 const PARTS = /^postgres(?:ql)?:\/\/([^@/?#]*@)?([^@/?#]*)(\/[^@?#]*)?(?:\?([^#]*))?$/;
 const HOST = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._%-]+)(:\d{1,5})?$/;
+const SSL_MODES = ["disable", "prefer", "require", "verify-ca", "verify-full", "no-verify"];
 const OWN = ["schema", "listen"];
 /** What `pg` understands. `pgbouncer` is a hint for Prisma, and changes nothing. */
 const OF_PG = [
@@ -83,7 +84,9 @@ function wrongIn(parameters: URLSearchParams): string | undefined {
     if (value === "") return `the parameter "${name}" is empty`;
     if (parameters.getAll(name).length > 1) return `the parameter "${name}" is given twice`;
   }
-  return undefined;
+  const mode = parameters.get("sslmode");
+  if (mode === null || SSL_MODES.includes(mode)) return undefined;
+  return `sslmode must be one of ${SSL_MODES.join(", ")}; got ${shown(mode)}`;
 }
 
 function isHost(text: string): boolean {

@@ -139,6 +139,9 @@ export function troubleRange(index: TroubleIndex, from: number, until: number): 
   return { start: timedRange(index, from).end, end: timedRange(index, until).end };
 }
 
+/** All retries. A `PageReader` that begins at the year 1970 would need 18 reads to find none. */
+export const RETRY_RANGE: KeyRange = prefixRange("retry/");
+
 /** The time and the id in such a key; `undefined` for other keys. */
 export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
   return parseTimedKey("retry", key) ?? parseTimedKey("expired", key);

@@ -245,13 +245,14 @@ end $$;
 -- The tick of a client. Unlike a commit, it holds the lock until it is durable, so that a deposit is
 -- always visible in the inbox or as an entry. "open" are those of "asked" that had not ended before.
 create procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
-  out revision bigint, out more boolean, out open xid8[], out server text
+  out revision bigint, out more boolean, out open xid8[], out server text, out expiry_ms bigint
 ) language plpgsql as $$
 begin
   open := array(select x from unnest(asked) x
     where not pg_visible_in_snapshot(x, pg_current_snapshot()));
   server := ${s}.server();
   select c.head, c.more into revision, more from ${s}.catch_up(start, stop) c;
+  expiry_ms := (select extract(epoch from min(expires) - clock_timestamp()) * 1000 from ${s}.leases);
   call ${s}.publish(revision);
 end $$;
 
