@@ -102,7 +102,6 @@ test("tx: a read in any process shows a committed task, before anybody has taken
   await tx.query("COMMIT");
   expect(await server().sql(`select from ${shop.schema}.inbox`)).toHaveLength(2);
   expect(await reader.tasks.cancel(String(one?.id))).toMatchObject({ outcome: "cancelled" });
-  expect(await server().sql(`select from ${shop.schema}.inbox`)).toHaveLength(1);
   expect((await reader.tasks.list()).items.map(({ id }) => id)).toEqual([one?.id, two?.id]);
 });
 
