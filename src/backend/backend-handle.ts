@@ -21,11 +21,11 @@ import {
 } from "../task/failure.ts";
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
-import { requireSameName } from "../task/read/same-name.ts";
 import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import { requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";

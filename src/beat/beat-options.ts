@@ -7,9 +7,9 @@ export interface BeatOptions {
   /** Time until another process takes over after the leader has died, 2 s to 1 h. Default 5 s. */
   readonly leaseTtl?: Duration;
   /**
-   * How much history to keep in a store that does not trim it by itself, which is etcd: older
-   * history is compacted, for the whole etcd, at this interval. 1 min to 1 day, default 3 min;
-   * `false` leaves compaction to the operator.
+   * How much history to keep in a store that does not trim it by itself, etcd or PostgreSQL: older
+   * history is compacted at this interval, on etcd for all namespaces. 1 min to 1 day, default 3
+   * min; `false` leaves compaction to the operator.
    */
   readonly compaction?: Duration | false;
 }

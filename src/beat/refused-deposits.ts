@@ -4,7 +4,7 @@
  * it settles, so two leaders do no harm.
  */
 import { createIdSource } from "../base/ids.ts";
-import { settleRefused } from "../broker/enqueue/enqueue-in-transaction.ts";
+import { settleDeposit } from "../broker/enqueue/enqueue-in-transaction.ts";
 import { REFUSED_RANGE } from "../task/keys/keyspace.ts";
 import type { Household } from "./leadership.ts";
 
@@ -19,7 +19,7 @@ export async function runRefusedDeposits(
   const facts = () => ({ createdAt: clock.now(), sequence: nextSequence() });
   while (store.inbox && !signal.aborted) {
     const { entries, revision, more } = await store.range(REFUSED_RANGE, { limit: PAGE });
-    await Promise.all(entries.map((entry) => settleRefused(store, entry, facts())));
+    await Promise.all(entries.map((entry) => settleDeposit(store, entry, facts())));
     if (more) continue;
     for await (const { events } of store.watch(REFUSED_RANGE, { after: revision, signal })) {
       if (events.length > 0) break;

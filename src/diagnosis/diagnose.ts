@@ -68,22 +68,29 @@ export async function checkWork(
   { see = (task) => task, work: given }: DiagnoseOptions = {},
 ): Promise<Finding[]> {
   const scene = { store, now: now(), see };
-  const work = given ?? (await viewHeldWork(store, scene.now));
+  // Together, so that a driver can combine their reads.
+  const [work, ofSchedules, lost, nodes, beat] = await Promise.all([
+    given ?? viewHeldWork(store, scene.now),
+    checkSchedules(scene),
+    checkLostWorkers(scene),
+    listNodes(store),
+    checkBeat(store, now),
+  ]);
   const { workers, running, queues } = work;
   const tasks = firstFindings(problemsIn(await checkTasks(scene, work)), "group");
   const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
-  const schedules = firstFindings(await checkSchedules(scene), "schedule");
+  const schedules = firstFindings(ofSchedules, "schedule");
   const problems = [...tasks, ...firstFindings(pauses, "queue"), ...schedules];
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const more = running.complete ? "" : " (more are running)";
   const all = [
     workerFinding(workers),
-    ...(await checkLostWorkers(scene)),
+    ...lost,
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),
-    ...nodeFindings(await listNodes(store)),
-    ...(await checkBeat(store, now)),
+    ...nodeFindings(nodes),
+    ...beat,
     ok("schedules", "no schedule skips runs, or is left over from older code"),
     // Other stores are on one machine.
     ...(/^(etcd|postgres)/.test(store.url ?? "")

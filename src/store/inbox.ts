@@ -7,7 +7,7 @@ import type { Entry, Revision } from "./store.ts";
  * The transaction only leaves a deposit, and the store takes it in afterwards. Nobody sees the time
  * in between: a read of a deposit's key that begins after the commit shows the outcome.
  */
-export interface Inbox {
+export interface StoreInbox {
   /**
    * Adds deposits to the transaction. Returns a revision from before all of their writes.
    *

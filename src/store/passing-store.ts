@@ -1,4 +1,4 @@
-import type { Inbox } from "./inbox.ts";
+import type { StoreInbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
 import type {
@@ -35,7 +35,7 @@ export class PassingStore implements Store {
     return this.below.upkeep;
   }
 
-  get inbox(): Inbox | undefined {
+  get inbox(): StoreInbox | undefined {
     return this.below.inbox;
   }
 

@@ -1,4 +1,4 @@
-import type { Inbox } from "./inbox.ts";
+import type { StoreInbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
@@ -40,7 +40,7 @@ export interface Store extends AsyncDisposable {
   readonly upkeep?: StoreUpkeep | undefined;
 
   /** Writes within the caller's own transactions; absent if the store is not in such a database. */
-  readonly inbox?: Inbox | undefined;
+  readonly inbox?: StoreInbox | undefined;
 
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */
   get(key: string): Promise<Entry | undefined>;

@@ -12,7 +12,7 @@ import type {
   TaskView,
   WorkerOptions,
 } from "../index.ts";
-import type { Inbox } from "../store/inbox.ts";
+import type { StoreInbox } from "../store/inbox.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
@@ -293,7 +293,7 @@ class KeptStore extends PassingStore {
     this.#changed = changed;
   }
 
-  override get inbox(): Inbox {
+  override get inbox(): StoreInbox {
     return testInbox(this);
   }
 

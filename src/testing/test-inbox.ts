@@ -1,4 +1,4 @@
-import type { Inbox } from "../store/inbox.ts";
+import type { StoreInbox } from "../store/inbox.ts";
 import { keyAbsent, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
@@ -7,7 +7,7 @@ import { currentRevision } from "../task/read/current-revision.ts";
  * The inbox of a test's store. It has no database and cannot learn how a transaction ends, so it
  * takes every deposit in at once, whatever `tx` is.
  */
-export function testInbox(store: Store): Inbox {
+export function testInbox(store: Store): StoreInbox {
   return {
     pending: () => undefined,
     async put(_tx, deposits) {

@@ -35,7 +35,7 @@ const SESSIONS = {
 const NOT_ALONE = [
   / from "vitest";/, // Vitest runs them,
   /\.(run|listen)\(/, // They serve until they are stopped,
-  /"(https?|etcds?):|\.(pem|proto)"/, // or need hosts or files of their reader.
+  /"(https?|etcds?|postgres):|\.(pem|proto)"/, // or need hosts or files of their reader.
 ];
 
 const pages = readPages();

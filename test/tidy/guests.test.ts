@@ -17,10 +17,14 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   store: [
     "conformance/index",
     "etcd/cluster-report",
+    "inbox",
     "memory/index",
     "open-store",
     "part",
     "passing-store",
+    "postgres/install",
+    "postgres/report",
+    "postgres/url",
     "range",
     "store",
     "store-errors",
@@ -69,7 +73,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-limit",
     "why/why-queue",
   ],
-  backend: ["task-history"],
+  backend: ["deposited", "task-history"],
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-view"],
   worker: [

@@ -16,7 +16,7 @@ import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/claim.ts";
-import { requireSameName } from "../../task/read/same-name.ts";
+import { requireSameName } from "../../task/same-name.ts";
 import { holderOf } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";

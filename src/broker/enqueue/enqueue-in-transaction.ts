@@ -4,23 +4,23 @@
  * The deposit has the writes of an ordinary enqueue, and the store makes them after the commit if
  * the id is still free. The caller has gone by then, so nothing that needs an answer can be
  * offered: `unique`, `throttle` and `debounce` are refused. If the id was taken meanwhile, the
- * store keeps the spec under `refused/`, and the Beat decides what that means (`settleRefused`).
+ * store keeps the spec under `refused/`, and the Beat decides what that means (`settleDeposit`).
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
-import { type Deposit, type Inbox, type NewValue, unwritten } from "../../store/inbox.ts";
+import { type Deposit, type NewValue, type StoreInbox, unwritten } from "../../store/inbox.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { failureOf } from "../../task/failure.ts";
-import { refusedKey, taskKey } from "../../task/keys/keyspace.ts";
+import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
-import { clashWith, requireSameName } from "../../task/read/same-name.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { clashWith, requireSameName } from "../../task/same-name.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
@@ -39,7 +39,7 @@ export interface DepositedSpec extends EncodedSpec {
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming what cannot be done in a transaction.
  */
-export function inboxFor({ inbox, url }: Store, requests: readonly EnqueueRequest[]): Inbox {
+export function inboxFor({ inbox, url }: Store, requests: readonly EnqueueRequest[]): StoreInbox {
   if (!inbox) {
     const kind = url?.split(":", 1)[0] ?? "memory";
     throw new InvalidOptionsError(
@@ -68,7 +68,7 @@ export function inboxFor({ inbox, url }: Store, requests: readonly EnqueueReques
  */
 export async function depositTasks(
   store: Store,
-  inbox: Inbox,
+  inbox: StoreInbox,
   tx: unknown,
   tasks: readonly DepositedSpec[],
 ): Promise<EnqueueReceipt[]> {
@@ -95,7 +95,7 @@ export async function depositTasks(
 function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
   // Without a claim, an enqueue only puts, and its spec comes first.
   const [own, ...others] = enqueuePart(spec, bytes).writes as readonly NewValue[];
-  return { ...(own as NewValue), others, refusedKey: refusedKey(sequence) };
+  return { ...(own as NewValue), others, refusedKey: refusedDepositKey(sequence) };
 }
 
 /**
@@ -103,7 +103,7 @@ function depositOf({ spec, bytes, sequence }: DepositedSpec): Deposit {
  * If that task is gone again, the deposit becomes a task after all. Otherwise it becomes a failed
  * task whose id is the entry's key, so that it shows, and can be retried.
  */
-export async function settleRefused(store: Store, entry: Entry, facts: SpecFacts): Promise<void> {
+export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts): Promise<void> {
   const now = facts.createdAt;
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];

@@ -11,9 +11,9 @@ import {
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
-import { requireSameName } from "../../task/read/same-name.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { requireSameName } from "../../task/same-name.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
 /** Commits a new task, and lets a worker of this process begin it at once if one is free. */

@@ -2,7 +2,7 @@ import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
 import { sqlStateOf } from "./failure.ts";
-import type { Pool, Request } from "./pool.ts";
+import type { Pool, SqlRequest } from "./pool.ts";
 import { RAISED } from "./sql/common.ts";
 import { membersIn } from "./wire.ts";
 
@@ -48,7 +48,7 @@ export class Database {
   }
 
   /** Runs a reading function. A server that has not written a revision yet must do that first. */
-  async read(request: Request): Promise<Row[]> {
+  async read(request: SqlRequest): Promise<Row[]> {
     try {
       return await this.pool.rows(request);
     } catch (error) {

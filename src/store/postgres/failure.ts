@@ -35,7 +35,7 @@ export function endsConnection(error: unknown): boolean {
 }
 
 /** Whether the same statement may succeed later. */
-export function mayPass(error: unknown): boolean {
+export function isTemporary(error: unknown): boolean {
   if (!(error instanceof StoreUnavailableError)) return false;
   const state = sqlStateOf(error.cause) ?? "08";
   return PASSING.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);

@@ -1,7 +1,7 @@
 import type { CancelTimer, Clock } from "../../base/clock.ts";
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { Deposit, Inbox, PendingDeposit } from "../inbox.ts";
+import type { Deposit, PendingDeposit, StoreInbox } from "../inbox.ts";
 import { prefixRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";
@@ -36,7 +36,7 @@ interface Open {
  * deposit ticks more often until the transaction has ended. If it dies, the tick of any other
  * process takes the deposit in.
  */
-export class TickingInbox implements Inbox {
+export class TickingInbox implements StoreInbox {
   readonly #database: Database;
   readonly #address: string;
   readonly #clock: Clock;

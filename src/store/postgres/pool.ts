@@ -5,7 +5,7 @@ import { type LoopWorld, pause } from "../../base/loop.ts";
 import { sharedAbort } from "../../base/shared-abort.ts";
 import { StoreClosedError, type StoreError } from "../store-errors.ts";
 import { Connection, type Row, type Statement, TRY_MS } from "./connection.ts";
-import { endsConnection, mayPass, postgresError, sqlStateOf } from "./failure.ts";
+import { endsConnection, isTemporary, postgresError, sqlStateOf } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
 const CONNECTIONS_MAX = 8;
@@ -22,7 +22,7 @@ const SLOW_MS = 30_000;
 const BYTES_PER_MS = 200;
 
 /** A statement, and how it is tried. */
-export interface Request extends Statement {
+export interface SqlRequest extends Statement {
   /** It must not be repeated if it may have been applied. */
   readonly isWrite?: boolean;
   /** It may take {@link SLOW_MS}. */
@@ -60,7 +60,7 @@ export class Pool {
   }
 
   /** Runs a statement and returns its rows. @throws StoreError */
-  async rows(request: Request): Promise<Row[]> {
+  async rows(request: SqlRequest): Promise<Row[]> {
     if (this.#closing.signal.aborted) throw new StoreClosedError();
     const tried = this.#tried(request);
     this.#underWay.add(tried);
@@ -72,7 +72,7 @@ export class Pool {
   }
 
   /** Runs a statement and returns its first row. @throws StoreError */
-  async row(request: Request): Promise<Row> {
+  async row(request: SqlRequest): Promise<Row> {
     return (await this.rows(request))[0] ?? [];
   }
 
@@ -83,14 +83,14 @@ export class Pool {
     for (const connection of this.#open) this.#drop(connection);
   }
 
-  async #tried(request: Request): Promise<Row[]> {
+  async #tried(request: SqlRequest): Promise<Row[]> {
     const { clock, random } = this.#world;
     const endsAt = request.isOnce ? 0 : clock.monotonic() + BUDGET_MS;
     for (let tries = 0; ; tries += 1) {
       try {
         return await this.#try(request);
       } catch (error) {
-        const again = mayPass(error) && (error as StoreError).applied === "no";
+        const again = isTemporary(error) && (error as StoreError).applied === "no";
         if (!again || clock.monotonic() >= endsAt) throw error;
         await pause(this.#world, backoffMs(tries, 25, 500, random), this.#closing.signal);
         if (this.#closing.signal.aborted) throw new StoreClosedError();
@@ -98,7 +98,7 @@ export class Pool {
     }
   }
 
-  async #try(request: Request): Promise<Row[]> {
+  async #try(request: SqlRequest): Promise<Row[]> {
     this.#count();
     const connection = this.#idle.pop()?.connection ?? (await this.#next());
     try {
@@ -190,7 +190,7 @@ export class Pool {
   }
 }
 
-function limitOf({ isSlow, values = [] }: Request): number {
+function limitOf({ isSlow, values = [] }: SqlRequest): number {
   let bytes = 0;
   for (const value of values) if (value instanceof Buffer) bytes += value.length;
   return isSlow ? SLOW_MS : TRY_MS + Math.round(bytes / BYTES_PER_MS);

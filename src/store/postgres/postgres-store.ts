@@ -80,7 +80,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     this.inbox = new TickingInbox(database, location.address, world.clock, tend);
     this.#database = database;
     this.#world = world;
-    this.#pages = new PageSource(database);
+    this.#pages = new PageSource(database, world.clock);
     this.#watches = new Watches(database, location, world.clock);
   }
 

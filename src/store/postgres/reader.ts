@@ -1,3 +1,4 @@
+import type { Clock } from "../../base/clock.ts";
 import { createDeferred, type Deferred } from "../../base/deferred.ts";
 import { type KeyRange, prefixRange } from "../range.ts";
 import type { RangePage, Revision } from "../store.ts";
@@ -24,16 +25,18 @@ interface Waiting {
 }
 
 /**
- * Reads pages. A statement costs more than a key, so the reads of one turn of microtasks share one.
- * Counts and reads of the past may take long, and go alone.
+ * Reads pages. A statement costs more than a key, so the reads of one turn of the event loop share
+ * one. Counts and reads of the past may take long, and go alone.
  */
 export class PageSource {
   readonly #database: Database;
+  readonly #clock: Clock;
   #waiting: Waiting[] = [];
   #intake: Promise<void> | undefined;
 
-  constructor(database: Database) {
+  constructor(database: Database, clock: Clock) {
     this.#database = database;
+    this.#clock = clock;
   }
 
   /** Reads a page. Deposits for its range are taken in first, so it shows them. */
@@ -62,7 +65,7 @@ export class PageSource {
   #ask(wanted: Wanted): Promise<Row> {
     const waiting = { wanted, answer: createDeferred<Row>() };
     if (wanted.count || wanted.revision !== undefined) void this.#send([waiting], wanted);
-    else if (this.#waiting.push(waiting) === 1) queueMicrotask(this.#flush);
+    else if (this.#waiting.push(waiting) === 1) this.#clock.nextTurn(this.#flush);
     else if (this.#waiting.length === TOGETHER_MAX) this.#flush();
     return waiting.answer.promise;
   }

@@ -338,7 +338,7 @@ export const LEADER_KEY = "beat/leader";
 export const ADMISSION_KEY = "beat/admission";
 
 /** `refused/{sequence}`: the spec of a task from a committed transaction whose id was taken. */
-export function refusedKey(sequence: string): string {
+export function refusedDepositKey(sequence: string): string {
   return `refused/${sequence}`;
 }
 

@@ -13,7 +13,6 @@ export async function ensureLibraries(): Promise<void> {
 }
 
 /** Loads a package of this folder's node_modules. */
-// biome-ignore lint/suspicious/noExplicitAny: they are not installed where types are checked
-export async function importLibrary(name: string): Promise<any> {
+export function importLibrary(name: string) {
   return import(/* @vite-ignore */ name);
 }

@@ -30,7 +30,7 @@ export const LOCK_CLASS = 0x65746173;
 
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
-  return revisionSql(s, channel) + commitSql(s) + inboxSql(s) + upkeepSql(s);
+  return revisionSql(s, channel) + commitSql(s) + inboxSql(s) + leasesSql(s) + tickSql(s);
 }
 
 function revisionSql(s: string, channel: string): string {
@@ -197,7 +197,7 @@ end $$;
 `;
 }
 
-function upkeepSql(s: string): string {
+function leasesSql(s: string): string {
   return `
 -- Ends a lease and deletes its keys; returns the newest revision.
 create function ${s}.end_lease(head bigint, ending bigint) returns bigint language plpgsql ${PINNED}
@@ -221,7 +221,11 @@ begin
   update ${s}.leases set expires = clock_timestamp() + ttl where id = named;
   return found;
 end $$;
+`;
+}
 
+function tickSql(s: string): string {
+  return `
 -- Does what is due, and takes the lock only then; returns the newest revision.
 create function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more boolean)
 language plpgsql ${PINNED} as $$
@@ -242,8 +246,8 @@ begin
   more := exists (select from ${s}.inbox where key >= start and key < stop);
 end $$;
 
--- The tick of a client. Unlike a commit, it holds the lock until it is durable, so that a deposit is
--- always visible in the inbox or as an entry. "open" are those of "asked" that had not ended before.
+-- The tick of a client. Unlike a commit, it holds the lock until it is durable, so that a deposit
+-- is always visible, in the inbox or as an entry. "open": those of "asked" that had not ended yet.
 create procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
   out revision bigint, out more boolean, out open xid8[], out server text, out expiry_ms bigint
 ) language plpgsql as $$
@@ -252,7 +256,7 @@ begin
     where not pg_visible_in_snapshot(x, pg_current_snapshot()));
   server := ${s}.server();
   select c.head, c.more into revision, more from ${s}.catch_up(start, stop) c;
-  expiry_ms := (select extract(epoch from min(expires) - clock_timestamp()) * 1000 from ${s}.leases);
+  select extract(epoch from min(expires) - now()) * 1000 into expiry_ms from ${s}.leases;
   call ${s}.publish(revision);
 end $$;
 

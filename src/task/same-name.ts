@@ -1,8 +1,8 @@
-import type { Entry } from "../../store/store.ts";
-import { IdTakenError } from "../define/enqueuer.ts";
-import { decodeSpec } from "../records/decode.ts";
-import type { SpecRecord } from "../records/records.ts";
-import { readOr } from "./task-reader.ts";
+import type { Entry } from "../store/store.ts";
+import { IdTakenError } from "./define/enqueuer.ts";
+import { readOr } from "./read/task-reader.ts";
+import { decodeSpec } from "./records/decode.ts";
+import type { SpecRecord } from "./records/records.ts";
 
 type Named = Pick<SpecRecord, "id" | "name">;
 
