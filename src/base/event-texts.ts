@@ -16,7 +16,10 @@ export const SAID: {
   readonly [Name in keyof Events]: Said | ((event: Events[Name]) => Said) | undefined;
 } = {
   // Most releases have some, and none harms a task: `etask doctor` tells what to do about them.
-  "etask:store:hazard": ["info", "the store's server has a known issue"],
+  "etask:store:hazard": ({ restored }) =>
+    restored
+      ? ["warn", "the store was restored, and its revisions repeat"]
+      : ["info", "the store's server has a known issue"],
   "etask:store:away": ["warn", "the store is unavailable; work resumes when it is back"],
   "etask:store:back": ["warn", "the store is available again"],
   "etask:store:reconnecting": ({ alone }) => [

@@ -10,7 +10,14 @@ import { outside } from "./outside.ts";
  */
 export interface Events {
   /** The server runs a version with known hazards, or lacks a safety setting. */
-  "etask:store:hazard": { endpoint: string; version: string; hazard: string; advice: string };
+  "etask:store:hazard": {
+    endpoint: string;
+    version: string;
+    hazard: string;
+    advice: string;
+    /** The store was restored in a way that repeats its revisions. */
+    restored?: true;
+  };
   /** No server of the store has answered for a moment. */
   "etask:store:away": { endpoints: readonly string[]; reason: string };
   /** A server of the store answers again. */

@@ -24,7 +24,7 @@ import { sharedAbort } from "../base/shared-abort.ts";
 import { del, type Guard, keyAbsent, keyCreatedAt, type Part, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
-import { StoreRefusedError } from "../store/store-errors.ts";
+import { LeaseLostError, StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
 
 const TRUST = 0.9;
@@ -93,6 +93,13 @@ export class Session implements AsyncDisposable {
     const part = { guards: [this.alive()], writes, witness: key };
     const [result] = await this.#store.commit([part]);
     return result?.applied === true;
+  }
+
+  /** Asks the store now, not at the next renewal, whether the lease is gone. Never rejects. */
+  async checkLease(): Promise<void> {
+    await this.#store.keepAlive(this.lease.id).catch((error: unknown) => {
+      if (error instanceof LeaseLostError) this.#lose();
+    });
   }
 
   /** Commits synchronously while the process exits; see {@link LeaseKeeper.writeNow}. */

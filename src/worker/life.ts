@@ -158,6 +158,7 @@ export class Incarnation {
     this.#roster = new Roster(worker, {
       changed: () => this.#following.assign(),
       vanished: (other, known) => this.#rescuer.vanished(other, known),
+      unlisted: () => void session.checkLease(),
     });
     this.#following = this.#followQueues();
     const rescan = () => this.#following.rescan();

@@ -82,7 +82,7 @@ export class EtcdStore implements Store, StoreUpkeep {
       random: options.random,
       tryMs: options.tryMs,
       namespace: options.namespace,
-      currentRevision: (key) => this.#currentRevision(key),
+      read: (key, revision) => this.#readKey(key, revision),
     });
   }
 
@@ -91,7 +91,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     const store = new EtcdStore(options);
     try {
       await store.#caller.renewToken(store.#caller.headers);
-      await store.#currentRevision(ANY_KEY).catch((error: unknown) => {
+      await store.#readKey(ANY_KEY, 0).catch((error: unknown) => {
         // Without permission to read this key, the user has still been authenticated.
         if (kindBehind(error) !== "denied") throw error;
       });
@@ -232,9 +232,8 @@ export class EtcdStore implements Store, StoreUpkeep {
     if (this.#closing !== undefined) throw new StoreClosedError();
   }
 
-  async #currentRevision(key: string): Promise<Revision> {
-    const { revision } = await this.#reader.read({ key: key === "" ? ANY_KEY : key }, {});
-    return revision;
+  #readKey(key: string, revision: Revision): Promise<RangePage> {
+    return this.#reader.read({ key: key === "" ? ANY_KEY : key, revision }, {});
   }
 
   /** A positive 64-bit number. It is chosen here, so that repeating the request is harmless. */

@@ -1,5 +1,6 @@
 import { backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../base/clock.ts";
+import { publish } from "../../base/events.ts";
 import type { Random } from "../../base/random.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision, WatchOptions } from "../store.ts";
@@ -8,6 +9,7 @@ import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Caller } from "./caller.ts";
 import type { EndpointPool } from "./endpoints.ts";
 import { isEmptyRange } from "./kv.ts";
+import { NewestPut, type ReadKey } from "./newest-put.ts";
 import {
   judgeCancelReason,
   judgeError,
@@ -46,7 +48,9 @@ const CREATED_FAILURES_MAX = 2;
  *   a new one: `StoreDeniedError`.
  * - **The store was restored from a backup**: it has another cluster id, or a revision below what
  *   was delivered. A lower revision may also come from a member that lags, so a linearizable read
- *   has to confirm it. Then: `HistoryLostError`.
+ *   has to confirm it. Then: `HistoryLostError`. It may also have neither. So when a server answers
+ *   after a lost stream, no watch resumes until the history is checked (`newest-put.ts`); if it has
+ *   changed, all watches end with `HistoryLostError`.
  * - **The store is away**: watches wait without limit. Whoever needs to know makes a call.
  * - **The process dies**: all that is left of a watch at the server is a connection that ends.
  */
@@ -58,6 +62,9 @@ export class WatchHub implements SubscriptionOwner {
   /** Those that keep the process alive. */
   readonly #awaited = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
+  readonly #newestPut: NewestPut;
+  /** No stream was open for a time, so the store may have been restored. */
+  #mustCheck = false;
   #stream: WatchStream | undefined;
   /** Set while the next stream waits to be opened; aborting it cancels that. */
   #pause: AbortController | undefined;
@@ -68,6 +75,7 @@ export class WatchHub implements SubscriptionOwner {
     this.#pool = pool;
     this.#caller = caller;
     this.#options = options;
+    this.#newestPut = new NewestPut(options.read);
     this.#listener = {
       created: (watch, message) => this.#onCreated(watch, message),
       received: (watch, message) => this.#onReceived(watch, message),
@@ -99,7 +107,11 @@ export class WatchHub implements SubscriptionOwner {
     if (!this.#watches.delete(watch)) return;
     this.#awaited.delete(watch);
     this.#stream?.remove(watch);
-    if (this.#watches.size === 0) this.#dropStream();
+    if (this.#watches.size === 0) {
+      this.#dropStream();
+      // A long outage ends all watches of a worker; the next ones still have to check.
+      if (!this.#mustCheck) this.#newestPut.forget();
+    }
     this.#hold();
   }
 
@@ -146,6 +158,10 @@ export class WatchHub implements SubscriptionOwner {
   #onCreated(watch: Subscription, { revision, clusterId }: WatchMessage): void {
     this.#failures = Math.min(this.#failures, CREATED_FAILURES_MAX);
     this.#pool.answered();
+    if (this.#mustCheck) {
+      this.#reopenAfter((signal) => this.#checkHistory(signal));
+      return;
+    }
     watch.clusterId ??= clusterId;
     if (watch.clusterId !== clusterId) {
       watch.fail(new HistoryLostError("The store's cluster ID has changed: was it restored?", 0));
@@ -154,10 +170,31 @@ export class WatchHub implements SubscriptionOwner {
     }
   }
 
+  /** Not called while the store is away, because a read would keep the process alive. */
+  async #checkHistory(signal: AbortSignal): Promise<void> {
+    const isLost = await this.#newestPut.isLost();
+    if (signal.aborted) return;
+    this.#mustCheck = false;
+    if (!isLost) return;
+    this.#newestPut.forget();
+    const hazard =
+      "etcd has lost writes and reuses their revisions: it was restored from a backup.";
+    publish("etask:store:hazard", {
+      endpoint: this.#pool.current("kv").name,
+      version: "",
+      hazard,
+      advice:
+        "Restart all workers and agents. To keep fences from repeating, run the next etcdutl " +
+        "snapshot restore with --bump-revision 1000000000 --mark-compacted.",
+      restored: true,
+    });
+    for (const watch of [...this.#watches]) watch.fail(new HistoryLostError(hazard, 0));
+  }
+
   /** Asks the cluster, because a member that lags does not mean a restored store. */
   async #checkRestored(watch: Subscription, seen: Revision): Promise<void> {
     try {
-      const revision = await this.#options.currentRevision(watch.range.start);
+      const { revision } = await this.#options.read(watch.range.start, 0);
       if (revision >= seen) return;
       const message = `The store is at revision ${revision}, below ${seen}: was it restored?`;
       watch.fail(new HistoryLostError(message, 0));
@@ -168,6 +205,7 @@ export class WatchHub implements SubscriptionOwner {
 
   #onReceived(watch: Subscription, message: WatchMessage): void {
     this.#failures = 0;
+    this.#newestPut.note(message.events);
     if (message.events.length > 0) watch.feed.accept(message);
     else if (!message.fragment) watch.feed.progress(message.revision);
     if (watch.feed.full) {
@@ -234,6 +272,7 @@ export class WatchHub implements SubscriptionOwner {
   /** Closes the stream and opens the next one after `work`, unless it is no longer needed. */
   #reopenAfter(work: (signal: AbortSignal) => Promise<void>): void {
     this.#dropStream();
+    this.#mustCheck = this.#newestPut.known;
     const pause = new AbortController();
     this.#pause = pause;
     work(pause.signal).then(
@@ -263,6 +302,5 @@ export interface WatchHubOptions {
   readonly tryMs: number;
   /** Prefix of every key. */
   readonly namespace: string;
-  /** The cluster's current revision, from a linearizable read of `key`. */
-  readonly currentRevision: (key: string) => Promise<Revision>;
+  readonly read: ReadKey;
 }

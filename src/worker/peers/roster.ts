@@ -27,6 +27,8 @@ export interface RosterEvents {
   changed(): void;
   /** Called when a known worker is gone, with its last record. */
   vanished(worker: string, known: WorkerRecord): void;
+  /** Called when a list of all workers lacks this one, as after a restore from an older backup. */
+  unlisted?(): void;
 }
 
 /** The workers as last seen, and the preferences of this one. */
@@ -130,6 +132,7 @@ export class Roster implements FollowerSink {
     this.#workers.clear();
     for (const entry of entries) this.#add(entry);
     this.#known = true;
+    if (!this.#workers.has(this.#self)) this.#events.unlisted?.();
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }

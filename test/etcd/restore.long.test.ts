@@ -1,0 +1,150 @@
+/** etcd is restored from a snapshot with the same cluster id, while its clients keep running. */
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createApp } from "../../src/app/app.ts";
+import { listen } from "../../src/base/events.ts";
+import { openEtcdStore } from "../../src/store/etcd/index.ts";
+import { prefixRange } from "../../src/store/range.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { optionsOf, putMany, putPart, takeEvents } from "../support/etcd-driver.ts";
+import { type EtcdServer, startEtcd } from "../support/etcd-server.ts";
+import { TcpProxy } from "../support/tcp-proxy.ts";
+
+const BUMP = ["--bump-revision", "1000000000", "--mark-compacted"];
+const RESUMES_MS = 5_000;
+
+async function saveSnapshot(server: EtcdServer): Promise<string> {
+  const file = join(dirname(server.dataDir), "etask.db");
+  await server.ctl("snapshot", "save", file);
+  return file;
+}
+
+/** Keeps the proxy's clients away until `work` is done. */
+async function holdOff(proxy: TcpProxy, work: () => Promise<unknown>): Promise<void> {
+  proxy.mode = "refuse";
+  proxy.reset();
+  await work();
+  proxy.mode = "pass";
+}
+
+/** The advice of each warning about a restore. */
+function collectWarnings(): string[] {
+  const warnings: string[] = [];
+  const stop = listen("etask:store:hazard", ({ hazard, advice }) => {
+    if (hazard.includes("restored")) warnings.push(advice);
+  });
+  onTestFinished(() => void stop());
+  return warnings;
+}
+
+/** Two watches behind a proxy. One has seen a put that is not in the snapshot, the other nothing. */
+async function watchBeyondSnapshot() {
+  const server = await startEtcd();
+  const proxy = await TcpProxy.start(server.endpoint);
+  const direct = await openEtcdStore(optionsOf(server.url));
+  const store = await openEtcdStore({ endpoints: [proxy.endpoint], discover: false });
+  onTestFinished(async () => {
+    await Promise.all([store.close(), direct.close()]);
+    await proxy[Symbol.asyncDispose]();
+    await server.stop();
+  });
+  const snapshot = await saveSnapshot(server);
+  const after = (await putMany(direct, "other/", 5)) + 5;
+  const watch = (prefix: string) =>
+    store.watch(prefixRange(prefix), { after })[Symbol.asyncIterator]();
+  const [quiet, busy] = [watch("quiet/"), watch("busy/")];
+  await direct.commit([putPart("busy/seen", "old")]);
+  await busy.next();
+  return { server, proxy, direct, store, snapshot, quiet, busy, warnings: collectWarnings() };
+}
+
+test.for([
+  ["is below the old one", [], 0, "busy/new"],
+  ["has overtaken the old one", [], 20, "busy/new"],
+  ["is the old one again, with another value at the same key", [], 5, "busy/seen"],
+  ["was bumped", BUMP, 20, "busy/new"],
+] as const)("restore: all watches end if the revision %s", async ([, flags, puts, key]) => {
+  const { server, proxy, direct, snapshot, quiet, busy, warnings } = await watchBeyondSnapshot();
+  await holdOff(proxy, async () => {
+    await server.restore(snapshot, ...flags);
+    await putMany(direct, "quiet/", puts);
+    await direct.commit([putPart(key, "new")]);
+  });
+  await expect(quiet.next()).rejects.toMatchObject({ code: "HISTORY_LOST" });
+  await expect(busy.next()).rejects.toMatchObject({ code: "HISTORY_LOST" });
+  expect(warnings).toEqual(flags === BUMP ? [] : [expect.stringContaining("--bump-revision")]);
+});
+
+test("restore: it is reported once, also if no watch has outlasted the outage", async () => {
+  const { server, proxy, direct, store, snapshot, quiet, busy, warnings } =
+    await watchBeyondSnapshot();
+  const { connections } = proxy;
+  await holdOff(proxy, async () => {
+    await vi.waitUntil(() => proxy.connections > connections);
+    await Promise.all([quiet.return?.(), busy.return?.()]);
+    await server.restore(snapshot);
+    await putMany(direct, "quiet/", 20);
+  });
+  const takeAll = () => takeEvents(store.watch(prefixRange("quiet/"), { after: 1 }), 20);
+  await expect(takeAll()).rejects.toMatchObject({ code: "HISTORY_LOST" });
+  expect(await takeAll()).toHaveLength(20);
+  expect(warnings).toHaveLength(1);
+});
+
+test.for(["overwritten", "overwritten and compacted"])(
+  "restore: a restart is none, also if the last put that was seen is %s",
+  async (fate) => {
+    const { server, proxy, direct, busy, warnings } = await watchBeyondSnapshot();
+    await holdOff(proxy, async () => {
+      await server.restart();
+      const [put] = await direct.commit([putPart("busy/seen", "new")]);
+      if (fate !== "overwritten") await direct.compact(put?.revision ?? 0);
+    });
+    expect((await busy.next()).value.events).toMatchObject([{ key: "busy/seen", type: "put" }]);
+    expect(warnings).toEqual([]);
+  },
+);
+
+test.for([
+  ["old revisions", "before", []],
+  ["old revisions", "after", []],
+  ["bumped revisions", "before", BUMP],
+  ["bumped revisions", "after", BUMP],
+] as const)(
+  "restore: with %s, a worker that started %s the snapshot resumes within 5 s",
+  async ([, started, flags]) => {
+    const target = { host: "127.0.0.1", port: 0 };
+    await using proxy = await TcpProxy.start(target);
+    const address = `127.0.0.1:${proxy.endpoint.port}`;
+    // Otherwise the worker would discover the way around the proxy.
+    await using server = await startEtcd({ flags: [`--advertise-client-urls=http://${address}`] });
+    target.port = server.endpoint.port;
+    const ran = new Set<string>();
+    const note = defineTask({ name: "note", run: (text: string) => void ran.add(text) });
+    const store = `etcd://${address}`;
+    await using app = await createApp({ store, tasks: [note], logger: false });
+    await using producer = await createApp({ store: server.url, beat: false, logger: false });
+    await using direct = await openEtcdStore(optionsOf(server.url));
+    const enqueue = async (prefix: string) => {
+      for (let n = 0; n < 20; n += 1) await producer.enqueue("note", `${prefix}${n}`);
+    };
+    // With so long a lease, no renewal tells the worker in time that its session is gone.
+    const worker = app.createWorker({ leaseTtl: "2m" });
+    if (started === "before") await worker.start();
+    // The snapshot also lists a worker that has stopped by the time of the restore.
+    const stopped = app.createWorker({ leaseTtl: "2m" });
+    await stopped.start();
+    const snapshot = await saveSnapshot(server);
+    await stopped.stop();
+    if (started === "after") await worker.start();
+    await enqueue("old");
+    await vi.waitUntil(() => ran.size === 20, { timeout: 20_000 });
+
+    await holdOff(proxy, async () => {
+      await server.restore(snapshot, ...flags);
+      await enqueue("new");
+      await putMany(direct, "other/", 300);
+    });
+    await expect.poll(() => ran.size, { timeout: RESUMES_MS }).toBe(40);
+  },
+);
