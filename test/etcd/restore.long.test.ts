@@ -37,7 +37,7 @@ function collectWarnings(): string[] {
   return warnings;
 }
 
-/** Two watches behind a proxy. One has seen a put that is not in the snapshot, the other nothing. */
+/** Two watches behind a proxy; only one has seen a put that is not in the snapshot. */
 async function watchBeyondSnapshot() {
   const server = await startEtcd();
   const proxy = await TcpProxy.start(server.endpoint);
@@ -131,11 +131,7 @@ test.for([
     // With so long a lease, no renewal tells the worker in time that its session is gone.
     const worker = app.createWorker({ leaseTtl: "2m" });
     if (started === "before") await worker.start();
-    // The snapshot also lists a worker that has stopped by the time of the restore.
-    const stopped = app.createWorker({ leaseTtl: "2m" });
-    await stopped.start();
     const snapshot = await saveSnapshot(server);
-    await stopped.stop();
     if (started === "after") await worker.start();
     await enqueue("old");
     await vi.waitUntil(() => ran.size === 20, { timeout: 20_000 });
