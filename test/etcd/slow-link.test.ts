@@ -13,7 +13,8 @@ let server: EtcdServer;
 let direct: EtcdStore;
 
 beforeAll(async () => {
-  server = await startEtcd();
+  // etcd is silent while it flushes a commit, and on a busy disk that takes longer than a try.
+  server = await startEtcd({ flags: ["--unsafe-no-fsync"] });
   direct = await openEtcdStore({ endpoints: [server.endpoint] });
   const value = Buffer.alloc(100_000, 1);
   for (let n = 0; n < 10; n += 1) await direct.commit([putPart(`large/${n}`, value)]);
@@ -26,11 +27,11 @@ afterAll(async () => {
   await server.stop();
 });
 
-async function openSlowly(bytesPerSecond: number, operationMs = 2_000) {
+async function openSlowly(bytesPerSecond: number, operationMs = 2_000, tryMs = TRY_MS) {
   const proxy = await TcpProxy.start(server.endpoint);
   proxy.bytesPerSecond = bytesPerSecond;
   const endpoints = [proxy.endpoint];
-  const store = await openEtcdStore({ endpoints, discover: false, tryMs: TRY_MS, operationMs });
+  const store = await openEtcdStore({ endpoints, discover: false, tryMs, operationMs });
   const { connections } = proxy;
   return {
     store,
@@ -64,7 +65,8 @@ test("slow link: entries that are read together arrive, too", async () => {
 });
 
 test("slow link: a large commit gets there, and what is behind it", async () => {
-  await using link = await openSlowly(RATE);
+  // Sending takes a second. The limit on silence must also cover the time that etcd needs..
+  await using link = await openSlowly(RATE, 2_000, 2 * TRY_MS);
   const large = link.store.commit([putPart("sent/large", Buffer.alloc(1_000_000, 2))]);
   const small = link.store.commit([putPart("sent/small")]);
   expect((await large)[0]?.applied).toBe(true);
