@@ -199,6 +199,21 @@ export function readRaces(
   return readRange(store, racesRange(id), at);
 }
 
+/**
+ * Reads the records of a task's steps and races together, including forgotten ones.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
+ */
+export async function readAllSteps(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<{ records: Map<string, Remembered>; passed: StoredSteps["passed"] }> {
+  const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
+  requireSince(since, Math.min(own.revision, raced.revision));
+  return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
+}
+
 async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {
   const steps = new Map<string, Remembered>();
   let { start, end } = range;

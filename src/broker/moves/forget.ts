@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/first-few.ts";
 import { inLanes } from "../../base/lanes.ts";
 import { shown } from "../../base/options.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { ownKey, stepOfRecord, takeForgotten } from "../../task/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/history-position.ts";
@@ -13,13 +13,7 @@ import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import {
-  type Position,
-  type Remembered,
-  racesIn,
-  readJournal,
-  readRaces,
-} from "../../task/step-record.ts";
+import { type Position, type Remembered, racesIn, readAllSteps } from "../../task/step-record.ts";
 import { undosIn } from "../../task/undo.ts";
 
 /** How a step has ended. */
@@ -42,9 +36,7 @@ export async function forgetting(
 ): Promise<Pick<SpecRecord, "round" | "forgot">> {
   const { id, spec, state, stateRevision } = task;
   if (from === undefined && !state?.undo) return {};
-  const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
-  requireSince(stateRevision, Math.min(own.revision, raced.revision));
-  const records = new Map([...own.steps, ...raced.steps]);
+  const { records } = await readAllSteps(store, id, stateRevision);
   takeForgotten(spec, records);
   const undone = [...undosIn(records)].filter(([, { record }]) => record.result === "undone");
   const later = from === undefined ? [] : await stepsFrom(store, task, records, from);

@@ -7,7 +7,7 @@
  * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
  * running handlers, not records. The same goes for a method that still runs at an agent.
  */
-import { commitBulk } from "../../coordination/commit-bulk.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, type Part, type Write } from "../../store/part.ts";
@@ -116,7 +116,6 @@ export async function freePermitsOf(
     else if (atNodes.has(id)) isAll = false;
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
-  const { error } = await commitBulk(store, lent);
-  if (error !== undefined) throw error;
+  await commitEach(store, lent);
   return isAll;
 }

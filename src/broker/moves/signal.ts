@@ -48,8 +48,12 @@ export interface SentSignal {
 }
 
 /** The key of the record that a signal with an id leaves. */
-export function keyOfSent(task: string, { name, id }: SentSignal): string {
-  return sentKey(task, digestOf([name, id]));
+export function keyOfSent(task: string, signal: SentSignal): string {
+  return sentKey(task, digestOfSent(signal));
+}
+
+function digestOfSent({ name, id }: SentSignal): string {
+  return digestOf([name, id]);
 }
 
 /**
@@ -105,7 +109,7 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
-    const ask = asks && { ask: digestOf([name, signalId]) };
+    const ask = asks && { ask: digestOfSent(signal) };
     const mail: MailRecord = { ...(value !== undefined && { value }), at, ...ask };
     const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
     if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));

@@ -2,7 +2,7 @@
 import { publish } from "../../base/events.ts";
 import { inLanes } from "../../base/lanes.ts";
 import type { LoopWorld } from "../../base/loop.ts";
-import { commitBulk, isApplied } from "../../coordination/commit-bulk.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
 import type { Guard, Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -120,10 +120,9 @@ export class TaskRescue {
   async #commit(rescues: readonly Returned[]): Promise<string[]> {
     const { worker: from, by } = this.#facts;
     const parts = rescues.map(({ part }) => part);
-    const { outcomes, error } = await commitBulk(this.#store, parts);
-    if (error !== undefined) throw error;
+    const applied = await commitEach(this.#store, parts);
     return rescues.flatMap(({ id, state }, index) => {
-      if (!isApplied(outcomes[index])) return [id];
+      if (!applied[index]) return [id];
       publish("etask:task:rescued", { id, from, by, state });
       return [];
     });

@@ -30,8 +30,9 @@ export async function undoAttempt(
   const { store, attempt, spec, world } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
   // The Beat deletes this key when all of the workflow's tasks have ended.
-  const isOver = () => journal.patiently(() => getSince(store, overKey(attempt.id), attempt.fence));
-  if (!journal.areTasksOver && (await isOver())) {
+  const hasOpenTasks = () =>
+    journal.patiently(() => getSince(store, overKey(attempt.id), attempt.fence));
+  if (!journal.areTasksOver && (await hasOpenTasks())) {
     const delayMs = checkAgainMs(world.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
   }

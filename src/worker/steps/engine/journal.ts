@@ -31,8 +31,7 @@ import {
   type RaceRecord,
   type Remembered,
   racesIn,
-  readJournal,
-  readRaces,
+  readAllSteps,
   type StepRecord,
 } from "../../../task/step-record.ts";
 import type { StepsHost } from "./host.ts";
@@ -110,16 +109,9 @@ export class Journal {
   async load(): Promise<void> {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
-    const { passed, ...read } = await this.patiently(async () => {
-      const [own, raced] = await Promise.all([
-        readJournal(store, attempt.id),
-        readRaces(store, attempt.id),
-      ]);
-      requireSince(attempt.fence, Math.min(own.revision, raced.revision));
-      return { ...own, races: raced.steps };
-    });
+    const read = () => readAllSteps(store, attempt.id, attempt.fence);
+    const { records, passed } = await this.patiently(read);
     this.#passed = passed;
-    const records = new Map([...read.steps, ...read.races]);
     await this.#remove(new Map(takeForgotten(spec, records)));
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
