@@ -126,8 +126,20 @@ async function joinModules(modules, work) {
     packages: "external",
     sourcemap: true,
     logLevel: "warning",
+    plugins: [withoutDocComments],
   });
 }
+
+/** The declarations and source maps have them already. Line numbers stay, for the source maps. */
+const withoutDocComments = {
+  name: "without-doc-comments",
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /\.js$/ }, async ({ path }) => {
+      const text = await readFile(path, "utf8");
+      const blank = (comment) => comment.replace(/[^\n]/g, " ");
+      return { contents: text.replace(/^ *\/\*\*[\s\S]*?\*\//gm, blank) };
+    }),
+};
 
 /**
  * The dashboard's page for browsers: one script, one style sheet, and chunks that are loaded later.

@@ -191,6 +191,13 @@ describe("what the package does", () => {
     expect(await lean.node("program.mjs")).toEqual({ ...said, stdout: '["embedded",84]\n' });
   });
 
+  test("a store on PostgreSQL says how to install pg", async () => {
+    const lean = await packed.install(["ulid", "croner"]);
+    await writeFile(join(lean.folder, "program.mjs"), runsTasks("postgres://127.0.0.1:1/shop"));
+    const { code, stderr } = await lean.node("program.mjs");
+    expect([code, stderr]).toEqual([1, expect.stringContaining("Run: npm install pg")]);
+  });
+
   test("tasks run in memory where nothing but ULID and croner is installed", async () => {
     const leanest = await packed.install(["ulid", "croner"]);
     await writeFile(join(leanest.folder, "program.mjs"), runsTasks("memory:"));

@@ -122,10 +122,9 @@ const BACKUPS: Readonly<Record<string, Backup>> = {
   async "a dump that is loaded into the running server"(server) {
     const file = join(server.directory, "dump");
     await server.run("pg_dump", "--schema=etask", "--format=custom", `--file=${file}`, "postgres");
-    const load = () => server.run("pg_restore", "--clean", "-1", "--dbname=postgres", file);
     return async () => {
-      await server.killBackends();
-      await load();
+      await server.sql("ALTER SCHEMA etask RENAME TO etask_old");
+      await server.run("pg_restore", "--single-transaction", "--dbname=postgres", file);
     };
   },
 };
@@ -171,6 +170,20 @@ test.each(Object.entries(BACKUPS))("after %s, work resumes within 5 s", async (_
   expect(await job.handle("before").result()).toBe(0);
   expect(await lost).toBe("TASK_NOT_FOUND");
   expect(performance.now() - restoredAt).toBeLessThan(RESUMES_MS);
+});
+
+test("durability: watches end if revisions go back after all, and new ones work", async () => {
+  await using server = await startPostgres();
+  await using store = await openStore(server.url);
+  const first = await putText(store, "a");
+  const last = await putText(store, "a");
+  await server.sql(`delete from etask.log where revision = ${last};
+    delete from etask.durable where revision = ${last}; delete from etask.entries`);
+  const watch = noteWatch(store, first);
+  await expect.poll(() => watch.end).toBe("HISTORY_LOST");
+  const next = noteWatch(store, first);
+  await putText(store, "b");
+  await expect.poll(() => next.keys).toEqual(["b"]);
 });
 
 test("durability: a lease does not expire for the time that the server was down", async () => {

@@ -1,7 +1,7 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import pg from "pg";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { chain } from "../../src/canvas/index.ts";
 import { followTask } from "../../src/client/index.ts";
@@ -127,6 +127,15 @@ test("tx: a rollback to a savepoint removes only what followed it", async () => 
   expect(shop.ran).toEqual(["kept"]);
 });
 
+test("tx: a call that the rollback overtakes enqueues nothing", async () => {
+  await using shop = await openShop();
+  await using tx = await begin(shop.store);
+  // As when another statement in the same Promise.all has failed. The input is still being checked.
+  const late = shop.mail.delay("late", { tx });
+  await Promise.all([expect(late).rejects.toThrow("open transaction"), tx.query("ROLLBACK")]);
+  expect((await shop.app.tasks.list()).items).toEqual([]);
+});
+
 test("tx: a transaction whose connection is killed ends the wait", async () => {
   await using shop = await openShop();
   await using tx = await begin(shop.store);
@@ -234,6 +243,8 @@ test("tx: what cannot work is refused by name, before the insert", async () => {
   const { mail } = shop;
   await using tx = await begin(shop.store);
   await using idle = await connect(shop.store);
+  const pool = new pg.Pool({ connectionString: server().url });
+  onTestFinished(() => pool.end());
   const refusals: [Promise<unknown>, RegExp][] = [
     [mail.delay(1 as never, { tx }), /input of mail/],
     [mail.delay("a", { tx, unique: "k" }), /^unique cannot be used with tx/],
@@ -244,7 +255,7 @@ test("tx: what cannot work is refused by name, before the insert", async () => {
     [mail.delayMany(["a", "b"], (to) => (to === "a" ? {} : { tx })), /same for all/],
     [mail.delay("a", { tx: null as never }), /tx must be a transaction of pg.*got null/],
     [mail.delay("a", { tx: {} }), /tx must be a transaction of pg/],
-    [mail.delay("a", { tx: new pg.Pool() }), /open transaction.*BEGIN/],
+    [mail.delay("a", { tx: pool }), /open transaction.*BEGIN/],
     [mail.delay("a", { tx: idle }), /open transaction.*BEGIN/],
   ];
   await Promise.all(refusals.map(([call, why]) => expect(call).rejects.toThrow(why)));

@@ -76,12 +76,11 @@ export function postgresError(
   if (state === "3D000" || said.startsWith("no such database")) {
     return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
   }
+  const applied = mayHaveWritten && state !== READ_ONLY ? "unknown" : "no";
   if (TABLES_MISSING.includes(state)) {
     const advice = "The tables of etask are missing. Restore them, or restart to create new ones.";
-    return new StoreUnavailableError(`${text} ${advice}`, "no", error);
+    return new StoreUnavailableError(`${text} ${advice}`, applied, error);
   }
-  const isUnknown = mayHaveWritten && state !== READ_ONLY && state !== RAISED.otherServer;
-  const applied = isUnknown ? "unknown" : "no";
   if (state === "53100") return new StoreFullError(`${text} Free up disk space.`, applied, error);
   return new StoreUnavailableError(text, applied, error);
 }

@@ -6,7 +6,7 @@ import { prefixRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";
 import type { Database } from "./database.ts";
-import { type InTransaction, transactionOf } from "./transaction.ts";
+import { type CallerTransaction, transactionOf } from "./transaction.ts";
 
 const TICK_MS = 2_000;
 /** Longest pause while a transaction with deposits is open, or after a failure. */
@@ -59,9 +59,9 @@ export class TickingInbox implements StoreInbox {
   async put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision> {
     if (this.#isClosed) throw new StoreClosedError();
     const { seen } = this.#database;
-    const run = await transactionOf(tx);
+    const transaction = transactionOf(tx);
     for (const some of portionsOf(deposits)) {
-      const { id, server } = await this.#insert(run, JSON.stringify(some.map(rowOf)));
+      const { id, server } = await this.#insert(transaction, JSON.stringify(some.map(rowOf)));
       const open = this.#open.get(id) ?? { server, deposits: new Map(), ended: createDeferred() };
       this.#open.set(id, open);
       for (const { key, value } of some) open.deposits.set(key, value);
@@ -92,15 +92,19 @@ export class TickingInbox implements StoreInbox {
   }
 
   /** Returns the id of the transaction, and its server. */
-  async #insert(run: InTransaction, rows: string): Promise<{ id: string; server: string }> {
-    const text = `select ${this.#database.s}.deposit($1::text, $2::text) as answer`;
-    for (let { server } = this.#database; ; server = this.#database.server) {
-      const id = await run(text, [server, rows]).catch((error: unknown) => {
+  async #insert(tx: CallerTransaction, rows: string): Promise<{ id: string; server: string }> {
+    for (let isFirst = true; ; ) {
+      const { s, server } = this.#database;
+      const text = `select ${s}.deposit($1::text, $2::text, ${tx.isSurelyOpen()}) as answer`;
+      const answer = await tx.run(text, [server, rows]).catch((error: unknown) => {
         throw NOT_INSTALLED.test(codesIn(error)) ? this.#elsewhere(error) : error;
       });
-      if (typeof id === "string") return { id, server };
-      // The store's server may have restarted since the last tick.
-      if ((await this.#database.tend()).server === server) throw this.#elsewhere();
+      if (answer === "elsewhere") {
+        // The store's server may have restarted since the last tick.
+        if ((await this.#database.tend()).server === server) throw this.#elsewhere();
+      } else if (answer !== "again") return { id: String(answer), server };
+      else if (isFirst) isFirst = false;
+      else throw tx.notOpen();
     }
   }
 

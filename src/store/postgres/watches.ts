@@ -150,11 +150,17 @@ export class Watches implements SubscriptionOwner {
   async #advance(after: Revision, watches: readonly Subscription[]): Promise<void> {
     const text = `select * from ${this.#database.s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
+    const { seen } = this.#database;
     const read = this.#database.read({ text, values, isOnce: true });
     const [row] = (await read.catch((error) => this.#fail(watches, error))) ?? [];
     if (!row) return;
     const [reached, newest, changes] = row;
-    this.#database.note(newest);
+    if (this.#database.note(newest) < seen) {
+      // It was restored or made anew on a server whose clock is behind.
+      this.#database.seen = Number(newest);
+      const text = `The store is at revision ${newest}, below ${seen}. Was it restored?`;
+      this.#fail([...this.#places.keys()], new HistoryLostError(text, 0));
+    }
     await this.#checkDoubted();
     const events = eventsIn(changes);
     for (const watch of watches) this.#deliver(watch, events, Number(reached));

@@ -159,10 +159,17 @@ end $$;
 function inboxSql(s: string): string {
   return `
 -- Runs in a transaction of the application: takes no lock of ours, and notifies nobody. Returns the
--- transaction's id, or null if it does not run on "expected".
-create function ${s}.deposit(expected text, deposits text) returns text language plpgsql as $$
+-- transaction's id, or 'elsewhere' if it does not run on "expected". A statement outside of any
+-- transaction would commit by itself, and it has no id yet. So without one, this takes an id and
+-- returns 'again': only in a transaction does the next call still have it.
+create function ${s}.deposit(expected text, deposits text, is_open boolean) returns text
+language plpgsql as $$
 begin
-  if ${s}.server() <> expected then return null; end if;
+  if ${s}.server() <> expected then return 'elsewhere'; end if;
+  if not is_open and pg_current_xact_id_if_assigned() is null then
+    perform pg_current_xact_id();
+    return 'again';
+  end if;
   insert into ${s}.inbox select * from json_populate_recordset(null::${s}.inbox, deposits::json);
   return pg_current_xact_id()::text;
 end $$;
