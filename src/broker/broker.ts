@@ -1,5 +1,4 @@
 import { Breather } from "../base/breather.ts";
-import { InvalidOptionsError } from "../base/errors.ts";
 import { createIdSource, type IdSource } from "../base/ids.ts";
 import type { LoopWorld } from "../base/loop.ts";
 import { TurnByKey } from "../base/turn-by-key.ts";
@@ -22,6 +21,7 @@ import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enque
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { TaskHeaders } from "../task/define/headers.ts";
 import { parseWith } from "../task/define/input.ts";
+import { refuseTransaction } from "../task/define/inputs.ts";
 import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { IfRevision } from "../task/if-revision.ts";
@@ -207,11 +207,7 @@ export class Broker implements TaskControl {
     requireSource(requests, "next");
     const encode = (headers: TaskHeaders) => (request: EnqueueRequest, index: number) => {
       const taken = takenRequest(request, this.#payloadBytesMax, `[${index}]`);
-      if (taken.tx !== undefined) {
-        throw new InvalidOptionsError(
-          "tx cannot be used with an iterable. Pass an array of inputs.",
-        );
-      }
+      refuseTransaction(taken);
       const facts = { createdAt: this.#world.clock.now(), sequence: this.#nextSequence() };
       return encodeSpec(withHeaders(taken, headers), facts);
     };

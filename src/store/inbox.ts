@@ -5,7 +5,8 @@ import type { Entry, Revision } from "./store.ts";
  * it commits, and never if it does not. Only a store that lives in that database has an inbox.
  *
  * The transaction only leaves a deposit, and the store takes it in afterwards. Nobody sees the time
- * in between: a read of a deposit's key that begins after the commit shows the outcome.
+ * in between: a guard on its key, and a read of that key or of the first of `others`, show the
+ * outcome if they begin after the commit.
  */
 export interface StoreInbox {
   /**

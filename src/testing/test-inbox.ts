@@ -1,3 +1,4 @@
+import { InvalidOptionsError } from "../base/errors.ts";
 import type { StoreInbox } from "../store/inbox.ts";
 import { keyAbsent, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -10,7 +11,8 @@ import { currentRevision } from "../task/read/current-revision.ts";
 export function testInbox(store: Store): StoreInbox {
   return {
     pending: () => undefined,
-    async put(_tx, deposits) {
+    async put(tx, deposits) {
+      if (Object(tx) !== tx) throw new InvalidOptionsError("tx must be an object, also in a test.");
       const before = await currentRevision(store);
       for (const { key, value, others, refusedKey } of deposits) {
         const writes = [{ key, value }, ...others].map((each) => put(each.key, each.value));

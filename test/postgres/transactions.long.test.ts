@@ -13,8 +13,10 @@ import {
   type Middleware,
   openStore,
 } from "../../src/index.ts";
+import { compiledProgram } from "../support/compiled-program.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../support/postgres-harness.ts";
 import { startPgBouncer } from "../support/postgres-server.ts";
+import { Program } from "../support/program.ts";
 import { begin, connect } from "./support.ts";
 
 const server = postgresForFile();
@@ -103,6 +105,39 @@ test("tx: a read in any process shows a committed task, before anybody has taken
   expect(await server().sql(`select from ${shop.schema}.inbox`)).toHaveLength(2);
   expect(await reader.tasks.cancel(String(one?.id))).toMatchObject({ outcome: "cancelled" });
   expect((await reader.tasks.list()).items.map(({ id }) => id)).toEqual([one?.id, two?.id]);
+});
+
+test("tx: queues and later calls count a committed task at once", async () => {
+  const url = newStoreIn(server().url);
+  await using store = await openStore(url, { tend: false });
+  await using app = await createApp({ store, logger: false });
+  const commit = async (...ids: string[]) => {
+    const shop = await openShop({ store: url, works: false });
+    await using tx = await begin(url);
+    for (const id of ids) await shop.mail.delay("first", { tx, id });
+    await shop.app.close();
+    await tx.query("COMMIT");
+  };
+  await commit("a");
+  expect((await app.tasks.enqueue("mail", "second", { id: "a" })).created).toBe(false);
+  expect(await app.tasks.get("a")).toMatchObject({ input: "first" });
+  await commit("b");
+  expect(await app.queues.list()).toMatchObject([{ queue: "default", waiting: 2 }]);
+  await commit("c", "d");
+  expect(await app.queues.purge("default", { confirm: "default" })).toMatchObject({ purged: 4 });
+});
+
+test("tx: the caller's timeout holds while its connection is busy", async () => {
+  await using shop = await openShop();
+  await using other = await begin(shop.store);
+  await using tx = await begin(shop.store);
+  await other.query("select pg_advisory_xact_lock(1)");
+  const busy = tx.query("select pg_advisory_xact_lock(1)");
+  const late = shop.mail.delay("late", { tx }, { timeout: 100 });
+  await expect(late).rejects.toMatchObject({ code: "STORE_UNAVAILABLE", applied: "unknown" });
+  await Promise.all([busy, other.query("COMMIT")]);
+  await tx.query("ROLLBACK");
+  expect((await shop.app.tasks.list()).items).toEqual([]);
 });
 
 test("tx: a worker takes in what a process committed just before it died", async () => {
@@ -251,9 +286,11 @@ test("tx: what cannot work is refused by name, before the insert", async () => {
     [mail.delay("a", { tx, throttle: { key: "k", per: "1s" } }), /^throttle cannot/],
     [mail.delay("a", { tx, debounce: { key: "k", wait: "1s" } }), /^debounce cannot/],
     [once.delay(undefined, { tx }), /^unique cannot be used with tx \(task once\)/],
-    [mail.delayMany(new Set(["a"]), { tx }), /tx cannot be used with an iterable/],
+    [mail.delayMany(new Set(["a"]), { tx }), /^tx cannot be used with an iterable/],
     [mail.delayMany(["a", "b"], (to) => (to === "a" ? {} : { tx })), /same for all/],
     [mail.delay("a", { tx: null as never }), /tx must be a transaction of pg.*got null/],
+    [mail.delay("a", { tx: "postgres://u:secret@db" as never }), /got another string\.$/],
+    [mail.delay("a", { tx: Promise.resolve(tx) }), /a promise: await it/],
     [mail.delay("a", { tx: {} }), /tx must be a transaction of pg/],
     [mail.delay("a", { tx: pool }), /open transaction.*BEGIN/],
     [mail.delay("a", { tx: idle }), /open transaction.*BEGIN/],
@@ -288,4 +325,11 @@ test("tx: all of it works through PgBouncer, with and without a listener", async
     const listeners = `select from pg_stat_activity where query = 'listen "etask.${shop.schema}"'`;
     await expect.poll(() => server().sql(listeners)).toHaveLength(listen ? 1 : 0);
   }
+});
+
+test("tx: the example runs, and ends by itself", async () => {
+  const example = compiledProgram(new URL("../../examples/transaction.ts", import.meta.url));
+  await using program = new Program([example], { ETASK_STORE: newStoreIn(server().url) });
+  expect(await program.ended, program.text).toBe(0);
+  expect(program.text).toMatch(/^ROLLBACK: .*was rolled back.*\nCOMMIT: order 2 is shipped$/m);
 });

@@ -8,6 +8,7 @@
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { inLanes } from "../../base/lanes.ts";
+import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
 import { type Deposit, type NewValue, type StoreInbox, unwritten } from "../../store/inbox.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
@@ -67,7 +68,7 @@ export function inboxFor({ inbox, url }: Store, requests: readonly EnqueueReques
  *   deposited.
  */
 export async function depositTasks(
-  store: Store,
+  store: BoundedStore,
   inbox: StoreInbox,
   tx: unknown,
   tasks: readonly DepositedSpec[],
@@ -85,7 +86,11 @@ export async function depositTasks(
       known.set(key, unwritten({ key, value: task.bytes }));
     }
   }
-  const revision = await inbox.put(tx, [...fresh].map(depositOf));
+  const deposited = store.until(() => inbox.put(tx, [...fresh].map(depositOf)));
+  const revision = await deposited.catch((error: unknown) => {
+    // The statement cannot be taken back, so only a rollback makes sure that there is no task.
+    throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
+  });
   return tasks.map((task) => {
     const { id, name } = task.spec;
     return { id, revision, created: fresh.has(task), deposited: name };

@@ -17,8 +17,7 @@ const READ_ONLY = "25006";
 /** The server is starting, ending or overloaded, or the statement met another one. */
 const PASSING = /^(08|40|53|55P03|57|58)/;
 /** PgBouncer gives all of its refusals one code, and `pg` gives its own none. */
-const NOT_ADMITTED =
-  /authentication failed|password must be|no such user|SSL required|not support SSL/i;
+const NOT_ADMITTED = /authentication failed|no password|no such user|SSL required|not support SSL/i;
 const TLS_REFUSED = /CERT|^ERR_(TLS|SSL|OSSL)|^UNABLE_TO_/;
 
 /** The SQLSTATE of an error of the server. */
@@ -59,7 +58,8 @@ export function postgresError(
   const state = sqlStateOf(error) ?? "";
   const { detail = "", code = "" } = Object(error) as { detail?: string; code?: string };
   // Node reports a refusal by several addresses without a message.
-  const said = messageOf(error) || code;
+  const said =
+    messageOf(error).replace(/^SASL.*password must be.*/, "no password was given") || code;
   const text = `PostgreSQL at ${address}: ${said}.`;
   const cause = { cause: error };
   if (state === RAISED.isolation) return wrongIsolation(address, said);

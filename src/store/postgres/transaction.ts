@@ -4,7 +4,6 @@
  * transaction is for the server to say; see `deposit` in `sql/writing.ts`.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
 
 /** The caller's transaction, or what was given as one. */
 export interface CallerTransaction {
@@ -74,8 +73,9 @@ export function transactionOf(given: unknown): CallerTransaction {
   const tx = Object(given) as Foreign;
   const library = LIBRARIES.find(({ has }) => typeof tx[has] === "function");
   if (!library) {
-    // An object is not shown, because it may hold a password.
-    const got = tx === given ? `another ${typeof given}` : shown(given);
+    // The value is not shown, because it may hold a password.
+    const kind = given instanceof Promise ? "a promise: await it" : `another ${typeof given}`;
+    const got = given === null ? "null" : kind;
     throw new InvalidOptionsError(
       `tx must be a transaction of pg, Drizzle, Kysely, Knex or Prisma; got ${got}.`,
     );

@@ -1,3 +1,4 @@
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { DEFAULT_QUEUE } from "../keys/names.ts";
 import type { DelayOptions } from "./enqueue-options.ts";
 import type { EnqueuedKind } from "./middleware.ts";
@@ -21,6 +22,12 @@ export function kindOfEach(
 ): EnqueuedKind {
   const own = typeof options === "function" ? undefined : options?.queue;
   return { name, queue: own ?? queue };
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when a task of an iterable has a transaction. */
+export function refuseTransaction(given: { readonly tx?: unknown } | undefined): void {
+  if (given?.tx === undefined) return;
+  throw new InvalidOptionsError("tx cannot be used with an iterable. Pass an array of inputs.");
 }
 
 /** Maps a list lazily. */

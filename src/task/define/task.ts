@@ -24,6 +24,7 @@ import {
   mapped,
   mappedLater,
   type OptionsOfEach,
+  refuseTransaction,
   type Source,
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
@@ -193,6 +194,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
       return handles as (TaskHandle<Out, Progress> & Methods)[];
     }
     if (isSource(inputs)) {
+      if (typeof options !== "function") refuseTransaction(options);
       return enqueuer.enqueueEach(mappedLater(inputs, request), kindOfEach(this, options), wait);
     }
     throw new InvalidOptionsError(`inputs must be a list or an iterable; got ${shown(inputs)}.`);

@@ -71,7 +71,8 @@ begin
     where l.revision > at and o.modified <= at and width_bucket(o.key, bounds) % 2 = 1
   )
   select at,
-    wanted is null and exists (select from ${s}.inbox where key >= r.start and key < r.stop),
+    wanted is null and (exists (select from ${s}.inbox where key >= r.start and key < r.stop) or
+      exists (select from ${s}.inbox where other_keys[1] >= r.start and other_keys[1] < r.stop)),
     coalesce(p.is_cut, false),
     case when counted then
       (select count(*) from ${s}.entries where key >= r.start and key < r.stop and modified <= at)

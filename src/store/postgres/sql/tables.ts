@@ -64,6 +64,7 @@ create table ${s}.inbox (
   primary key (key, refused_key),
   check (cardinality(other_keys) = cardinality(other_values))
 ) ${BUSY};
+create index on ${s}.inbox ((other_keys[1]));
 
 do $$ begin
   alter table ${s}.log alter written set compression lz4, alter replaced set compression lz4;

@@ -108,13 +108,17 @@ function commitSql(s: string): string {
   write_parts int[], write_keys bytea[], write_values bytea[], write_leases bigint[]`;
   return `
 -- Judges the parts of a commit, and writes those that hold. The kinds of guards are: absent,
--- present, unchanged, created.
+-- present, unchanged, created. Deposits for the keys of guards come first: they are older.
 create function ${s}.apply(${parameters},
-  out judged bigint, out revision bigint, out refused int[], out reads text
+  out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
 ) language plpgsql ${PINNED} as $$
-declare lost bigint;
+declare lost bigint; deposited bytea;
 begin
   judged := ${s}.lock();
+  for deposited in select key from ${s}.inbox where key = any(guard_keys) loop
+    judged := (${s}.take_in(judged, deposited, deposited || '\\x00'::bytea)).head;
+  end loop;
+  took_in := found;
   select array_agg(g.part) into refused
   from unnest(guard_parts, guard_keys, guard_kinds, guard_revisions) g(part, key, kind, number)
     left join lateral (select created, modified from ${s}.entries where key = g.key limit 1) e
@@ -148,9 +152,11 @@ begin
   judged := outcome.judged;
   revision := outcome.revision;
   refused := outcome.refused;
-  reads := set_config('synchronous_commit', 'off', true);
   reads := outcome.reads;
-  commit;
+  if not outcome.took_in then
+    perform set_config('synchronous_commit', 'off', true);
+    commit;
+  end if;
   call ${s}.publish(revision);
 end $$;
 `;
@@ -175,18 +181,21 @@ begin
 end $$;
 
 -- Moves some rows of a range of the inbox into one revision. There is no cursor, because
--- transactions commit in any order.
-create function ${s}.take_in(head bigint, start bytea, stop bytea)
-returns bigint language plpgsql ${PINNED} as $$
-declare keys bytea[]; vals bytea[];
+-- transactions commit in any order. The caller holds the lock until that revision is durable, so
+-- that a deposit is always visible, in the inbox or as an entry.
+create function ${s}.take_in(inout head bigint, start bytea, stop bytea, out more boolean)
+language plpgsql ${PINNED} as $$
+declare places tid[]; keys bytea[]; vals bytea[];
 begin
+  select array_agg(place) filter (where before < ${INTAKE.bytes}),
+    count(*) = ${INTAKE.rows} or count(*) filter (where before >= ${INTAKE.bytes}) > 0
+  into places, more from (
+    select place, sum(bytes) over (rows unbounded preceding) - bytes as before from (
+      select ctid as place, length(value) as bytes from ${s}.inbox
+      where key >= start and key < stop or other_keys[1] >= start and other_keys[1] < stop
+      order by key, refused_key limit ${INTAKE.rows}) first) sized;
   with taken as (
-    delete from ${s}.inbox where ctid = any(array(
-      select place from (
-        select place, sum(bytes) over (rows unbounded preceding) - bytes as before from (
-          select ctid as place, length(value) as bytes from ${s}.inbox
-          where key >= start and key < stop order by key, refused_key limit ${INTAKE.rows}) first
-      ) sized where before < ${INTAKE.bytes}))
+    delete from ${s}.inbox where ctid = any(places)
     returning *
   ), judged as materialized (
     select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
@@ -199,7 +208,7 @@ begin
       union all
       select o.* from judged, unnest(other_keys, other_values) o where holds) writes
   ) once;
-  return ${s}.write(head, keys, vals, null);
+  head := ${s}.write(head, keys, vals, null);
 end $$;
 `;
 }
@@ -238,7 +247,7 @@ create function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more
 language plpgsql ${PINNED} as $$
 declare expired bigint;
 begin
-  more := exists (select from ${s}.inbox where key >= start and key < stop);
+  more := start < stop and exists (select from ${s}.inbox where key >= '');
   if not more and not exists (select from ${s}.leases where expires < now())
     and exists (select from ${s}.${MARKER_TABLE} where server = ${s}.server()) then
     head := (select max(revision) from ${s}.log);
@@ -248,13 +257,10 @@ begin
   for expired in select id from ${s}.leases where expires < now() for update skip locked loop
     head := ${s}.end_lease(head, expired);
   end loop;
-  if not more then return; end if;
-  head := ${s}.take_in(head, start, stop);
-  more := exists (select from ${s}.inbox where key >= start and key < stop);
+  if more then select * into head, more from ${s}.take_in(head, start, stop); end if;
 end $$;
 
--- The tick of a client. Unlike a commit, it holds the lock until it is durable, so that a deposit
--- is always visible, in the inbox or as an entry. "open": those of "asked" that had not ended yet.
+-- The tick of a client. "open" are those of "asked" that had not ended before it.
 create procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
   out revision bigint, out more boolean, out open xid8[], out server text, out expiry_ms bigint
 ) language plpgsql as $$
