@@ -1,7 +1,7 @@
 /**
- * `npm run chaos [-- --duration 60s --seed S --members 3|1|embedded --etcd 3.4|3.5|upgrade --keep
- * --clean]`: runs real processes on a real store while faults happen, and checks the result. With
- * `--beside COMMIT` every other process runs that older version until the faults are over, as
+ * `npm run chaos [-- --duration 60s --seed S --members 3|1|embedded|postgres --etcd 3.4|3.5|upgrade
+ * --keep --clean]`: runs real processes on a real store while faults happen, and checks the result.
+ * With `--beside COMMIT` every other process runs that older version until the faults are over, as
  * during an upgrade. With `--runs N` it does so N times, with the seeds from S on, and prints a
  * summary.
  *
@@ -20,6 +20,7 @@ import { traceWriter, tryPowerLoss } from "./crash/power-loss.ts";
 import { embeddedPlace } from "./places/embedded-place.ts";
 import { etcdPlace, planEtcd } from "./places/etcd-place.ts";
 import type { Place } from "./places/place.ts";
+import { postgresPlace } from "./places/postgres-place.ts";
 import { discard, runChaos } from "./run.ts";
 import { verdictText } from "./verdict.ts";
 
@@ -44,7 +45,7 @@ const { values, positionals, number, oneOf, duration } = readOptions(
 const { etcd } = values;
 if (etcd !== undefined) oneOf("etcd", ["3.4", "3.5", "upgrade"]);
 const cast = oneOf("cast", ["large", "small"]);
-const members = oneOf("members", ["3", "1", "embedded"]);
+const members = oneOf("members", ["3", "1", "embedded", "postgres"]);
 const stormMs = duration("duration", 1_000, 86_400_000);
 const times = number("times", 1, 100_000);
 const firstSeed = number("seed", 0, 2 ** 32);
@@ -58,6 +59,7 @@ const POWER_COMMITS = 40;
 
 async function open(seed: number, logs: string): Promise<Place> {
   if (members === "embedded") return embeddedPlace(logs);
+  if (members === "postgres") return postgresPlace();
   const size = members === "1" ? 1 : 3;
   return etcdPlace(planEtcd({ size, stormMs, logs, etcd }, chanceFor(seed, "place")));
 }

@@ -27,6 +27,7 @@ const STORMS = [
   ["--members", "1"],
   ["--members", "1"],
   ["--members", "3"],
+  ["--members", "postgres"],
 ];
 const STORM = ["--duration", "60s", "--seed", "9"];
 /**
@@ -199,10 +200,13 @@ function sayWhatIsSlow(tests) {
 /** Continues after a failure, because the other kinds of store may be fine. */
 async function runStorms() {
   const failures = [];
-  const lines = Object.entries(process.env).filter(([name]) => name.startsWith("ETASK_ETCD_"));
-  // They use several release lines of etcd.
-  const storms = lines.some(([, path]) => path === "none") ? STORMS.slice(0, 1) : STORMS;
-  for (const [index, storm] of storms.entries()) {
+  let passed = 0;
+  for (const [index, storm] of STORMS.entries()) {
+    const missing = missingFor(storm);
+    if (missing) {
+      say(`not tried: the storm with ${storm.join(" ")}; ${missing}`);
+      continue;
+    }
     const older = OLDER[index];
     const known = older && (await run("git", ["cat-file", "-e", `${older}^{commit}`])) === 0;
     if (older && !known) say(`This clone lacks commit ${older}: a storm has no older processes.`);
@@ -210,9 +214,19 @@ async function runStorms() {
     const program = ["chaos/main.ts", ...storm, ...beside, ...STORM];
     const show = (text) => process.stdout.write(text);
     const { code, said } = await listen(["--import", "tsx", ...program], show);
-    if (code !== 0) failures.push(`${program.join(" ")}\n${findingsIn(said)}`);
+    if (code === 0) passed += 1;
+    else failures.push(`${program.join(" ")}\n${findingsIn(said)}`);
   }
-  return { passed: storms.length - failures.length, failures };
+  return { passed, failures };
+}
+
+/** Says which server a storm needs that is not here, if any. */
+function missingFor([, members]) {
+  if (members === "embedded") return undefined;
+  if (members === "postgres") return lookForPostgres()[0];
+  // The others use several release lines of etcd.
+  const lines = Object.entries(process.env).filter(([name]) => name.startsWith("ETASK_ETCD_"));
+  return lines.some(([, path]) => path === "none") ? "an etcd is missing" : undefined;
 }
 
 /** The findings of a storm, or its last output: a log may keep only its end, in short lines. */

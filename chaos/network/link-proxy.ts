@@ -41,21 +41,24 @@ interface Link {
   readonly timers: Set<NodeJS.Timeout>;
 }
 
-/** A proxy in front of one address. */
+/** An address, or a function that tells it for each new connection. */
+type Target = Address | (() => Address);
+
+/** A proxy in front of one address at a time. */
 export class LinkProxy implements AsyncDisposable {
   readonly #server: Server;
-  readonly #target: Address;
+  readonly #target: Target;
   readonly #rules: LinkRules;
   readonly #links = new Set<Link>();
 
-  private constructor(server: Server, target: Address, rules: LinkRules) {
+  private constructor(server: Server, target: Target, rules: LinkRules) {
     this.#server = server;
     this.#target = target;
     this.#rules = rules;
     server.on("connection", (client) => this.#join(client));
   }
 
-  static async start(target: Address, rules: LinkRules): Promise<LinkProxy> {
+  static async start(target: Target, rules: LinkRules): Promise<LinkProxy> {
     const server = createServer({ pauseOnConnect: true });
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
@@ -103,7 +106,7 @@ export class LinkProxy implements AsyncDisposable {
       client.resetAndDestroy();
       return;
     }
-    const server = connect(this.#target);
+    const server = connect(typeof this.#target === "function" ? this.#target() : this.#target);
     const known = this.#rules.sourceOf === undefined;
     const source = undefined;
     const link: Link = { client, server, source, known, halfOpen: false, timers: new Set() };

@@ -3,7 +3,7 @@ import { tell } from "./operator.ts";
 import type { Fault } from "./place.ts";
 
 /** Compactions keep at most this many revisions, so that some watches must list again. */
-const KEPT_REVISIONS_MAX = 60;
+export const KEPT_REVISIONS_MAX = 60;
 
 /** Actions of operators that nobody should notice. */
 export function operatorFaults(members: readonly EtcdServer[]): Fault[] {
