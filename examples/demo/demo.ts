@@ -19,8 +19,9 @@ import { fleetTasks } from "./tasks.ts";
 
 const USAGE = `Usage: npm run demo [-- [--store URL] [--keep] [--dashboard]]
 
-  --store URL  where the tasks are: embedded:DIRECTORY, etcd://HOST:PORT or etcds://HOST:PORT.
-               Default: an embedded store in a fresh folder.
+  --store URL  where the tasks are: embedded:DIRECTORY, etcd://HOST:PORT, etcds://HOST:PORT
+               or postgres://USER@HOST:PORT/DATABASE.
+               Default: ETASK_STORE, or else an embedded store in a fresh folder.
   --keep       leaves the folder and the tasks where they are, to look at.
   --dashboard  waits until you have opened the dashboard, to watch it in a browser.`;
 const NEXT = `In a browser: npm run demo -- --dashboard. Next, try the smallest program:
@@ -46,10 +47,11 @@ function readArguments(): Arguments {
       },
     });
     if (values.help) throw new DemoError(0, USAGE);
-    if (values.store === "memory:") {
+    const store = values.store ?? (process.env.ETASK_STORE || undefined);
+    if (store === "memory:") {
       throw new DemoError(2, "memory: is within one process; the demo has three.");
     }
-    return { store: values.store, keep: values.keep, dashboard: values.dashboard };
+    return { store, keep: values.keep, dashboard: values.dashboard };
   } catch (error) {
     if (error instanceof DemoError) throw error;
     throw new DemoError(2, `${(error as Error).message}\n\n${USAGE}`);
@@ -96,6 +98,8 @@ async function main(): Promise<void> {
   const stop = interruption(dashboard);
   const directory = await mkdtemp(join(tmpdir(), "etask-demo-"));
   const url = store ?? `embedded:${join(directory, "store")}`;
+  // A URL from the environment is not printed, because it may have a password.
+  const option = url === process.env.ETASK_STORE ? "" : ` --store ${url}`;
   const name = `fleet-${process.pid.toString(36)}${Date.now().toString(36).slice(-4)}`;
   // The workers are told by their environment, too.
   Object.assign(process.env, { ETASK_STORE: url, FLEET_DIR: directory, FLEET_RUN: name });
@@ -107,7 +111,7 @@ async function main(): Promise<void> {
     await using run = new FleetRun({ app, screen, name, keep: keep || dashboard });
     await run.run(stop);
     if (watching) await stay(watching, stop.signal);
-    else console.log(keep ? keptText(url, name, directory) : NEXT);
+    else console.log(keep ? keptText(option, name, directory) : NEXT);
   } finally {
     if (!keep) await rm(directory, { recursive: true, force: true });
   }
@@ -124,9 +128,9 @@ async function stay({ url }: Watching, signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve));
 }
 
-function keptText(url: string, name: string, directory: string): string {
+function keptText(option: string, name: string, directory: string): string {
   return `Kept are the files in ${directory}, and the tasks:
-  npx etask --store ${url} tasks list --prefix ${name}/`;
+  npx etask${option} tasks list --prefix ${name}/`;
 }
 
 try {

@@ -1,6 +1,7 @@
 /**
  * `node --import tsx examples/fleet/run.ts [--store URL]`: a storage cluster of three nodes, with
- * its API and two workers, each in its own process.
+ * its API and two workers, each in its own process. Without `--store` it uses `ETASK_STORE`, or
+ * else an embedded store in a fresh folder.
  *
  * Disks are formatted while workers are deployed, a node is off, one loses power and one is
  * rebooted; then all are, two at a time. The run prints and checks each event. Exit codes: 0
@@ -220,7 +221,8 @@ setTimeout(() => {
   process.exit(1);
 }, RUN_MS_MAX).unref();
 try {
-  await run(values.store ?? `embedded:${join(directory, "store")}`, report);
+  const store = values.store ?? (process.env.ETASK_STORE || `embedded:${join(directory, "store")}`);
+  await run(store, report);
   report.say(report.findings.length === 0 ? "all checks passed" : "some checks failed");
 } finally {
   await rm(directory, { recursive: true, force: true });

@@ -51,10 +51,12 @@ function text(value: number | undefined): string {
 }
 
 async function run(store: string, folder: string): Promise<void> {
+  // For the other processes. Everybody can read a command line, and the URL may have a password.
+  process.env.ETASK_STORE = store;
   await using _app = await createApp({ store, tasks: [resize, notify], beat: false });
-  await using beat = await startEtask("beat", "--store", store);
+  await using beat = await startEtask("beat");
   const work = ["worker", "--app", APP, "--no-beat", "--lease-ttl", "5s"];
-  const startWorker = () => startEtask(...work, "--store", store);
+  const startWorker = () => startEtask(...work);
   await using one = await startWorker();
   await using two = await startWorker();
   const targets = [beat, one, two].map(({ url }) => url);
@@ -90,7 +92,8 @@ setTimeout(() => {
   process.exit(1);
 }, RUN_MS_MAX).unref();
 try {
-  await run(values.store ?? `embedded:${join(folder, "store")}`, folder);
+  const store = values.store ?? (process.env.ETASK_STORE || `embedded:${join(folder, "store")}`);
+  await run(store, folder);
 } finally {
   await rm(folder, { recursive: true, force: true });
 }

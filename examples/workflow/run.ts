@@ -14,7 +14,7 @@ import { createApp, type TaskView } from "etask";
 import { approved, order, tasks } from "./tasks.ts";
 
 const folder = await mkdtemp(join(tmpdir(), "etask-workflow-"));
-process.env.ETASK_STORE = `embedded:${folder}`;
+process.env.ETASK_STORE ||= `embedded:${folder}`;
 
 /** Starts a worker process; returns a function that kills it, like a power failure. */
 async function startWorker(): Promise<() => Promise<unknown>> {
@@ -40,8 +40,8 @@ async function startWorker(): Promise<() => Promise<unknown>> {
   };
 
   const killFirst = await startWorker();
-  const handle = await order.delay({ id: "order-1", total: 90 }, { id: "order-1" });
-  await until("order-1", ({ waitsFor }) => waitsFor?.includes(approved.name) === true);
+  const handle = await order.delay({ id: "order-1", total: 90 });
+  await until(handle.id, ({ waitsFor }) => waitsFor?.includes(approved.name) === true);
   console.log("order-1 sleeps until it is approved");
   await killFirst();
 
@@ -49,12 +49,12 @@ async function startWorker(): Promise<() => Promise<unknown>> {
   await handle.signal(approved, { by: "anna" }, { id: "click-1" }); // a double click counts once
   console.log("it is approved while there is no worker");
   const killSecond = await startWorker();
-  await until("order-1/ship", ({ progress }) => progress !== undefined);
+  await until(`${handle.id}/ship`, ({ progress }) => progress !== undefined);
   await killSecond();
 
   const killThird = await startWorker();
   console.log(await handle.result({ timeout: "1m" }));
-  const tree = await app.tasks.tree("order-1");
+  const tree = await app.tasks.tree(handle.id);
   for (const { name, state, lost, tasks: parts } of tree?.steps ?? []) {
     const attempts = parts[0]?.task.attempt ?? 1;
     const how = lost ? "lost its race" : state;
