@@ -32,6 +32,11 @@ export class PastStore extends PassingStore {
     return this.#found;
   }
 
+  /** Nothing is added to the past. */
+  override get inbox(): undefined {
+    return undefined;
+  }
+
   override async get(key: string): Promise<Entry | undefined> {
     return (await this.range(keyRange(key), { limit: 1 })).entries[0];
   }

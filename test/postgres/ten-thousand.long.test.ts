@@ -10,14 +10,17 @@ const CLIENTS = 8;
 const BETWEEN = { backends: 400, workers: 1_500 };
 const TIMEOUT_MS = 300_000;
 
-/** Some tasks take a second, so that a worker has one to lose whenever it is killed. */
+/**
+ * Some tasks take a second, so that a worker has one to lose whenever it is killed. They do so only
+ * once: a task that is running at several kills in a row would be failed as their cause.
+ */
 const WORKER = `
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "etask";
 
 const ship = defineTask({
   name: "ship",
-  run: (order) => (order % 50 === 1 ? sleep(1_000, order) : order),
+  run: (order, { attempt }) => (order % 50 === 1 && attempt === 1 ? sleep(1_000, order) : order),
 });
 const app = await createApp({ tasks: [ship], beat: { leaseTtl: "2s" }, logger: false });
 await app.createWorker({ concurrency: 100, leaseTtl: "3s" }).start();
@@ -127,8 +130,7 @@ test(
     expect(confirmed.size).toBeLessThan(TRANSACTIONS);
     expect(confirmed.size).toBeGreaterThan(0.9 * TRANSACTIONS);
 
-    const unfinished = async () =>
-      (await allTasks(app)).filter(({ state }) => state !== "succeeded");
+    const unfinished = async () => (await allTasks(app)).filter(({ finishedAt }) => !finishedAt);
     await expect.poll(() => server.sql("select from etask.inbox limit 1")).toEqual([]);
     await expect.poll(unfinished, { timeout: 120_000, interval: 1_000 }).toEqual([]);
     const tasks = await allTasks(app);

@@ -124,7 +124,9 @@ test("tx: queues and later calls count a committed task at once", async () => {
   await commit("b");
   expect(await app.queues.list()).toMatchObject([{ queue: "default", waiting: 2 }]);
   await commit("c", "d");
-  expect(await app.queues.purge("default", { confirm: "default" })).toMatchObject({ purged: 4 });
+  expect(await app.queues.purge("default", { confirm: "default" })).toBe(4);
+  await commit("e");
+  expect(await app.tasks.cancelMany({ queue: "default" })).toMatchObject({ done: 1 });
 });
 
 test("tx: the caller's timeout holds while its connection is busy", async () => {

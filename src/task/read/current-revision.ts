@@ -1,8 +1,12 @@
-import { keyRange } from "../../store/range.ts";
+import { keyRange, prefixRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 
-/** The store's newest revision, by the cheapest read there is. */
+/**
+ * The store's newest revision, by the cheapest read there is. On a store with an inbox the read
+ * covers all keys, so that the revision includes every transaction that has committed.
+ */
 export async function currentRevision(store: Store): Promise<Revision> {
-  return (await store.range(keyRange(META_KEY), { limit: 1 })).revision;
+  const range = store.inbox ? prefixRange("") : keyRange(META_KEY);
+  return (await store.range(range, { limit: 1 })).revision;
 }
