@@ -270,8 +270,10 @@ test("tx: rows that others write into the inbox block nothing", async () => {
   await tx.query("COMMIT");
   await good.result();
   await expect.poll(() => shop.app.tasks.get("refused/junk")).toMatchObject({ state: "failed" });
-  const insert = `insert into ${shop.schema}.inbox values ('k', 'r', 'v', '{NULL}', '{v}')`;
-  await expect(server().sql(insert)).rejects.toThrow("violates check constraint");
+  await tx.query(
+    `insert into ${shop.schema}.inbox values ('k', 'refused/no-key', 'v', '{NULL}', '{v}')`,
+  );
+  await expect.poll(() => shop.app.tasks.get("refused/no-key")).toMatchObject({ state: "failed" });
 });
 
 test("tx: what cannot work is refused by name, before the insert", async () => {

@@ -52,17 +52,14 @@ create table ${s}.leases (
   expires timestamptz not null
 ) with (fillfactor = 50);
 
--- What transactions of the application have left. The checks admit no row that cannot be taken in.
-create domain ${s}.inbox_key as bytea check (coalesce(length(value), 0) between 1 and 1024);
-create domain ${s}.inbox_value as bytea check (value is not null);
+-- What transactions of the application have left.
 create table ${s}.inbox (
-  key ${s}.inbox_key,
-  refused_key ${s}.inbox_key,
+  key bytea,
+  refused_key bytea,
   value bytea not null,
-  other_keys ${s}.inbox_key[] not null,
-  other_values ${s}.inbox_value[] not null,
-  primary key (key, refused_key),
-  check (cardinality(other_keys) = cardinality(other_values))
+  other_keys bytea[] not null,
+  other_values bytea[] not null,
+  primary key (key, refused_key)
 ) ${BUSY};
 create index on ${s}.inbox ((other_keys[1]));
 

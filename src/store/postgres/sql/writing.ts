@@ -199,10 +199,12 @@ begin
     returning *
   ), judged as materialized (
     select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
-      and (select true from ${s}.entries e where e.key = t.key) is null as holds
+      and (select true from ${s}.entries e where e.key = t.key) is null
+      and not exists (select from unnest(t.other_keys, t.other_values) o(key, value)
+        where (length(o.key) <= 1024 and o.value is not null) is not true) as holds
     from taken t
   )
-  select array_agg(key::bytea), array_agg(value::bytea) into keys, vals from (
+  select array_agg(key), array_agg(value) into keys, vals from (
     select distinct on (key) * from (
       select case when holds then key else refused_key end as key, value from judged
       union all
