@@ -34,7 +34,7 @@ describe("shard follower", () => {
     let holds = false;
     const store: Store = new Proxy(inner, {
       get: (target, name) => {
-        if (name !== "range") return Reflect.get(target, name, target).bind?.(target);
+        if (name !== "range") return Reflect.get(target, name, target)?.bind?.(target);
         return async (...given: Parameters<Store["range"]>) => {
           const page = await target.range(...given);
           if (!holds || given[0].start === "meta") return page;
