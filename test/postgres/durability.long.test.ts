@@ -35,12 +35,12 @@ test("durability: a revision that is written but not durable is shown to nobody"
   await expect.poll(() => server.sql(waits)).not.toEqual([]);
   const told: string[] = [];
   const writes = [put("a", Buffer.from("new")), put("b", Buffer.from("new"))];
-  const written = writer.commit([{ guards: [], writes }]).finally(() => told.push("written"));
+  const written = writer.commit([{ guards: [], writes }]).then(() => told.push("written"));
   written.catch(() => {});
   await expect.poll(() => server.sql("select from etask.entries where key = 'b'")).toHaveLength(1);
   // A refused commit would reveal it, too.
   const late = { guards: [keyUnchanged("a", before)], writes: [put("c", Buffer.from("1"))] };
-  const refused = reader.commit([late]).finally(() => told.push("refused"));
+  const refused = reader.commit([late]).then(() => told.push("refused"));
   refused.catch(() => {});
   const page = await reader.range(ALL);
   expect(page).toMatchObject({ revision: before, entries: [{ value: Buffer.from("old") }] });
@@ -202,10 +202,10 @@ test("durability: a lease does not expire for the time that the server was down"
 test("durability: a commit whose answer is lost is applied once, and says so", async () => {
   await using server = await startPostgres();
   await using proxy = await TcpProxy.start({ host: "127.0.0.1", port: server.port });
-  await using store = await openStore(
-    server.url.replace(`:${server.port}`, `:${proxy.endpoint.port}`),
-  );
-  const watch = noteWatch(store, await putText(store, "first"));
+  const url = server.url.replace(`:${server.port}`, `:${proxy.endpoint.port}`);
+  // Without ticks, so that the commit finds the connection free.
+  await using store = await openStore(url, { tend: false });
+  const before = await putText(store, "first");
   proxy.mode = "drop-replies";
   const part = {
     guards: [keyUnchanged("a", 0)],
@@ -215,6 +215,28 @@ test("durability: a commit whose answer is lost is applied once, and says so", a
   const committed = store.commit([part]);
   await expect.poll(() => server.sql("select from etask.entries where key = 'a'")).toHaveLength(1);
   proxy.mode = "pass";
-  expect(await committed).toMatchObject([{ applied: true }]);
-  await expect.poll(() => watch.keys).toEqual(["a"]);
+  expect(await committed).toMatchObject([{ applied: true, revision: before + 1, resent: true }]);
+  expect((await store.range(ALL)).revision).toBe(before + 1);
+});
+
+test("durability: when connections fall silent, even a slow read is repeated soon", async () => {
+  await using server = await startPostgres();
+  await using proxy = await TcpProxy.start({ host: "127.0.0.1", port: server.port });
+  const url = server.url.replace(`:${server.port}`, `:${proxy.endpoint.port}`);
+  await using store = await openStore(url, { tend: false });
+  await putText(store, "a");
+  proxy.mode = "drop-replies";
+  const silentAt = performance.now();
+  // It may take 30 s by itself.
+  const counted = store.range(ALL, { count: true });
+  const asked = "select from pg_stat_activity where query like '%.pages(%' and state = 'idle'";
+  await expect.poll(() => server.sql(asked)).toHaveLength(1);
+  proxy.mode = "pass";
+  await store.get("a");
+  proxy.mode = "drop-replies";
+  const written = putText(store, "b");
+  await expect.poll(() => server.sql("select from etask.entries where key = 'b'")).toHaveLength(1);
+  proxy.mode = "pass";
+  await Promise.all([counted, written]);
+  expect(performance.now() - silentAt).toBeLessThan(20_000);
 });

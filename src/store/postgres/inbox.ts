@@ -75,7 +75,7 @@ export class TickingInbox implements StoreInbox {
   pending(key: string): PendingDeposit | undefined {
     for (const [id, { deposits, ended }] of this.#open) {
       const value = deposits.get(key);
-      if (!value) continue;
+      if (!value || this.#isClosed) continue;
       const isOpen = () => this.#tend(false).then(() => this.#open.has(id));
       return { value, isOpen, ended: ended.promise };
     }

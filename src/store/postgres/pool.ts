@@ -36,11 +36,11 @@ export interface SqlRequest extends Statement {
  * the process is busy, which the pool of `pg` cannot do.
  *
  * A statement is tried until {@link BUDGET_MS} has passed, unless it is a write that may have been
- * applied. When a connection is lost, the idle ones are closed too: after a failover they would be
- * silent, and each would cost a try.
+ * applied. When a connection falls silent, all are closed: after a failover they would be silent
+ * too, and each would cost a try.
  */
 export class Pool {
-  /** Called when a connection was lost in the middle of a statement. */
+  /** Called when a connection has fallen silent. */
   onLost: () => void = () => {};
   readonly #location: PostgresLocation;
   readonly #world: LoopWorld;
@@ -106,8 +106,9 @@ export class Pool {
       this.#release(connection);
       return rows;
     } catch (error) {
-      if (endsConnection(error)) this.#lose(connection);
-      else this.#release(connection);
+      if (!endsConnection(error)) this.#release(connection);
+      else if (sqlStateOf(error) === undefined && this.#open.has(connection)) this.#loseAll();
+      else this.#drop(connection);
       throw postgresError(this.#location.address, error, request.isWrite === true);
     }
   }
@@ -156,10 +157,10 @@ export class Pool {
       this.#release(opened);
     } catch (error) {
       // A server without room for another connection still answers on those that it has.
-      if (this.#open.size > 0 && sqlStateOf(error) === "53300") this.#growAfter(1_000);
-      else
-        for (const { reject } of this.#waiting.splice(0))
-          reject(postgresError(address, error, false));
+      const isFull = this.#open.size > 0 && sqlStateOf(error) === "53300";
+      if (isFull) this.#growAfter(1_000);
+      const failed = isFull ? [] : this.#waiting.splice(0);
+      for (const { reject } of failed) reject(postgresError(address, error, false));
     }
     this.#isOpening = false;
     this.#grow();
@@ -176,9 +177,8 @@ export class Pool {
     this.#cancelPatience = undefined;
   }
 
-  #lose(connection: Connection): void {
-    for (const idle of this.#idle) this.#drop(idle.connection);
-    this.#drop(connection);
+  #loseAll(): void {
+    for (const connection of [...this.#open]) this.#drop(connection);
     this.onLost();
   }
 

@@ -133,7 +133,9 @@ export class Watches implements SubscriptionOwner {
     const groups = new Map<Revision, Subscription[]>();
     for (const [watch, { position }] of this.#places) {
       if (watch.paused || (position >= this.#database.seen && !this.#isStale)) continue;
-      groups.set(position, [...(groups.get(position) ?? []), watch]);
+      const group = groups.get(position) ?? [];
+      groups.set(position, group);
+      group.push(watch);
     }
     this.#isStale = false;
     return groups;
