@@ -134,7 +134,7 @@ test("selftest: a store that cannot be reached, named or kept is refused", async
   const away = await place.etask("doctor", "--selftest", "etcd://127.0.0.1:1", "--json");
   expect(away.code).toBe(3);
   expect(jsonLines(away.stdout)).toMatchObject([{ level: "error", check: "store" }]);
-  for (const url of ["memory:", "postgres://x"]) {
+  for (const url of ["memory:", "mysql://x"]) {
     expect((await place.etask("doctor", "--selftest", url)).code).toBe(2);
   }
 });

@@ -20,6 +20,7 @@ export function addPostgres(program: Command, cli: Cli): void {
     .command("postgres")
     .summary("set up a PostgreSQL store")
     .description("Sets up a PostgreSQL store.")
+    .addHelpText("after", EXAMPLES)
     .command("sql")
     .description("Prints the SQL that creates the tables of a PostgreSQL store.")
     .option("--schema <name>", "the schema to create", DEFAULT_SCHEMA)
@@ -36,6 +37,6 @@ export function addPostgres(program: Command, cli: Cli): void {
       const { installSql } = await import("../../store/postgres/install.ts");
       const sql = installSql(schema, role);
       if (cli.output.json) cli.output.record({ sql });
-      else for (const line of sql.trimEnd().split("\n")) cli.output.line(line);
+      else cli.output.text(sql);
     });
 }
