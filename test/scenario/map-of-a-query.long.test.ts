@@ -8,10 +8,12 @@ import { rows, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
 
 const COUNT = extent(2_000, 10_000);
+/** For a hang. It takes 20 s alone, and six times as long beside tests that only compute. */
+const TIMEOUT_MS = 400_000;
 
 test.each(scenarioStores)(
   "$name: a map of a query has a task for each row, although its worker is killed twice",
-  { timeout: 120_000 },
+  { timeout: TIMEOUT_MS },
   async ({ open }) => {
     await using store = await open();
     const log = join(store.directory, "log");
@@ -27,7 +29,7 @@ test.each(scenarioStores)(
       await worker.ended();
     }
     await using _last = await WorkerChild.start(store.url, flows);
-    expect(await handle.result({ timeout: "100s" })).toBe(COUNT);
+    expect(await handle.result({ timeout: TIMEOUT_MS })).toBe(COUNT);
     const noted = (await readFile(log, "utf8")).trimEnd().split("\n");
     expect(noted).toHaveLength(COUNT);
     expect(new Set(noted).size).toBe(COUNT);
