@@ -3,22 +3,26 @@ import { tell } from "./operator.ts";
 import type { Fault } from "./place.ts";
 
 /** Compactions keep at most this many revisions, so that some watches must list again. */
-export const KEPT_REVISIONS_MAX = 60;
+const KEPT_REVISIONS_MAX = 60;
 
 /** Actions of operators that nobody should notice. */
 export function operatorFaults(members: readonly EtcdServer[]): Fault[] {
-  return members.length === 1 ? [compacted(members)] : [compacted(members), leaderMoved(members)];
+  const compaction = compacted(async (revision) => {
+    const [done] = await tell(members, "compact", String(revision));
+    return Boolean(done);
+  });
+  return members.length === 1 ? [compaction] : [compaction, leaderMoved(members)];
 }
 
-function compacted(members: readonly EtcdServer[]): Fault {
+/** A compaction close behind the watches. `compact` says whether the store has made it. */
+export function compacted(compact: (revision: number) => Promise<boolean>): Fault {
   return {
     kind: "compacted",
     begin: async ({ recorder, chance }) => {
       const revision = recorder.position - chance.below(KEPT_REVISIONS_MAX);
       const heal = async () => {};
       if (revision < 1) return { what: "nothing yet", heal };
-      const [done] = await tell(members, "compact", String(revision));
-      return { what: done ? `to ${revision}` : "refused", heal };
+      return { what: (await compact(revision)) ? `to ${revision}` : "refused", heal };
     },
   };
 }

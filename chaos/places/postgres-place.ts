@@ -7,7 +7,7 @@ import type { Store } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import { ClientLinks } from "../network/links.ts";
 import { clientFaults } from "./client-faults.ts";
-import { KEPT_REVISIONS_MAX } from "./operator-faults.ts";
+import { compacted } from "./operator-faults.ts";
 import type { Fault, Place } from "./place.ts";
 import { PostgresCluster } from "./postgres-cluster.ts";
 import { postgresFaults } from "./postgres-faults.ts";
@@ -32,7 +32,7 @@ export async function postgresPlace(): Promise<Place> {
       return () => link?.hold(false);
     },
     openDirect: () => openStore(direct),
-    hands: [postgresFaults(cluster, own), [...clientFaults(links, 1), compacted(own)]],
+    hands: [postgresFaults(cluster, own), [...clientFaults(links, 1), compactionOf(own)]],
     leftOut: [],
     maintain: async () => {},
     leases: async () => {
@@ -46,21 +46,15 @@ export async function postgresPlace(): Promise<Place> {
   };
 }
 
-function compacted({ upkeep }: Store): Fault {
+function compactionOf({ upkeep }: Store): Fault {
   if (!upkeep) throw new Error("The store cannot be compacted.");
-  return {
-    kind: "compacted",
-    begin: async ({ recorder, chance }) => {
-      const revision = recorder.position - chance.below(KEPT_REVISIONS_MAX);
-      const heal = async () => {};
-      if (revision < 1) return { what: "nothing yet", heal };
-      try {
-        await upkeep.compact(revision);
-        return { what: `to ${revision}`, heal };
-      } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
-        return { what: "refused", heal };
-      }
-    },
-  };
+  return compacted(async (revision) => {
+    try {
+      await upkeep.compact(revision);
+      return true;
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return false;
+    }
+  });
 }

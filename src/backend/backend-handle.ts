@@ -251,9 +251,8 @@ export class BackendHandle implements TaskHandle {
     await untilDecided(store, id, signal);
     const name = this.#deposited;
     if (name === undefined) return;
-    const read = () => store.get(taskKey(id, "spec"));
     // An outage is for the caller to report, or to wait out.
-    const there = await read().catch(() => null);
+    const there = await store.get(taskKey(id, "spec")).catch(() => null);
     if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
     if (there === null) return;
     requireSameName({ id, name }, there);

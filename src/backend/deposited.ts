@@ -7,21 +7,18 @@ import { taskKey } from "../task/keys/keyspace.ts";
 import { joinTask, type StoredTask } from "../task/read/task-reader.ts";
 
 /**
- * Waits until the task's transaction has ended; rejects with the signal's reason. `undefined` if
- * there is nothing to wait for. Afterwards a read shows whether the task exists.
+ * Waits until the task's transaction has ended, if it has one; rejects with the signal's reason.
+ * Afterwards a read shows whether the task exists.
  */
-export function untilDecided(
+export async function untilDecided(
   store: Store,
   id: string,
   signal: AbortSignal | undefined,
-): Promise<void> | undefined {
-  const ended = store.inbox?.pending(taskKey(id, "spec"))?.ended;
-  return ended && heldFor(ended, signal);
-}
-
-async function heldFor(ended: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+): Promise<void> {
+  const pending = store.inbox?.pending(taskKey(id, "spec"));
+  if (!pending) return;
   holdProcess();
-  await within(ended, { signals: signal ? [signal] : [] }).finally(releaseProcess);
+  await within(pending.ended, { signals: signal ? [signal] : [] }).finally(releaseProcess);
   signal?.throwIfAborted();
 }
 

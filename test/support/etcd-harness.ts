@@ -1,9 +1,9 @@
 import { afterAll, beforeAll } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
 import { deleteRange } from "../../src/store/delete-range.ts";
 import { type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { type EtcdServer, type EtcdServerOptions, startEtcd } from "./etcd-server.ts";
+import { openServerHarness } from "./server-harness.ts";
 import type { ClockedHarness } from "./store-harness.ts";
 
 /** Opens harnesses on one server, which runs as long as the test file that calls this. */
@@ -36,23 +36,7 @@ async function openEtcdHarness(
   server: EtcdServer,
   namespace: string | undefined,
 ): Promise<ClockedHarness> {
-  const opened: EtcdStore[] = [];
-  const another = async () => {
-    const store = await openStoreOn(server, namespace);
-    opened.push(store);
-    return store;
-  };
-  const store = await another();
-  await deleteRange(store, prefixRange(""));
-  return {
-    store,
-    clock: systemClock,
-    namespaceBytes: 0,
-    elapse: (ms) => systemClock.sleep(ms),
-    compact: (revision) => store.compact(revision),
-    another,
-    async [Symbol.asyncDispose]() {
-      await Promise.all(opened.map((each) => each.close()));
-    },
-  };
+  const harness = await openServerHarness(() => openStoreOn(server, namespace));
+  await deleteRange(harness.store, prefixRange(""));
+  return harness;
 }

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
 import { openPostgresStore, type PostgresStore } from "../../src/store/postgres/postgres-store.ts";
 import type { PostgresLocation } from "../../src/store/postgres/url.ts";
 import { parseStoreUrl } from "../../src/store/store-url.ts";
 import { type PostgresServer, startPostgres } from "./postgres-server.ts";
+import { openServerHarness } from "./server-harness.ts";
 import type { ClockedHarness } from "./store-harness.ts";
 
 let schemas = 0;
@@ -32,22 +32,5 @@ export function openDriverAt(url: string): Promise<PostgresStore> {
 /** A client that has a new schema for itself. Time is real. */
 export async function openPostgresHarness(database: string): Promise<ClockedHarness> {
   const url = newStoreIn(database);
-  const opened: PostgresStore[] = [];
-  const another = async () => {
-    const store = await openDriverAt(url);
-    opened.push(store);
-    return store;
-  };
-  const store = await another();
-  return {
-    store,
-    clock: systemClock,
-    namespaceBytes: 0,
-    elapse: (ms) => systemClock.sleep(ms),
-    compact: (revision) => store.compact(revision),
-    another,
-    async [Symbol.asyncDispose]() {
-      await Promise.all(opened.map((each) => each.close()));
-    },
-  };
+  return openServerHarness(() => openDriverAt(url));
 }

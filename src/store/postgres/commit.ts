@@ -5,7 +5,10 @@ import type { Row, Statement } from "./connection.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
 const KINDS: Readonly<Record<Guard["is"], number>> = {
-  ...{ absent: 0, present: 1, unchanged: 2, created: 3 },
+  absent: 0,
+  present: 1,
+  unchanged: 2,
+  created: 3,
 };
 const NONE: readonly never[] = [];
 

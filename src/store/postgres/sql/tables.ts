@@ -6,7 +6,12 @@ export const MARKER_TABLE = "etask_store";
 
 /** All tables; a role needs to read and write each of them. */
 export const TABLES: readonly string[] = [
-  ...[MARKER_TABLE, "entries", "log", "durable", "leases", "inbox"],
+  MARKER_TABLE,
+  "entries",
+  "log",
+  "durable",
+  "leases",
+  "inbox",
 ];
 
 /** Rows come and go all the time, so they are vacuumed by number, and at full speed. */
