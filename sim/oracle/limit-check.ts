@@ -9,6 +9,7 @@ import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parsePermitKey, poolOf } from "../../src/task/keys/limit-keys.ts";
 import type { LimitRecord, PermitRecord } from "../../src/task/limit-record.ts";
 import { decodePermit } from "../../src/task/records/decode-limit.ts";
+import { formOf } from "../../src/task/records/form.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
@@ -27,6 +28,7 @@ export interface LimitMoment {
 interface Permit extends PermitRecord {
   readonly pool: string;
   readonly revision: number;
+  readonly version: number;
 }
 
 /** A take with the permits that it needed. */
@@ -187,7 +189,9 @@ export class LimitCheck {
       return;
     }
     const { pool = "" } = parsePermitKey(key) ?? {};
-    const permit = { ...decodePermit(event.entry.value), pool, revision: event.modRevision };
+    const { value } = event.entry;
+    const [revision, version] = [event.modRevision, versionOf(value)];
+    const permit = { ...decodePermit(value), pool, revision, version };
     this.#permits.set(key, permit);
     given.set(key, permit);
   }
@@ -347,13 +351,17 @@ export class LimitCheck {
     return run !== undefined && !run.over && !stands && this.#history.isAlive(worker);
   }
 
-  /** A task must really have the permits that its state names. */
+  /** A task must really have the permits that its state names, and they are hidden with it. */
   #checkTask(revision: number, id: string): void {
-    const { state } = this.#history.tasks.get(id) ?? {};
+    const { spec, state } = this.#history.tasks.get(id) ?? {};
+    const hiddenIn = spec ? versionOf(formOf(spec, state).encode({ id })) : 0;
     for (const key of state ? permitsOf(state) : []) {
-      const owner = this.#permits.get(key)?.id;
-      if (owner === id) continue;
-      this.#find("W8", revision, id, `it needs ${key}, which is ${owner ?? "nobody"}'s`);
+      const { id: owner, version = 0 } = this.#permits.get(key) ?? {};
+      if (owner !== id) {
+        this.#find("W8", revision, id, `it needs ${key}, which is ${owner ?? "nobody"}'s`);
+      } else if (hiddenIn > 2 && version < hiddenIn) {
+        this.#find("W8", revision, id, `a version that cannot read its state would free ${key}`);
+      }
     }
   }
 
@@ -387,6 +395,10 @@ export class LimitCheck {
   #find(invariant: Invariant, revision: number, subject: string, what: string): void {
     this.findings.push({ invariant, revision, subject, what });
   }
+}
+
+function versionOf(record: Uint8Array): number {
+  return (JSON.parse(Buffer.from(record).toString()) as { v: number }).v;
 }
 
 /** The permits of a task in this state. */

@@ -76,6 +76,8 @@ export const PERMIT = {
   worker: "text",
   /** Except for `starts`: the batch of that worker whose take wrote it. */
   hand: "number?",
+  /** The fence of that take, if the permit was written again in another form. */
+  fence: "number?",
   /** Of `starts`: the latest time of the start, and how long it counts. */
   at: "number?",
   perMs: "number?",

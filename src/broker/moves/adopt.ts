@@ -73,7 +73,8 @@ export function adoption(
   const state: StateRecord = { ...before, worker, hand, at, logged: 1, ...agent, ...adopted };
   const position = positionOf(spec, state);
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
-  const taken = formOf(spec, state).encode({ queues: { [position.queue]: [id] } });
+  const form = formOf(spec, state);
+  const taken = form.encode({ queues: { [position.queue]: [id] } });
   const told = cancel && [
     put(cancelKey, encodeRecord(cancel)),
     put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
@@ -83,7 +84,7 @@ export function adoption(
     writes: [
       put(stateKey, encodeState(spec, state)),
       put(handKey(worker, hand), taken),
-      ...permitsIn(state).map((key) => put(key, encodeRecord({ id, worker }))),
+      ...permitsIn(state).map((key) => put(key, form.encodePermit({ id, worker }))),
       ...(told ?? []),
     ],
     witness: stateKey,

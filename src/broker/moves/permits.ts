@@ -10,7 +10,7 @@
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
-import { del, keyUnchanged, type Part, type Write } from "../../store/part.ts";
+import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
@@ -20,8 +20,10 @@ import { PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { Form } from "../../task/records/form.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { givesBack } from "./take.ts";
 
 /** Frees all permits of an ended task. */
 export function permitDeletes(state: StateRecord): Write[] {
@@ -37,6 +39,19 @@ export function withoutPermits(from: StateRecord, to: StateRecord): StateRecord 
 /** The keys of all permits that an attempt has. */
 export function permitsIn({ permits = [], kept = [] }: StateRecord): readonly string[] {
   return [...permits, ...kept];
+}
+
+/** Writes the permits that an attempt's next state lists again, because the task's form changes. */
+export function permitsMoved(attempt: Attempt, next: StateRecord, form: Form): Write[] {
+  const { id, fence, state, ready, position } = attempt;
+  const permit = { id, worker: state.worker, fence };
+  const preempt = givesBack({ position, record: ready }) && { preempt: true };
+  const { permits = [], kept = [] } = next;
+  const running = next.state === "running" ? permits : [];
+  return [
+    ...running.map((key) => put(key, form.encodePermit({ ...permit, ...preempt }))),
+    ...kept.map((key) => put(key, form.encodePermit(permit))),
+  ];
 }
 
 /** Frees the start permits of an attempt whose handler never began. */
@@ -73,7 +88,7 @@ export async function freePermits(
       const entry = await getSince(store, key, since);
       const permit = entry && readOr(entry, decodePermit);
       const isIts = permit?.id === id && permit.worker === worker;
-      if (!entry || !isIts || entry.modRevision > since) return true;
+      if (!entry || !isIts || (permit.fence ?? entry.modRevision) > since) return true;
       const found = await getSince(store, stateKey, since);
       const state = found && readOr(found, decodeState);
       if (state && permitsIn(state).includes(key)) {

@@ -349,14 +349,17 @@ function addPermits(
 ): void {
   const { permits } = entry;
   const { id, kept = NONE } = entry.record;
+  const { encodePermit } = formIn(entry);
   // Permits that the task has kept now name this worker.
-  for (const key of kept) writes.push(put(key, encodeRecord({ id, worker, hand })));
+  for (const key of kept) writes.push(put(key, encodePermit({ id, worker, hand })));
   if (!permits) return;
   for (const guard of permits.guards) guards.push(guard);
   const preempt = givesBack(entry) && { preempt: true };
   for (const { key, revision, says, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
     const its = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
-    writes.push(put(key, encodeRecord(says ? { ...its, ...says } : { ...its, hand })));
+    // No state lists a start or a permit of the worker, so all versions may read those.
+    const encode = says || lentFor ? encodeRecord : encodePermit;
+    writes.push(put(key, encode(says ? { ...its, ...says } : { ...its, hand })));
   }
 }

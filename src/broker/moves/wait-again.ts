@@ -38,6 +38,7 @@ import { specWith } from "./edit.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./finish.ts";
 import { movePart } from "./move.ts";
 import { waitingState } from "./next-state.ts";
+import { permitsMoved } from "./permits.ts";
 import { acquitted } from "./suspects.ts";
 
 /** Records an attempt that did not end its task. */
@@ -117,8 +118,12 @@ export function nextRound(attempt: Attempt, input: unknown, facts: FinishFacts):
 
 function waitsWith(attempt: Attempt, next: SpecRecord, state: StateRecord, facts: FinishFacts) {
   const { spec } = facts;
-  const old = spec ? deadlineWrites(spec, formOf(spec, attempt.state)) : [];
-  const also = [...deadlinesMoved(old, deadlineWrites(next, formOf(next, state))), ...facts.also];
+  const [before, form] = [formOf(spec ?? attempt.ready, attempt.state), formOf(next, state)];
+  const also = [
+    ...deadlinesMoved(spec ? deadlineWrites(spec, before) : [], deadlineWrites(next, form)),
+    ...(form === before ? [] : permitsMoved(attempt, state, form)),
+    ...facts.also,
+  ];
   return waitsAgain(attempt, state, { ...facts, also, next });
 }
 

@@ -6,17 +6,23 @@ import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
 import { type AgentChoice, callKey } from "../keys/call-keys.ts";
 import { deadlineKey, dueKey, expireKey } from "../keys/keyspace.ts";
 import { type ReadyPosition, readyKeyIn, shardOf } from "../keys/ready-keys.ts";
-import { type Counts, type RecordEncoder, recordEncoder } from "./records.ts";
+import { type Counts, encodeRecord, type RecordEncoder, recordEncoder } from "./records.ts";
 
 /** The same object for all tasks that the same versions can handle. */
 export class Form {
   readonly #level: Level;
   /** Encodes the task's records, and those of its index entries. */
   readonly encode: RecordEncoder;
+  /**
+   * Encodes the permits that its state lists. A rescuer that could read them, but not the state,
+   * would free them. All versions that know permits can read version 2.
+   */
+  readonly encodePermit: RecordEncoder;
 
   constructor(level: Level) {
     this.#level = level;
     this.encode = recordEncoder(level.version);
+    this.encodePermit = level.version > 2 ? this.encode : encodeRecord;
   }
 
   /** The key under which it waits to be taken. */

@@ -138,10 +138,11 @@ function callEntry(task: IndexedTask, state: StateRecord): IndexEntry[] {
 /**
  * The take of a task writes its permits; they are deleted together with the state that needs them.
  */
-function permitEntries({ id }: IndexedTask, { state, ...has }: StateRecord): IndexEntry[] {
-  const { permits = [], kept = [], worker = "" } = has;
-  const keys = state === "running" ? [...permits, ...kept] : kept;
-  return keys.map((key) => ({ key, stays: true, value: () => encodeRecord({ id, worker }) }));
+function permitEntries(task: IndexedTask, state: StateRecord): IndexEntry[] {
+  const { permits = [], kept = [], worker = "" } = state;
+  const keys = state.state === "running" ? [...permits, ...kept] : kept;
+  const value = () => formOf(task, state).encodePermit({ id: task.id, worker });
+  return keys.map((key) => ({ key, stays: true, value }));
 }
 
 /**

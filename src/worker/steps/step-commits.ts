@@ -13,6 +13,7 @@
  */
 import { inLanes } from "../../base/lanes.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
+import { permitsMoved } from "../../broker/moves/permits.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { PART_OPS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
@@ -136,6 +137,7 @@ export class StepCommits {
     const writes = [
       put(witness, encodeState(spec, state)),
       ...(moves ? [put(handKey(worker, hand), form.encode(taken))] : []),
+      ...(moves ? permitsMoved(attempt, state, form) : []),
       ...(moves ? deadlinesMoved(deadlineWrites(spec, before), deadlineWrites(spec, form)) : []),
       ...part.writes,
     ];
