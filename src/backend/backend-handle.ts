@@ -1,6 +1,7 @@
 import type { Clock } from "../base/clock.ts";
 import { requireKnownKeys } from "../base/options.ts";
 import { awaited, limitWait, waitMs } from "../base/wait-limit.ts";
+import { within } from "../base/within.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, StoreClosedError } from "../store/store-errors.ts";
 import type {
@@ -252,7 +253,9 @@ export class BackendHandle implements TaskHandle {
     const name = this.#deposited;
     if (name === undefined) return;
     // An outage is for the caller to report, or to wait out.
-    const there = await store.get(taskKey(id, "spec")).catch(() => null);
+    const read = store.get(taskKey(id, "spec")).catch(() => null);
+    const there = await within(read, { signals: signal ? [signal] : [] });
+    signal?.throwIfAborted();
     if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
     if (there === null) return;
     requireSameName({ id, name }, there);

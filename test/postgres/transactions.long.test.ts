@@ -17,6 +17,7 @@ import { compiledProgram } from "../support/compiled-program.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../support/postgres-harness.ts";
 import { startPgBouncer } from "../support/postgres-server.ts";
 import { Program } from "../support/program.ts";
+import { TcpProxy } from "../support/tcp-proxy.ts";
 import { begin, connect } from "./support.ts";
 
 const server = postgresForFile();
@@ -73,6 +74,24 @@ test("tx: the handle works before the commit", async () => {
   })();
   await tx.query("COMMIT");
   expect([await byId, await watched]).toEqual(["sent to ops", "succeeded"]);
+});
+
+test("tx: the timeout of a wait holds while the server is silent", async () => {
+  await using proxy = await TcpProxy.start({ host: "127.0.0.1", port: server().port });
+  const direct = newStoreIn(server().url);
+  const store = direct.replace(`:${server().port}`, `:${proxy.endpoint.port}`);
+  await using shop = await openShop({ store, works: false });
+  await using tx = await begin(direct);
+  const handle = await shop.mail.delay("ops", { tx });
+  await tx.query("COMMIT");
+  // Through another handle, so that the first one still has to find its task.
+  await shop.app.tasks.handle(handle.id).state();
+  proxy.mode = "blackhole";
+  const silentAt = performance.now();
+  await expect(handle.result({ timeout: 50 })).rejects.toMatchObject({ code: "WAIT_TIMEOUT" });
+  expect(performance.now() - silentAt).toBeLessThan(5_000);
+  proxy.mode = "pass";
+  proxy.reset();
 });
 
 test("tx: followTask waits for a task whose transaction is open", async () => {
