@@ -206,16 +206,14 @@ test("durability: a commit whose answer is lost is applied once, and says so", a
   // Without ticks, so that the commit finds the connection free.
   await using store = await openStore(url, { tend: false });
   const before = await putText(store, "first");
-  proxy.mode = "drop-replies";
+  proxy.silence();
   const part = {
     guards: [keyUnchanged("a", 0)],
     writes: [put("a", Buffer.from("1"))],
     witness: "a",
   };
-  const committed = store.commit([part]);
-  await expect.poll(() => server.sql("select from etask.entries where key = 'a'")).toHaveLength(1);
-  proxy.mode = "pass";
-  expect(await committed).toMatchObject([{ applied: true, revision: before + 1, resent: true }]);
+  const results = await store.commit([part]);
+  expect(results).toMatchObject([{ applied: true, revision: before + 1, resent: true }]);
   expect((await store.range(ALL)).revision).toBe(before + 1);
 });
 
@@ -225,18 +223,13 @@ test("durability: when connections fall silent, even a slow read is repeated soo
   const url = server.url.replace(`:${server.port}`, `:${proxy.endpoint.port}`);
   await using store = await openStore(url, { tend: false });
   await putText(store, "a");
-  proxy.mode = "drop-replies";
+  proxy.silence();
   const silentAt = performance.now();
   // It may take 30 s by itself.
   const counted = store.range(ALL, { count: true });
-  const asked = "select from pg_stat_activity where query like '%.pages(%' and state = 'idle'";
-  await expect.poll(() => server.sql(asked)).toHaveLength(1);
-  proxy.mode = "pass";
+  // The count occupies the only connection, so this opens another.
   await store.get("a");
-  proxy.mode = "drop-replies";
-  const written = putText(store, "b");
-  await expect.poll(() => server.sql("select from etask.entries where key = 'b'")).toHaveLength(1);
-  proxy.mode = "pass";
-  await Promise.all([counted, written]);
+  proxy.silence();
+  await Promise.all([counted, store.get("a")]);
   expect(performance.now() - silentAt).toBeLessThan(20_000);
 });

@@ -23,6 +23,8 @@ export class TcpProxy implements AsyncDisposable {
   readonly #server: Server;
   readonly #target: { readonly host: string; readonly port: number };
   readonly #sockets = new Set<Socket>();
+  /** Connections with a lower number get no replies. */
+  #silentBelow = 0;
   /** Applies at once, also to connections that are open. */
   mode: ProxyMode = "pass";
   /** Asked for each new connection, which are counted from 0. */
@@ -47,6 +49,11 @@ export class TcpProxy implements AsyncDisposable {
 
   get endpoint(): { host: string; port: number } {
     return { host: "127.0.0.1", port: (this.#server.address() as AddressInfo).port };
+  }
+
+  /** Drops all further replies on the connections that are open now. New ones work. */
+  silence(): void {
+    this.#silentBelow = this.connections;
   }
 
   /** Resets all open connections. */
@@ -91,6 +98,7 @@ export class TcpProxy implements AsyncDisposable {
     const meter = cut && new Meter(cut);
     down.on("data", (bytes: Buffer) => {
       if (this.mode === "blackhole" || this.mode === "drop-replies") return;
+      if (number < this.#silentBelow) return;
       const passed = meter?.take(bytes) ?? bytes;
       if (passed.length > 0) client.write(passed);
       // The client gets what passed before the reset: `end` flushes, a reset would discard it.
