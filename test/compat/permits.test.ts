@@ -22,17 +22,20 @@ async function versionsIn(world: World, id: string) {
 test.each([
   { atMostOnce: false, state: 2, permits: [1, 1] },
   { atMostOnce: true, state: 3, permits: [3, 3] },
-])("compat: permits of a task with atMostOnce: $atMostOnce", async ({ atMostOnce, ...versions }) => {
-  await using world = createWorld();
-  const format = defineTask({ name: "format", limit, run: () => world.clock.sleep(5_000) });
-  const app = await world.app([format]);
-  await app.createWorker().start();
-  const handle = await format.delay(undefined, { atMostOnce });
-  await world.clock.advance(1_000);
-  expect(await versionsIn(world, handle.id)).toEqual(versions);
-  await world.drive(handle.result());
-  expect(permitsIn(world)).toEqual([]);
-});
+])(
+  "compat: permits of a task with atMostOnce: $atMostOnce",
+  async ({ atMostOnce, ...versions }) => {
+    await using world = createWorld();
+    const format = defineTask({ name: "format", limit, run: () => world.clock.sleep(5_000) });
+    const app = await world.app([format]);
+    await app.createWorker().start();
+    const handle = await format.delay(undefined, { atMostOnce });
+    await world.clock.advance(1_000);
+    expect(await versionsIn(world, handle.id)).toEqual(versions);
+    await world.drive(handle.result());
+    expect(permitsIn(world)).toEqual([]);
+  },
+);
 
 test("compat: permits are hidden with their workflow when it declares an undo", async () => {
   await using world = createWorld();

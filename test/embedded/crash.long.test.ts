@@ -35,7 +35,9 @@ function writeWithin(blocks: number, directory: string) {
   // The signal would end the process; without it, writing fails.
   const script = `trap '' XFSZ; ulimit -f ${blocks}; exec "$0" "$@"`;
   const args = ["-c", script, process.execPath, WRITER, directory, "w"];
-  return spawnSync("sh", args, { encoding: "utf8", timeout: 60_000 });
+  const ended = spawnSync("sh", args, { encoding: "utf8", timeout: 60_000 });
+  assert.equal(ended.signal, null, `${ended.signal}: ${ended.stderr}`);
+  return ended;
 }
 
 describe("an embedded store whose processes are killed", () => {

@@ -15,7 +15,10 @@ import { Program } from "./processes.ts";
 const MEMORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
 
 const THREAD_ALONE = compiledProgram(new URL("./thread-alone.ts", import.meta.url));
-const THREAD = compiledProgram(new URL("./thread-that-writes.ts", import.meta.url));
+const THREADS = {
+  writes: compiledProgram(new URL("./thread-that-writes.ts", import.meta.url)),
+  reads: compiledProgram(new URL("./thread-that-reads.ts", import.meta.url)),
+};
 
 const EXITS = extent(2, 8);
 /** By each of several processes. */
@@ -43,14 +46,18 @@ describe("embedded store, processes that end", () => {
     assert.ok(performance.now() - startedAt < 25_000);
   }, 60_000);
 
-  test("a process ends whose main thread has not opened the store that a thread writes to", async () => {
-    await using place = await makeDirectory();
-    for (let times = 0; times < EXITS; times++) {
-      const args = [THREAD_ALONE, place.directory, THREAD];
-      const { status } = spawnSync(process.execPath, args, { timeout: 20_000 });
-      assert.equal(status, 0, `the exit number ${times + 1}`);
-    }
-  }, 120_000);
+  test.each(Object.entries(THREADS))(
+    "a process exits well while a thread %s",
+    async (_, thread) => {
+      await using place = await makeDirectory();
+      for (let times = 0; times < EXITS; times++) {
+        const args = [THREAD_ALONE, place.directory, thread];
+        const { status, signal } = spawnSync(process.execPath, args, { timeout: 20_000 });
+        assert.equal(signal ?? status, 0, `the exit number ${times + 1}`);
+      }
+    },
+    120_000,
+  );
 });
 
 describe("embedded store, processes that open it", () => {

@@ -1,6 +1,6 @@
 /**
- * `thread-alone.ts DIRECTORY THREAD`: a thread writes to a store that the main thread has not
- * opened; the process exits amid the writes.
+ * `thread-alone.ts DIRECTORY THREAD`: a thread uses a store that the main thread has not
+ * opened; the process exits meanwhile.
  */
 import { Worker } from "node:worker_threads";
 import "../../src/store/open-store.ts";

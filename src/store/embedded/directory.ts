@@ -136,8 +136,9 @@ function requireRoomForLocks(directory: string): void {
 }
 
 /** The list of tables in the file tells whether it is ours, before anything is written. */
-function requireOurs({ directory, root }: DataFile): void {
-  const names = [...root.getKeys({ start: " " })];
+function requireOurs(file: DataFile): void {
+  const { directory, root } = file;
+  const names = snapshot(file, () => [...root.getKeys({ start: " " })]);
   const ours = names.some((name) => name.replace(/\0$/, "") === "meta");
   if (names.length === 0 || ours) return;
   throw new StoreRefusedError(

@@ -1,13 +1,14 @@
 import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
 
 /**
- * Keeps the process from exiting while a thread is inside a transaction.
+ * Keeps the process from exiting while a thread is using LMDB.
  *
  * When the main thread calls `process.exit` or dies of an error, other threads are stopped wherever
  * they are. If one is inside an LMDB transaction, the process hangs: the binding's clean-up waits
- * for a lock that the stopped thread holds, and every other process waits for the transaction. So
- * all threads share a gate: a thread enters it to begin a transaction, and the exit handler of the
- * main thread closes it and waits until nobody is inside.
+ * for a lock that the stopped thread holds, and every other process waits for the transaction. If
+ * it is inside any other call of the binding, the process may abort. So the threads share a gate: a
+ * thread enters it for every use of the binding, and the exit handler of the main thread closes it
+ * and waits until nobody is inside.
  *
  * `Worker.terminate` offers no such chance: end a thread with an open store by a message instead. A
  * signal that kills the process is harmless, because the system passes the lock to another process.
@@ -32,6 +33,7 @@ if (isMainThread) exitGate();
 
 /** Runs `act` and keeps the process from exiting meanwhile; throws if the exit has begun. */
 export function insideExitGate<T>(act: () => T): T {
+  if (isMainThread) return act();
   const gate = exitGate();
   Atomics.add(gate, INSIDE, 1);
   try {

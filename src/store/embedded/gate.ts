@@ -96,7 +96,7 @@ export function openGate(directory: string): Gate {
   const file = insideExitGate(() => openFile({ path, ...options }, GATE_LOCKINGS_MAX));
   return {
     enter: (act) => insideExitGate(() => locked(file, act)),
-    close: () => file.close(),
+    close: () => insideExitGate(() => file.close()),
   };
 }
 

@@ -1,6 +1,7 @@
 import { statSync } from "node:fs";
 import type { Database, RootDatabase } from "lmdb";
 import { KEY_BYTES_MAX } from "../limits.ts";
+import { insideExitGate } from "./exit-gate.ts";
 import { type Gate, openGate, withFile } from "./gate.ts";
 import { lmdb } from "./lmdb.ts";
 
@@ -42,7 +43,7 @@ export interface DataFile {
  *   reusing pages. So the transaction is dropped before and after each read.
  * - **Callbacks of transactions return nothing.** `put` returns a thenable, and a transaction whose
  *   callback returns one stays open and keeps the lock of all processes.
- * - **A thread that is stopped within a transaction hangs** and keeps the lock: see `exit-gate.ts`.
+ * - **A thread that is stopped within a call hangs or aborts the process**: see `exit-gate.ts`.
  * - **Opening a file during a transaction undoes the transaction**: see `gate.ts`.
  * - **Cursors do not survive writes.** Within a transaction a range is read to its end, then
  *   changed.
@@ -147,7 +148,7 @@ export function openDataFile(directory: string): DataFile {
 
 /** Closes the file for this thread. */
 export async function closeDataFile({ root, gate }: DataFile): Promise<void> {
-  await root.close();
+  await insideExitGate(() => root.close());
   gate.close();
 }
 
@@ -176,13 +177,15 @@ export function openTables(file: DataFile): Tables {
 }
 
 /** Runs `read` on one consistent state of the store: the newest when called. */
-export function snapshot<T>({ root }: Tables, read: () => T): T {
-  root.resetReadTxn();
-  try {
-    return read();
-  } finally {
+export function snapshot<T>({ root }: DataFile, read: () => T): T {
+  return insideExitGate(() => {
     root.resetReadTxn();
-  }
+    try {
+      return read();
+    } finally {
+      root.resetReadTxn();
+    }
+  });
 }
 
 /** Where a transaction failed. Before `"commit"`, nothing was written for certain. */

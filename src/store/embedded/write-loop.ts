@@ -192,7 +192,7 @@ export class WriteLoop {
     let due: { leases: boolean; history: boolean };
     this.#turns += 1;
     try {
-      if (this.#turns % READER_CHECK_TURNS === 0) tables.root.readerCheck();
+      if (this.#turns % READER_CHECK_TURNS === 0) snapshot(tables, () => tables.root.readerCheck());
       due = snapshot(tables, () => ({
         leases: expiredLeases(tables, clock.monotonic()).length > 0,
         history: trimIsDue(tables, clock.now(), historyMs),
