@@ -39,9 +39,10 @@ test.each([
 
 test("compat: permits are hidden with their workflow when it declares an undo", async () => {
   await using world = createWorld();
-  const saga = defineTask({
-    ...{ name: "saga", limit },
-    run: (_: void, ctx) => ctx.step("book", () => world.clock.sleep(5_000), { undo: () => {} }),
+  const saga = defineTask<void>({
+    name: "saga",
+    limit,
+    run: (_, ctx) => ctx.step("book", () => world.clock.sleep(5_000), { undo: () => {} }),
   });
   const app = await world.app([saga]);
   await app.createWorker().start();
@@ -55,7 +56,8 @@ test("compat: permits are hidden with their workflow when it declares an undo", 
 test("compat: a kept permit is hidden with its workflow when that starts over", async () => {
   await using world = createWorld();
   const loop = defineTask({
-    ...{ name: "loop", limit },
+    name: "loop",
+    limit,
     run: async (round: number, ctx) => {
       if (round === 2) return ctx.waitFor(go);
       await app.queues.pause("default");
@@ -72,9 +74,11 @@ test("compat: a kept permit is hidden with its workflow when that starts over", 
 test("compat: a hidden permit is freed when a handler ends after its attempt", async () => {
   await using world = createWorld();
   const { clock } = world;
-  const deaf = defineTask({
-    ...{ name: "deaf", limit: { running: 1 }, timeout: { soft: "1s", hard: "2s" } },
-    run: async (_: void, ctx) => {
+  const deaf = defineTask<void>({
+    name: "deaf",
+    limit: { running: 1 },
+    timeout: { soft: "1s", hard: "2s" },
+    run: async (_, ctx) => {
       await ctx.step("book", () => 1, { undo: () => {} });
       await new Promise<void>((resolve) => clock.after(20_000, resolve));
     },
