@@ -48,10 +48,11 @@ const SEED_MAX = 2 ** 32;
 const runsOr = (usual: number) => (values.runs === undefined ? usual : number("runs", 1, RUNS_MAX));
 const seedOr = (usual: number) => (values.seed === undefined ? usual : number("seed", 0, SEED_MAX));
 const jobs = number("jobs", 1, 64);
-// A pending wait keeps the process alive, and some bugs leave some behind.
-if (values.mutations) process.exit((await mutations(values.only ?? "")) ? 0 : 1);
+if (values.mutations) process.exitCode = (await mutations(values.only ?? "")) ? 0 : 1;
 else if (values.seed !== undefined && values.runs === undefined) await one(seedOr(1));
 else await many(seedOr(1), runsOr(RUNS));
+// A pending wait keeps the process alive, and a run that ends at a finding leaves some behind.
+process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();

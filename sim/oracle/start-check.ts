@@ -106,7 +106,9 @@ export class StartCheck {
         const shared = free.length > 1 || this.#workers.size > 1;
         if (reason === undefined) {
           const what = `it could start, and ${worker} has a free place`;
-          const ms = judge(what, id, START_MS + (shared ? LEFT_MS : 0));
+          // If hanging handlers fill the queue, that is known only once the worker has said it.
+          const mayBeFull = this.#room(queue, tasks) <= (record.hanging ?? 0);
+          const ms = judge(what, id, (mayBeFull ? TOLD_MS : START_MS) + (shared ? LEFT_MS : 0));
           this.longestMs = Math.max(this.longestMs, ms);
         } else if (!shared || reason === "beside-suspect") reasons.add(reason);
       }
@@ -138,12 +140,17 @@ export class StartCheck {
       return lost >= 2 && at - (this.#takenAt.get(spec?.id ?? "") ?? at) < ms;
     };
     if (tasks.some(isAlone)) return "beside-suspect";
-    const { paused, concurrency = Number.POSITIVE_INFINITY } = this.#queues.get(queue) ?? {};
-    if (paused) return "paused";
-    const its = tasks.filter(({ spec, state }) => (state?.queue ?? spec?.queue) === queue);
+    if (this.#queues.get(queue)?.paused) return "paused";
     // A handler that outlives its lease still counts for its queue, which only the worker knows.
     const hanging = worker.obstacle?.code === "queue-limit" ? (worker.hanging ?? 0) : 0;
-    return its.length + hanging >= concurrency ? "queue-limit" : undefined;
+    return this.#room(queue, tasks) <= hanging ? "queue-limit" : undefined;
+  }
+
+  /** How many more tasks of a queue its own limit allows a worker that runs these. */
+  #room(queue: string, tasks: readonly TaskNow[]): number {
+    const { concurrency = Number.POSITIVE_INFINITY } = this.#queues.get(queue) ?? {};
+    const its = tasks.filter(({ spec, state }) => (state?.queue ?? spec?.queue) === queue);
+    return concurrency - its.length;
   }
 
   /** Whether it is for a worker to start, as far as it is judged here. */
