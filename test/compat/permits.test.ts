@@ -92,3 +92,22 @@ test("compat: a hidden permit is freed when a handler ends after its attempt", a
   await clock.advance(30_000);
   expect(permitsIn(world)).toEqual([]);
 });
+
+test("compat: permits and deadlines move in one commit with many records", async () => {
+  await using world = createWorld();
+  const wide = defineTask<void>({
+    name: "wide",
+    limit: [...limit, { across: "third", running: 1 }],
+    // This takes a fourth permit.
+    unique: { key: "all", again: true },
+    run: async (_, ctx) => {
+      const names = Array.from({ length: 40 }, (_, n) => `step${n}`);
+      await Promise.all(names.map((name) => ctx.step(name, () => 1, { undo: () => {} })));
+    },
+  });
+  const app = await world.app([wide]);
+  await app.createWorker().start();
+  const handle = await wide.delay(undefined, { expiresIn: "1h", totalTimeout: "2h" });
+  expect(await world.drive(handle.settle())).toMatchObject({ state: "succeeded" });
+  expect(await handle.state()).toMatchObject({ attempt: 1 });
+});

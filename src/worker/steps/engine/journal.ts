@@ -9,7 +9,7 @@
 import { createDeferred, type Deferred } from "../../../base/deferred.ts";
 import { inLanes } from "../../../base/lanes.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
-import { partBytes } from "../../../store/limits.ts";
+import { PART_OPS_MAX, partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, put, type Write } from "../../../store/part.ts";
 import { keyRange } from "../../../store/range.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
@@ -38,8 +38,11 @@ import type { StepsHost } from "./host.ts";
 import { ManualRetry } from "./manual-retry.ts";
 import { removeForgotten } from "./remove-forgotten.ts";
 
-/** Most writes in one part; leaves room for those of the first step (`step-commits.ts`). */
-const WRITES_MAX = 25;
+/**
+ * Most writes in one part. A change of the task's form may add ten (`step-commits.ts`): its state,
+ * its batch, four for its deadlines, and four permits.
+ */
+const WRITES_MAX = PART_OPS_MAX - 10;
 /** Most bytes written together; one more result of the largest size fits beside them. */
 const BYTES_MAX = 200_000;
 
