@@ -75,3 +75,10 @@ test.each([
 ])("duration: %j is ambiguous, and the error says what to write", (given, advice) => {
   expect(() => read(given)).toThrow(advice);
 });
+
+test.each([
+  [1_000, 3_600_000, '"30s", "5m"'],
+  [1_000, 2_000, '"1s"'],
+])("duration: the examples in an error are from %i to %i ms", (min, max, examples) => {
+  expect(() => durationMs("pause", 0, min, max)).toThrow(`such as ${examples}; got 0.`);
+});

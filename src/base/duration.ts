@@ -34,7 +34,7 @@ export function durationMs(option: string, given: Duration, min: number, max: nu
   if (typeof ms === "number" && ms >= min && ms <= max) return Math.round(ms);
   throw new InvalidOptionsError(
     `${option} must be a duration from ${durationText(min)} to ${durationText(max)}, as a number of ` +
-      `milliseconds or text such as "250ms", "30s", "5m", "1h30m" or "7d"; got ${shown(given)}.` +
+      `milliseconds or text such as ${examplesWithin(min, max)}; got ${shown(given)}.` +
       (typeof given === "string" ? adviceFor(given) : ""),
   );
 }
@@ -52,6 +52,14 @@ function parseDuration(text: string): number | undefined {
     unitBefore = unit;
   } while (TERM.lastIndex < text.length);
   return ms;
+}
+
+function examplesWithin(min: number, max: number): string {
+  const valid = ["250ms", "30s", "5m", "1h30m", "7d"].filter((text) => {
+    const ms = parseDuration(text) as number;
+    return ms >= min && ms <= max;
+  });
+  return (valid.length > 0 ? valid : [durationText(min)]).map((text) => `"${text}"`).join(", ");
 }
 
 function adviceFor(text: string): string {
