@@ -152,6 +152,24 @@ test.each(Object.entries(BACKUPS))("after %s, revisions never repeat", async (_n
   await expect.poll(() => resumed.keys).toEqual(Array(10).fill("new"));
 });
 
+test("durability: a watch that begins after the others have ended by a restore works", async () => {
+  await using server = await startPostgres();
+  await using others = new Others();
+  // Without ticks, so that the watch is the first to meet the restored server.
+  await using store = await openStore(server.url, { tend: false });
+  const kept = await putText(store, "kept");
+  const restore = await BACKUPS["a copy of the files"]?.(server, others);
+  const watch = noteWatch(store, kept);
+  await putText(store, "lost");
+  await expect.poll(() => watch.keys).toEqual(["lost"]);
+  await restore?.();
+  await expect.poll(() => watch.end).toBe("HISTORY_LOST");
+  const next = noteWatch(store, kept);
+  await putText(store, "new");
+  await expect.poll(() => next.end ?? next.keys[0]).toBeDefined();
+  expect(next).toEqual({ keys: ["new"], end: undefined });
+});
+
 test.each(Object.entries(BACKUPS))("after %s, work resumes within 5 s", async (_name, backUp) => {
   await using server = await startPostgres();
   await using others = new Others();

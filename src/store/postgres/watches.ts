@@ -48,7 +48,7 @@ export class Watches implements SubscriptionOwner {
   readonly #places = new Map<Subscription, Place>();
   #listener: Listener | undefined;
   #cancelLinger: CancelTimer = () => {};
-  /** The last revision that was seen before a jump; the log may lack it. */
+  /** The last revision that was seen before a jump, while there were watches; it may be lost. */
   #doubted: Revision | undefined;
   /** Whether there may be revisions above `database.seen`. */
   #isStale = false;
@@ -62,7 +62,8 @@ export class Watches implements SubscriptionOwner {
     database.pool.onLost = () => this.#listener?.renew();
     database.onRevision = (revision) => {
       const { seen } = database;
-      if (this.#places.size > 0 && revision - seen >= JUMP_MIN) this.#doubted ??= seen;
+      // A jump starts from the revision that was restored, which may be below `seen`.
+      if (this.#places.size > 0 && revision - seen >= JUMP_MIN / 2) this.#doubted ??= seen;
       this.#read();
     };
   }
@@ -93,6 +94,7 @@ export class Watches implements SubscriptionOwner {
   left(watch: Subscription): void {
     if (this.#places.get(watch)?.holdsProcess) releaseProcess();
     if (!this.#places.delete(watch) || this.#places.size > 0) return;
+    this.#doubted = undefined;
     this.#cancelLinger = this.#clock.after(LINGER_MS, () => this.#stopListening());
   }
 
