@@ -64,7 +64,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/records/index-entries.ts",
-        find: 'const keys = state === "running" ? [...permits, ...kept] : kept;',
+        find: 'const keys = state.state === "running" ? [...permits, ...kept] : kept;',
         replace: "const keys = [...permits, ...kept];",
       },
     ],
@@ -81,8 +81,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/records/index-entries.ts",
-        find: 'const keys = state === "running" ? [...permits, ...kept] : kept;',
-        replace: 'const keys = state === "running" ? [...permits, ...kept] : [];',
+        find: 'const keys = state.state === "running" ? [...permits, ...kept] : kept;',
+        replace: 'const keys = state.state === "running" ? [...permits, ...kept] : [];',
       },
     ],
     caughtBy: ["W8"],
