@@ -98,11 +98,10 @@ describe.each(ETCD_LINES)("flat commits on etcd %s", (line) => {
       // Refused, so that the next commits are nested.
       await resolving.commit([createPart(`${prefix}taken`), createPart(`${prefix}before`)]);
     }
-    proxy.mode = "drop-replies";
+    proxy.silence();
     const commit = resolving.commit([createPart(`${prefix}a`), createPart(`${prefix}b`)]);
     await expect.poll(() => store.get(`${prefix}b`)).toBeDefined();
     const written = await store.get(`${prefix}a`);
-    proxy.mode = "pass";
     const once = { applied: true, revision: written?.modRevision, reads: [], resent: true };
     expect(await commit).toEqual([once, once]);
     expect(await store.get(`${prefix}a`)).toEqual(written);
