@@ -109,7 +109,11 @@ export class FamilyCheck {
     const steps = this.#steps.get(id) ?? [];
     if (!next) {
       this.#torn.delete(id);
-      for (const step of steps) this.#find("W7", revision, step, "its task was removed before it");
+      // A retry by a version without steps forgets them. They go when their retention is over.
+      const isForgotten = this.#mixed && before?.steps !== 1 && (before?.generation ?? 1) > 1;
+      for (const step of isForgotten ? [] : steps) {
+        this.#find("W7", revision, step, "its task was removed before it");
+      }
       this.#steps.delete(id);
       // Signals to a task that never had steps are removed later.
       if (before?.steps !== 1) return;

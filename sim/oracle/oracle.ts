@@ -33,7 +33,7 @@ export class Oracle {
   readonly families: FamilyCheck;
   readonly limits: LimitCheck;
   readonly starts: StartCheck;
-  readonly #blame = new BlameCheck();
+  readonly #blame: BlameCheck;
   readonly #order = new OrderCheck();
   readonly #turns = new TurnCheck();
   readonly #ordered: boolean;
@@ -43,6 +43,7 @@ export class Oracle {
   constructor(ledger: Ledger, { ordered, mixed = false }: { ordered: boolean; mixed?: boolean }) {
     this.#ordered = ordered;
     this.history = new HistoryCheck({ mixed });
+    this.#blame = new BlameCheck({ mixed });
     this.schedules = new ScheduleCheck(this.history);
     this.families = new FamilyCheck(this.history, { mixed });
     this.attempts = new AttemptCheck(this.history, ledger);
