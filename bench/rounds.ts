@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { again, createApp, defineTask, type Store } from "etask";
+import { countIn, prefixRange } from "../src/store/range.ts";
 import { readOptions } from "../test/support/program-options.ts";
 
 const { number, values } = readOptions(import.meta.url, {
@@ -24,9 +25,8 @@ setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
 async function report(store: Store, round: number): Promise<void> {
-  const count = async (start: string, end: string) =>
-    (await store.range({ start, end }, { limit: 1, count: true })).count ?? 0;
-  const [all, statistics] = [await count("", "~"), await count("stat", "stau")];
+  const all = await countIn(store, prefixRange(""));
+  const statistics = await countIn(store, prefixRange("stat/"));
   const { size } = await stat(join(directory, "etask.mdb"));
   collectGarbage();
   const [file, heap] = [size, process.memoryUsage().heapUsed].map((n) => (n / 1e6).toFixed(1));

@@ -354,8 +354,10 @@ export class LimitCheck {
   /** A task must really have the permits that its state names, and they are hidden with it. */
   #checkTask(revision: number, id: string): void {
     const { spec, state } = this.#history.tasks.get(id) ?? {};
+    const keys = state ? permitsOf(state) : [];
+    if (keys.length === 0) return;
     const hiddenIn = spec ? versionOf(formOf(spec, state).encode({ id })) : 0;
-    for (const key of state ? permitsOf(state) : []) {
+    for (const key of keys) {
       const { id: owner, version = 0 } = this.#permits.get(key) ?? {};
       if (owner !== id) {
         this.#find("W8", revision, id, `it needs ${key}, which is ${owner ?? "nobody"}'s`);
