@@ -1,3 +1,4 @@
+import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { configDefaults, defineConfig, type ViteUserConfig } from "vitest/config";
@@ -9,6 +10,13 @@ const LONG = "test/**/*.long.test.ts";
 const BROWSER = "test/**/*.browser.test.ts";
 /** What depends on how busy the machine is runs when all other tests have ended. */
 const ALONE = "test/idle/hog.long.test.ts";
+
+/**
+ * Folders whose tests only compute. They run first, beside lint and types, so that they cannot
+ * starve the tests that wait for real leases and processes.
+ */
+const COMPUTING = "test/{model,protocols,sim,tidy}";
+const PHASES = { computing: 1, waiting: 2, alone: 3 };
 
 const ROOT = fileURLToPath(new URL(".", import.meta.url));
 
@@ -37,6 +45,27 @@ const seededProperties: NonNullable<ViteUserConfig["plugins"]>[number] = {
   },
 };
 
+const computing = {
+  sequence: { groupOrder: PHASES.computing },
+  maxWorkers: availableParallelism(),
+  // Most of what a simulation allocates is short-lived.
+  execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=64"],
+  // With the interop, each use of TypeScript's API goes through a proxy.
+  deps: { interopDefault: false },
+};
+
+const waiting = {
+  sequence: { groupOrder: PHASES.waiting },
+  // More than the smallest machines have cores. The long tests start more processes each.
+  maxWorkers: extent(6, 4),
+};
+
+/** A project for tests below `test/`. */
+function project(name: string, include: string[], exclude: string[], options: object) {
+  const test = { name, include, exclude: [...configDefaults.exclude, ...exclude], ...options };
+  return { extends: true as const, plugins: [compiledModules], test };
+}
+
 export default defineConfig({
   plugins: [seededProperties],
   test: {
@@ -49,43 +78,24 @@ export default defineConfig({
     server: { deps: { external: [/\/\.cache\/(modules|programs)\//] } },
     // What handlers and workers say is of interest where a test fails.
     silent: "passed-only",
-    // More than the smallest machines have cores, because many tests wait for leases and processes.
-    // With all tests more of them compute.
-    maxWorkers: extent(6, 4),
     // Only slow ones are worth a line of their own while the tests run.
     slowTestThreshold: 5_000,
     globalSetup: "test/support/compile.ts",
     runner: "vitest.runner.ts",
     projects: [
+      project("computing", [`${COMPUTING}/*.test.ts`], [LONG], { ...computing, isolate: false }),
+      project("long-computing", [`${COMPUTING}/*.long.test.ts`], [], computing),
       {
         extends: true,
-        test: { name: "unit", include: ["src/**/*.test.ts"], isolate: false },
+        test: { name: "unit", include: ["src/**/*.test.ts"], ...waiting, isolate: false },
       },
-      {
-        extends: true,
-        plugins: [compiledModules],
-        test: {
-          name: "parts",
-          include: ["test/**/*.test.ts"],
-          exclude: [...configDefaults.exclude, LONG, BROWSER],
-          isolate: false,
-        },
-      },
-      {
-        extends: true,
-        plugins: [compiledModules],
-        test: { name: "browser", include: [BROWSER], isolate: false },
-      },
-      {
-        extends: true,
-        plugins: [compiledModules],
-        test: { name: "long", include: [LONG], exclude: [...configDefaults.exclude, ALONE] },
-      },
-      {
-        extends: true,
-        plugins: [compiledModules],
-        test: { name: "alone", include: [ALONE], sequence: { groupOrder: 1 } },
-      },
+      project("parts", ["test/**/*.test.ts"], [LONG, BROWSER, `${COMPUTING}/*`], {
+        ...waiting,
+        isolate: false,
+      }),
+      project("browser", [BROWSER], [], { ...waiting, isolate: false }),
+      project("long", [LONG], [ALONE, `${COMPUTING}/*`], waiting),
+      project("alone", [ALONE], [], { sequence: { groupOrder: PHASES.alone } }),
     ],
   },
 });

@@ -6,8 +6,8 @@
  * the probe's latencies.
  */
 import { openStore } from "etask";
-import { systemClock } from "../src/base/clock.ts";
-import { systemRandom } from "../src/base/random.ts";
+import { systemClock } from "../src/base/time/clock.ts";
+import { systemRandom } from "../src/base/values/random.ts";
 import { runSweeper } from "../src/beat/sweeper.ts";
 import type { Part } from "../src/store/part.ts";
 import { put } from "../src/store/part.ts";

@@ -1,7 +1,7 @@
 /** How fast ended workflows are removed, and what other tasks wait for it: for bench/scale.ts. */
 import { createApp, defineTask, type Store } from "etask";
-import { systemClock } from "../src/base/clock.ts";
-import { systemRandom } from "../src/base/random.ts";
+import { systemClock } from "../src/base/time/clock.ts";
+import { systemRandom } from "../src/base/values/random.ts";
 import { runSweeper, runWorkflowSweeper } from "../src/beat/sweeper.ts";
 import { createMemoryStorage } from "../src/store/memory/index.ts";
 import { type Part, put } from "../src/store/part.ts";

@@ -1,5 +1,5 @@
-import { systemClock } from "../src/base/clock.ts";
-import { within } from "../src/base/within.ts";
+import { within } from "../src/base/async/within.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import type { Actor } from "./actors/actor.ts";
 import type { Fault, Place } from "./places/place.ts";
 

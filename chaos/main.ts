@@ -1,6 +1,7 @@
 /**
- * `npm run chaos [-- --duration 60s --seed S --members 3|1|embedded|postgres --etcd 3.4|3.5|upgrade
- * --keep --clean]`: runs real processes on a real store while faults happen, and checks the result.
+ * `npm run chaos [-- --duration 60s --seed S --members 3|1|embedded|postgres|postgres-managed
+ * --etcd 3.4|3.5|upgrade --keep --clean]`: runs real processes on a real store while faults happen,
+ * and checks the result.
  * With `--beside COMMIT` every other process runs that older version until the faults are over, as
  * during an upgrade. With `--runs N` it does so N times, with the seeds from S on, and prints a
  * summary.
@@ -12,13 +13,14 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chanceFor } from "../sim/engine/chance.ts";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import { readOptions } from "../test/support/program-options.ts";
 import { compileProgram } from "./actors/compiled.ts";
 import { tryKills } from "./crash/kills.ts";
 import { traceWriter, tryPowerLoss } from "./crash/power-loss.ts";
 import { embeddedPlace } from "./places/embedded-place.ts";
 import { etcdPlace, planEtcd } from "./places/etcd-place.ts";
+import { managedPlace } from "./places/managed-place.ts";
 import type { Place } from "./places/place.ts";
 import { postgresPlace } from "./places/postgres-place.ts";
 import { discard, runChaos } from "./run.ts";
@@ -45,7 +47,7 @@ const { values, positionals, number, oneOf, duration } = readOptions(
 const { etcd } = values;
 if (etcd !== undefined) oneOf("etcd", ["3.4", "3.5", "upgrade"]);
 const cast = oneOf("cast", ["large", "small"]);
-const members = oneOf("members", ["3", "1", "embedded", "postgres"]);
+const members = oneOf("members", ["3", "1", "embedded", "postgres", "postgres-managed"]);
 const stormMs = duration("duration", 1_000, 86_400_000);
 const times = number("times", 1, 100_000);
 const firstSeed = number("seed", 0, 2 ** 32);
@@ -57,9 +59,10 @@ const AFTERMATH_MS_MAX = 900_000;
 /** Commits per chain of the writer in the power failure test. */
 const POWER_COMMITS = 40;
 
-async function open(seed: number, logs: string): Promise<Place> {
+async function open(seed: number, logs: string, older?: URL): Promise<Place> {
   if (members === "embedded") return embeddedPlace(logs);
-  if (members === "postgres") return postgresPlace();
+  if (members === "postgres") return postgresPlace(older);
+  if (members === "postgres-managed") return managedPlace();
   const size = members === "1" ? 1 : 3;
   return etcdPlace(planEtcd({ size, stormMs, logs, etcd }, chanceFor(seed, "place")));
 }
@@ -73,7 +76,7 @@ async function chaos(seed: number, directory: string, programs: Programs): Promi
   const say = (line: string) => {
     if (!values.quiet) console.log(line);
   };
-  const place = await open(seed, directory);
+  const place = await open(seed, directory, programs.older);
   console.log(`chaos on ${place.title}, seed ${seed}, ${values.duration}`);
   try {
     const report = await runChaos(place, {

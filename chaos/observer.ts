@@ -10,7 +10,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Finding } from "../sim/oracle/finding.ts";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import { CALL_LIMIT, type Call } from "./actors/calls.ts";
 
 /** Tolerance for overlapping calls: the end of one may be seen a moment late. */

@@ -7,8 +7,7 @@ const DAY_MS = 86_400_000;
 /** Faults of processes. Dead ones are restarted when the fault is repaired. */
 export function processFaults(actors: readonly Actor[]): Fault[] {
   const pick = ({ chance }: FaultWorld) => chance.pick(actors);
-  // Older versions trust their clock.
-  const beats = actors.filter(({ role, mixed }) => role.kind === "beat" && !mixed);
+  const beats = actors.filter(({ role }) => role.kind === "beat");
   const heal = (actor: Actor) => async () => {
     actor.start();
     await actor.ready();

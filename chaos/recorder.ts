@@ -1,4 +1,4 @@
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import { prefixRange } from "../src/store/range.ts";
 import type { Revision, Store, WatchBatch, WatchEvent } from "../src/store/store.ts";
 import { isDamaged } from "./record-faults.ts";

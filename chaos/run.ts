@@ -1,12 +1,3 @@
-/**
- * One run: processes use a store while faults happen; then everything is repaired and every
- * accepted task must end; finally all evidence is checked.
- *
- * The processes record their actions and answers in journals. A recorder follows the store from its
- * first revision on. Both outlive every process, so the result does not depend on the word of a
- * single process.
- */
-import { existsSync } from "node:fs";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { availableParallelism, release, version } from "node:os";
 import { join } from "node:path";
@@ -17,7 +8,7 @@ import type { Finding } from "../sim/oracle/finding.ts";
 import { HistoryCheck } from "../sim/oracle/history-check.ts";
 import { StartCheck } from "../sim/oracle/start-check.ts";
 import { createApp } from "../src/app/app.ts";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import { VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
 import { currentState } from "../src/task/records/current.ts";
@@ -113,7 +104,7 @@ class Run {
 
   constructor(place: Place, store: Store, options: RunOptions) {
     this.#place = place;
-    this.#tasks = new HistoryCheck({ mixed: options.older !== undefined });
+    this.#tasks = new HistoryCheck();
     this.#store = store;
     this.#options = options;
     this.#recorder = new Recorder(store);
@@ -165,8 +156,8 @@ class Run {
       ...(drainMs === undefined ? {} : { drainMs }),
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,
-      ...{ mixed: this.#options.older !== undefined },
       findings: this.#findings,
+      placeRows: (await this.#place.check?.()) ?? [],
     });
     const lives = this.#actors.reduce((sum, actor) => sum + actor.lives, 0);
     await this.#keep(storm.happened, verdict);
@@ -221,13 +212,10 @@ class Run {
     const parts = castOf(cast, chanceFor(seed, "cast"));
     const service = await this.#observer.listen();
     for (const [index, { name, role }] of parts.entries()) {
-      const store = await this.#place.urlFor(name);
-      // The oldest versions do not know the agents used here.
-      const canBeOld = role.kind !== "agent" || existsSync(new URL("agents.js", older));
-      const program = index % 2 === 0 || !canBeOld ? newest : older;
-      const mixed = older !== newest;
+      const store = await this.#place.urlFor(name, role);
+      const program = index % 2 === 0 ? newest : older;
       const port = await freePort(PORTS + index);
-      const options = { name, index, role, store, directory, seed, program, service, port, mixed };
+      const options = { name, index, role, store, directory, seed, program, service, port };
       this.#actors.push(new Actor(options));
     }
     for (const actor of this.#actors) actor.start();

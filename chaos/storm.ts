@@ -5,7 +5,7 @@
  */
 
 import { type Chance, chanceFor } from "../sim/engine/chance.ts";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import type { Fault, FaultWorld } from "./places/place.ts";
 
 /** A fault that happened. */

@@ -8,5 +8,9 @@ export interface PostgresProgram {
   };
 }
 
-export function findPostgres(name?: string): PostgresProgram;
+/** Where 15 is not installed, the system's newest version takes its place. */
+export type PostgresVersion = 15 | 18;
+
+export function findPostgres(name?: string, version?: PostgresVersion): PostgresProgram;
+export function ensurePostgres18(): Promise<void>;
 export function ensurePostgres(): Promise<void>;

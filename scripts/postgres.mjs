@@ -1,12 +1,18 @@
 // Finds the programs of PostgreSQL and PgBouncer for the tests. ETASK_POSTGRES names a folder with
-// `postgres`, `initdb` and the others, to try another version.
-import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync } from "node:fs";
-import { delimiter, join } from "node:path";
+// `postgres`, `initdb` and the others, to try another version instead of Debian's 15;
+// ETASK_POSTGRES_18 names that of version 18.
+import { execFile, spawnSync } from "node:child_process";
+import { existsSync, readdirSync, realpathSync } from "node:fs";
+import { chmod, mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { fromDebian, hasPackages, keep, MissingProgram } from "./debian.mjs";
 
 const CACHE = fileURLToPath(new URL("../.cache/postgres", import.meta.url));
+const CACHE_18 = `${CACHE}-18`;
+const INSTALL_MS_MAX = 600_000;
 const DEBIAN = "usr/lib/postgresql";
 /** The servers, and the libraries that a minimal Debian 12 lacks. */
 const PACKAGES = [
@@ -22,14 +28,8 @@ const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
  *
  * @throws MissingProgram if there is none that runs here.
  */
-export function findPostgres(name = "postgres") {
-  const libraries = foldersIn(join(CACHE, "usr/lib")).concat(foldersIn(join(CACHE, "lib")));
-  const places = [
-    ...(process.env.ETASK_POSTGRES ? [{ folder: process.env.ETASK_POSTGRES }] : []),
-    ...binsIn("/").map((folder) => ({ folder })),
-    ...`${process.env.PATH}${delimiter}/usr/sbin`.split(delimiter).map((folder) => ({ folder })),
-    ...[...binsIn(CACHE), join(CACHE, "usr/sbin")].map((folder) => ({ folder, libraries })),
-  ];
+export function findPostgres(name = "postgres", version = 15) {
+  const places = version === 18 ? placesOf18() : usualPlaces();
   for (const { folder, libraries = [] } of places) {
     const file = join(folder, name);
     const options = { ...USER, env: { LD_LIBRARY_PATH: libraries.join(":"), LC_ALL: "C" } };
@@ -38,8 +38,28 @@ export function findPostgres(name = "postgres") {
       return { file, options };
     }
   }
+  if (version === 18) {
+    const how = "set ETASK_POSTGRES_18 to its bin folder, or run npm test -- --all with micromamba";
+    throw new MissingProgram(`PostgreSQL 18 is missing; ${how}`);
+  }
   const [what, how] = name === "pgbouncer" ? ["PgBouncer", name] : ["PostgreSQL", "postgresql"];
   throw new MissingProgram(`${what} is missing; apt-get install ${how}, or run npm test -- --all`);
+}
+
+function usualPlaces() {
+  const cache = followLink(CACHE);
+  const libraries = foldersIn(join(cache, "usr/lib")).concat(foldersIn(join(cache, "lib")));
+  return [
+    ...(process.env.ETASK_POSTGRES ? [{ folder: process.env.ETASK_POSTGRES }] : []),
+    ...[join("/", DEBIAN, "15/bin"), ...binsIn("/")].map((folder) => ({ folder })),
+    ...`${process.env.PATH}${delimiter}/usr/sbin`.split(delimiter).map((folder) => ({ folder })),
+    ...[...binsIn(cache), join(cache, "usr/sbin")].map((folder) => ({ folder, libraries })),
+  ];
+}
+
+function placesOf18() {
+  if (process.env.ETASK_POSTGRES_18) return [{ folder: process.env.ETASK_POSTGRES_18 }];
+  return [{ folder: join("/", DEBIAN, "18/bin") }, { folder: join(followLink(CACHE_18), "bin") }];
 }
 
 /** Installs Debian's servers into `.cache/postgres/`, unless both are there already. */
@@ -49,8 +69,39 @@ export async function ensurePostgres() {
     findPostgres("pgbouncer");
   } catch {
     if (!hasPackages() || existsSync(CACHE)) return;
-    await fromDebian(["bookworm"], PACKAGES, (root) => keep(root, CACHE));
+    await installAt(CACHE, (to) => fromDebian(["bookworm"], PACKAGES, (root) => keep(root, to)));
   }
+}
+
+/** Installs conda-forge's PostgreSQL 18 into `.cache/postgres-18/`, if micromamba is in PATH. */
+export async function ensurePostgres18() {
+  try {
+    findPostgres("postgres", 18);
+  } catch {
+    if (process.env.ETASK_POSTGRES_18 || spawnSync("micromamba", ["--version"]).error) return;
+    const args = ["create", "-qy", "--override-channels", "-c", "conda-forge", "postgresql=18"];
+    await installAt(CACHE_18, (to) =>
+      promisify(execFile)("micromamba", [...args, "-p", to], { timeout: INSTALL_MS_MAX }),
+    );
+  }
+}
+
+/**
+ * Calls `install` with a folder to create. That is `cache`, unless the servers' user cannot enter
+ * the clone, as under /root: then it is a temporary folder, and `cache` becomes a link to it.
+ */
+async function installAt(cache, install) {
+  await rm(cache, { recursive: true, force: true });
+  await mkdir(dirname(cache), { recursive: true });
+  if (spawnSync("test", ["-x", dirname(cache)], USER).status === 0) return install(cache);
+  const outside = await mkdtemp(join(tmpdir(), "etask-programs-"));
+  await chmod(outside, 0o755);
+  await install(join(outside, "postgres"));
+  await symlink(join(outside, "postgres"), cache);
+}
+
+function followLink(path) {
+  return existsSync(path) ? realpathSync(path) : path;
 }
 
 /** Debian keeps the programs of each version in a folder of its own; the newest comes first. */

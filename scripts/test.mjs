@@ -11,7 +11,7 @@ import { relative } from "node:path";
 import { ensureBrowser, findBrowser } from "./browser.mjs";
 import { buildIfStale } from "./build.mjs";
 import { hasPackages, MissingProgram } from "./debian.mjs";
-import { ensurePostgres, findPostgres } from "./postgres.mjs";
+import { ensurePostgres, ensurePostgres18, findPostgres } from "./postgres.mjs";
 import { complain, ensureInstalled, Refusal, ROOT, run, say } from "./setup.mjs";
 
 const ETCD_LINES = ["3.4", "3.5", "next"];
@@ -21,20 +21,17 @@ const FINDINGS_MAX = 20;
 const FINDING_LENGTH_MAX = 300;
 /** Test files between two progress messages. */
 const PROGRESS_STEP = 20;
-/** Runs of chaos/main.ts: at least one on each kind of store. */
+/** The commit of 0.3.0, whose processes share a store with ours during a deploy. */
+const PREVIOUS_RELEASE = "03af8039";
+/** Runs of chaos/main.ts, on each kind of store. Half of the processes run the `older` version. */
 const STORMS = [
-  ["--members", "embedded"],
-  ["--members", "1"],
-  ["--members", "1"],
-  ["--members", "3"],
-  ["--members", "postgres"],
+  { members: "embedded", older: PREVIOUS_RELEASE },
+  { members: "1", older: PREVIOUS_RELEASE },
+  { members: "3" },
+  { members: "postgres", older: PREVIOUS_RELEASE },
+  { members: "postgres-managed" },
 ];
 const STORM = ["--duration", "60s", "--seed", "9"];
-/**
- * Versions whose workers may share a store with the current ones, and do so in the first storms:
- * the last one that starts steps of ended tasks, the oldest, and the last with the old engine.
- */
-const OLDER = ["b7a3a9d", "8df9a6e", "d525e15b"];
 
 async function main() {
   const args = process.argv.slice(2);
@@ -49,7 +46,7 @@ async function main() {
       untried = await prepare(all);
     });
     const ended = [
-      // In parallel, because many tests wait more than they compute.
+      // Lint and types run beside the first phase of the tests, which only computes.
       ...(await Promise.all([
         timed("tests", () => runTests(rest, all)),
         check("lint", "@biomejs/biome/bin/biome", "check", "."),
@@ -76,8 +73,11 @@ async function prepare(all) {
   // Once for all test files, because apt locks its package lists.
   if (all && hasPackages()) await ensureBrowser();
   if (all) await ensurePostgres();
+  // If the download fails, the run goes on and lists 18 as not tried.
+  if (all) await ensurePostgres18().catch(complain);
   const building = buildIfStale();
   const missing = [...(await Promise.all(ETCD_LINES.map(lookForServer))), lookForPostgres()];
+  if (all) missing.push(lookForPostgres("postgres", 18), lookForPostgres("pgbouncer"));
   await building;
   if (findBrowser()) return missing.flat();
   const how = hasPackages() ? "apt-get install chromium" : "install Chrome or Chromium";
@@ -100,9 +100,9 @@ async function lookForServer(line) {
   }
 }
 
-function lookForPostgres() {
+function lookForPostgres(program, version) {
   try {
-    say(`PostgreSQL: ${findPostgres().file}`);
+    say(`PostgreSQL: ${findPostgres(program, version).file}`);
     return [];
   } catch (error) {
     return [error.message];
@@ -136,7 +136,8 @@ async function runTests(args, all) {
   const { parseCLI, startVitest } = await import("vitest/node");
   const { filter, options } = parseCLI(["vitest", "run", ...args]);
   const browser = findBrowser() ? ["browser"] : [];
-  const projects = ["unit", "parts", ...browser, ...(all ? ["long", "alone"] : [])];
+  const long = all ? ["long-computing", "long", "alone"] : [];
+  const projects = ["computing", "unit", "parts", ...browser, ...long];
   const reporters = ["default", createProgress()];
   const vitest = await startVitest("test", filter, { project: projects, reporters, ...options });
   const files = vitest.state.getTestModules();
@@ -201,13 +202,13 @@ function sayWhatIsSlow(tests) {
 async function runStorms() {
   const failures = [];
   let passed = 0;
-  for (const [index, storm] of STORMS.entries()) {
-    const missing = missingFor(storm);
+  for (const { members, older } of STORMS) {
+    const storm = ["--members", members];
+    const missing = missingFor(members);
     if (missing) {
       say(`not tried: the storm with ${storm.join(" ")}; ${missing}`);
       continue;
     }
-    const older = OLDER[index];
     const known = older && (await run("git", ["cat-file", "-e", `${older}^{commit}`])) === 0;
     if (older && !known) say(`This clone lacks commit ${older}: a storm has no older processes.`);
     const beside = known ? ["--beside", older] : [];
@@ -221,9 +222,9 @@ async function runStorms() {
 }
 
 /** Says which server a storm needs that is not here, if any. */
-function missingFor([, members]) {
+function missingFor(members) {
   if (members === "embedded") return undefined;
-  if (members === "postgres") return lookForPostgres()[0];
+  if (members.startsWith("postgres")) return lookForPostgres()[0];
   // The others use several release lines of etcd.
   const lines = Object.entries(process.env).filter(([name]) => name.startsWith("ETASK_ETCD_"));
   return lines.some(([, path]) => path === "none") ? "an etcd is missing" : undefined;

@@ -6,7 +6,7 @@
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import { readOptions } from "../test/support/program-options.ts";
 import { LEAK_NAMES } from "./load/leak.ts";
 import { openPlace } from "./place.ts";

@@ -4,7 +4,7 @@
  */
 import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { systemClock } from "../src/base/clock.ts";
+import { systemClock } from "../src/base/time/clock.ts";
 import type { BeatOptions } from "../src/beat/beat-options.ts";
 import type { Store } from "../src/store/store.ts";
 import { parseStoreUrl } from "../src/store/store-url.ts";

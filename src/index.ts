@@ -2,21 +2,18 @@
 
 export type { Agents } from "./app/agents.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
-export type { TaskItems, Tasks, Workers } from "./app/nouns.ts";
+export { Backend, Broker, type TaskPage } from "./app/deprecated.ts";
+export type {
+  BackendWatchOptions,
+  FollowLogOptions,
+  TaskItems,
+  Tasks,
+  Workers,
+} from "./app/nouns.ts";
 export type { PollOptions, TaskOperations } from "./app/operations/table.ts";
-export type { TaskPage } from "./backend/backend.ts";
-export {
-  Backend,
-  type BackendWatchOptions,
-  type FollowLogOptions,
-  type ProgressUpdate,
-} from "./backend/backend.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
+export type { ProgressUpdate } from "./backend/update-progress.ts";
 export type { ChangeKind, ChangePage, TaskChange } from "./backend/watch-tasks.ts";
-export type { ByteSize } from "./base/byte-size.ts";
-export type { Clock } from "./base/clock.ts";
-export type { Instant } from "./base/date.ts";
-export type { Duration } from "./base/duration.ts";
 export {
   type Applied,
   type ErrorCode,
@@ -26,14 +23,17 @@ export {
   RecordMalformedError,
   WaitTimeoutError,
 } from "./base/errors.ts";
-export type { LogFacts, Logger, LogLevel } from "./base/event-log.ts";
+export type { LogFacts, Logger, LogLevel } from "./base/events/event-log.ts";
+export type { AllEvents as Events } from "./base/events/retired-events.ts";
 export { PackageBundledError } from "./base/package-folder.ts";
-export { NotJsonError, PayloadTooLargeError } from "./base/payload.ts";
-export type { Random } from "./base/random.ts";
-export type { AllEvents as Events } from "./base/retired-events.ts";
+export type { Clock } from "./base/time/clock.ts";
+export type { Instant } from "./base/time/date.ts";
+export type { Duration } from "./base/time/duration.ts";
+export type { ByteSize } from "./base/values/byte-size.ts";
+export { NotJsonError, PayloadTooLargeError } from "./base/values/payload.ts";
+export type { Random } from "./base/values/random.ts";
 export { Beat } from "./beat/beat.ts";
 export type { BeatOptions } from "./beat/beat-options.ts";
-export { Broker } from "./broker/broker.ts";
 export type { TakenTask } from "./broker/consumer.ts";
 export {
   type LimitChange,
@@ -54,13 +54,17 @@ export {
   type SetLimitOptions,
 } from "./broker/limits.ts";
 export type { MoveOptions } from "./broker/moves/edit.ts";
+export type { NodeCall } from "./broker/nodes/calls.ts";
+export type { NodeDetails, NodePermitView } from "./broker/nodes/details.ts";
+export type { DrainNodeOptions } from "./broker/nodes/drain.ts";
+export type { ForgetNodeOptions, ForgetNodeReport } from "./broker/nodes/forget.ts";
 export type {
-  DrainNodeOptions,
   ListNodesOptions,
   NodeDrain,
   NodeState,
   NodeView,
-} from "./broker/nodes.ts";
+} from "./broker/nodes/list.ts";
+export type { NodeWaiter, NodeWaiters } from "./broker/nodes/waiting.ts";
 export type {
   DeadLetter,
   DeadLetterFilter,
@@ -78,6 +82,7 @@ export type {
 } from "./broker/queues/worker-view.ts";
 export type { DrainOptions, PauseOptions, PurgeOptions, QueueChange } from "./broker/queues.ts";
 export { Queues } from "./broker/queues.ts";
+export type { ResolveOptions, ResolveReceipt } from "./broker/resolve/resolve.ts";
 export type { RetryEndedOptions, RetryManyOptions, RetryManyReport } from "./broker/retry-many.ts";
 export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
@@ -110,8 +115,9 @@ export {
   StoreRefusedError,
   StoreUnavailableError,
 } from "./store/store-errors.ts";
-export { StoreUrlError } from "./store/store-url.ts";
+export { type StoreConfig, StoreUrlError } from "./store/store-url.ts";
 export type { StoreUpkeep, StoreUsage } from "./store/upkeep.ts";
+export { TaskCancellingError } from "./task/cancelling.ts";
 export type {
   ClaimOptions,
   DebounceOptions,
@@ -138,6 +144,8 @@ export type {
   RedriveOptions,
   RedriveReceipt,
   Reschedule,
+  RetryPlan,
+  RetryPlanOptions,
   TaskControl,
 } from "./task/define/control.ts";
 export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/define/enqueue-options.ts";
@@ -179,6 +187,7 @@ export type {
   RetryOptions,
   StoredRetryOptions,
 } from "./task/define/retry-policy.ts";
+export type { SignalOrStartOptions } from "./task/define/signal-or-start-options.ts";
 export {
   defineSignal,
   type Heard,
@@ -196,7 +205,9 @@ export {
   type StepOptions,
   type StepResults,
   type TaskSteps,
+  type UndoContext,
   UndoFailedError,
+  type UndoIfUnsureOptions,
   type UndoOptions,
 } from "./task/define/steps.ts";
 export {
@@ -239,8 +250,15 @@ export type { LogLine, LogOptions, LogPage } from "./task/log.ts";
 export type { ManyOptions, ManyProgress, ManyReport } from "./task/query/act-on-many.ts";
 export type { ListOptions, TaskFilter } from "./task/query/filter.ts";
 export type { AtOption, PastMoment } from "./task/read/as-of.ts";
+export type { NodePermit } from "./task/read/node-permits.ts";
 export type { Page } from "./task/read/page.ts";
-export type { AttemptView, CancelView, ProgressView, TaskView } from "./task/read/view.ts";
+export type {
+  AttemptView,
+  CancelView,
+  ProgressView,
+  ResolvedView,
+  TaskView,
+} from "./task/read/view.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";
 export type { AttemptOutcome, FailReason } from "./task/records/records.ts";
 export type { FinalState, TaskState } from "./task/records/state.ts";

@@ -50,6 +50,7 @@ export function tryOut(request: Act): Promise<Acted | undefined> {
 export async function actOnAll(request: Act, done: string): Promise<void> {
   let [count, isStopped] = [0, false];
   const refused: Acted["refused"][number][] = [];
+  const warned = new Set<string>();
   const stop = () => {
     isStopped = true;
   };
@@ -59,17 +60,26 @@ export async function actOnAll(request: Act, done: string): Promise<void> {
     if (!acted) return;
     count += acted.done;
     refused.push(...acted.refused);
+    for (const id of acted.warned ?? []) warned.add(id);
     cursor = acted.cursor;
     notice.value = { text: `${count.toLocaleString("en")} ${done} so far…`, stop };
   } while (cursor !== undefined && !isStopped);
-  say({ done: count, refused, ids: [], cursor }, done);
+  say({ done: count, refused, ids: [], cursor, warned: [...warned] }, done);
 }
 
-function say({ done: count, refused: [first], ids: [id] }: Acted, done: string): void {
-  const what = count === 1 && id ? shortId(id) : count.toLocaleString("en");
+/** Says which tasks a bulk retry leaves out; empty if there are none. */
+export function skippedText({ warned = [] }: Acted): string {
+  if (warned.length === 0) return "";
+  const some = warned.slice(0, 3).map(shortId).join(", ") + (warned.length > 3 ? ", …" : "");
+  return ` ${warned.length} skipped because of warnings (${some}). Retry each one to see its plan.`;
+}
+
+function say(acted: Acted, done: string): void {
+  const [[first], [id], skipped] = [acted.refused, acted.ids, skippedText(acted)];
+  const what = acted.done === 1 && id ? shortId(id) : acted.done.toLocaleString("en");
   notice.value = first
-    ? { text: `${what} ${done}; ${shortId(first.id)}: ${first.why}`, bad: true }
-    : { text: `${what} ${done}.` };
+    ? { text: `${what} ${done}; ${shortId(first.id)}: ${first.why}${skipped}`, bad: true }
+    : { text: `${what} ${done}.${skipped}`, bad: skipped !== "" };
 }
 
 async function send(request: Act): Promise<Acted | undefined> {

@@ -1,9 +1,9 @@
-import { effect, signal } from "@preact/signals";
+import { effect } from "@preact/signals";
 import { render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
+import { secondary } from "./pages/loaded.ts";
 import { OverviewPage } from "./pages/overview.tsx";
 import { QueuePage, QueuesPage } from "./pages/queues.tsx";
-import type * as Secondary from "./pages/secondary.ts";
 import { TaskPage } from "./pages/task.tsx";
 import { TasksPage } from "./pages/tasks.tsx";
 import { Beside } from "./parts/beside.tsx";
@@ -11,9 +11,6 @@ import { Confirm } from "./parts/confirm.tsx";
 import { Shell } from "./parts/shell.tsx";
 import { cameBack } from "./place.ts";
 import { route, session } from "./state.ts";
-
-/** `undefined` while these pages load. */
-const secondary = signal<typeof Secondary | "failed" | undefined>(undefined);
 
 function Page() {
   const { page, name } = route.value;
@@ -65,6 +62,8 @@ function secondaryPage(page: string, name: string) {
       return <pages.WorkersPage />;
     case "worker":
       return <pages.WorkerPage id={name} />;
+    case "node":
+      return <pages.NodePage name={name} />;
     case "kinds":
       return <pages.KindsPage />;
     case "kind":

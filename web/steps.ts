@@ -29,10 +29,11 @@ export interface Part {
 export function partOf({ task, steps, unread }: TreeBranch, name = task.id): Part {
   const { id, state, asleep, attempt, createdAt, startedAt, finishedAt, error } = task;
   const once = attempt <= 1 && steps.length === 0;
+  const word = asleep ? "in progress" : state === "pending" ? "waiting" : state;
   return {
     ...{ id, name, kind: "task", many: undefined, unread },
     state: asleep ? "running" : state,
-    word: asleep ? "in progress" : state === "pending" ? "waiting" : state,
+    word: task.hasLateResult ? `${word}, has a late result` : word,
     from: Date.parse(createdAt),
     started: once && startedAt ? Date.parse(startedAt) : undefined,
     to: finishedAt ? Date.parse(finishedAt) : undefined,
@@ -43,7 +44,8 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id): Par
 
 function stepOf(step: TreeStep, parent: TreeBranch["task"]): Part {
   const part = ownPartOf(step, parent);
-  const { instead } = step;
+  const { instead, resolved } = step;
+  if (resolved) return { ...part, word: resolved.by ? `resolved by ${resolved.by}` : "resolved" };
   return instead === undefined ? part : { ...part, error: `replaced by ${instead}` };
 }
 

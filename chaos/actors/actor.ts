@@ -3,8 +3,8 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { createWriteStream } from "node:fs";
 import { join } from "node:path";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { Command, Notice, Role, Setup } from "./program.ts";
 
 /** More orders than any life of a process makes. */
@@ -23,8 +23,6 @@ export interface ActorOptions {
   readonly seed: number;
   readonly service: string;
   readonly port: number;
-  /** Whether others run an older version. */
-  readonly mixed: boolean;
   /** The program of each life, until an upgrade. */
   readonly program: URL;
 }
@@ -55,11 +53,6 @@ export class Actor implements AsyncDisposable {
     this.role = options.role;
   }
 
-  /** Whether others run an older version. */
-  get mixed(): boolean {
-    return this.#options.mixed;
-  }
-
   get alive(): boolean {
     const child = this.#child;
     return child !== undefined && child.exitCode === null && child.signalCode === null;
@@ -88,16 +81,21 @@ export class Actor implements AsyncDisposable {
   /** Starts a new life, unless it is running. */
   start(): void {
     if (this.alive) return;
-    const { name, index, store, directory, seed, service, port, mixed } = this.#options;
+    const { name, index, directory, seed, service, port } = this.#options;
     const { role } = this;
     this.#lives += 1;
     this.#expected = false;
     this.#again = false;
     this.#frozen = false;
     const life = `${name}.${this.#lives}`;
+    // PostgreSQL may still hold connections of the previous life.
+    const store = this.#options.store.replace(
+      `application_name=${name}`,
+      `application_name=${life}`,
+    );
     const firstOrder = (index * LIVES_MAX + this.#lives) * ORDERS_MAX;
     const setup: Setup = {
-      ...{ name: life, role, store, directory, seed, service, port, mixed, firstOrder },
+      ...{ name: life, role, store, directory, seed, service, port, firstOrder },
       skewMs: this.#skewMs,
     };
     const child = fork(this.#program, [JSON.stringify(setup)], {

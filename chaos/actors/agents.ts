@@ -3,7 +3,7 @@
  * `observer.ts` for as long as they run.
  */
 import type { Around, Input } from "../../sim/world/handlers.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { isSnooze } from "../../src/task/define/outcome.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { AgentChoice } from "../../src/task/keys/call-keys.ts";

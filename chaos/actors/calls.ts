@@ -1,6 +1,6 @@
 /** Tasks that call a service, which counts the concurrent calls; see `observer.ts`. */
 import type { Around, Input } from "../../sim/world/handlers.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 
 /** What the service tolerates: concurrent calls per key, and starts in total. */

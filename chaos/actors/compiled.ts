@@ -1,5 +1,6 @@
 import { execFile } from "node:child_process";
-import { copyFile, mkdir, rm } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { copyFile, mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
@@ -25,6 +26,11 @@ export async function compileProgram(commit?: string): Promise<Compiled> {
   const args = ["-p", join(source, "chaos/tsconfig.json"), "--outDir", folder];
   if ((await runModule("typescript/bin/tsc", args)) !== 0) {
     throw new Refusal("The program of the actors does not compile; see above.");
+  }
+  // A lease thread of the current package would hide how the older driver renews its leases.
+  if (commit !== undefined && existsSync(join(source, "src/store/postgres"))) {
+    // By this file etask recognizes the folder of its threads.
+    await writeFile(join(folder, "src/base/package-folder.d.ts"), "");
   }
   return {
     program: pathToFileURL(join(folder, "chaos/actors/program.js")),

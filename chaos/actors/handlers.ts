@@ -8,7 +8,7 @@ import {
   type Origin,
   type Pace,
 } from "../../sim/world/handlers.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import type { BaseTask, RegisteredTask } from "../../src/task/define/task.ts";
 import { defineRemote } from "./agents.ts";

@@ -8,7 +8,8 @@ import { type Act, perform, planAct, type Uses } from "../../sim/world/acts.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
 import { type SharedLimits, withLimit } from "../../sim/world/limits.ts";
 import type { App } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import { listen } from "../../src/base/events/events.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { AGENTS, LABELS, type RemoteInput } from "./agents.ts";
 import { CALL_LIMIT, type CallInput } from "./calls.ts";
 import type { Journal } from "./journal.ts";
@@ -61,7 +62,6 @@ export class Producer {
     this.#options = options;
     this.#uses = {
       ...{ queues: QUEUES, crowd: 1_000, orders: options.firstOrder, ids: [], schedules: [] },
-      mixed: options.limits.mixed,
     };
   }
 
@@ -162,12 +162,16 @@ export class Producer {
     };
     const refusals: string[] = [];
     const note = (what: string) => refusals.push(what);
+    const stopListening = listen("etask:store:resolving", () => {
+      for (const order of ledger.orders) order.resent = true;
+    });
     try {
       await perform(act, { app, clock, process, ledger, also, note });
     } catch (error) {
       const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
       journal.write({ kind: "broken", at: clock.monotonic(), what: `${act.kind}: ${what}` });
     }
+    stopListening();
     const { orders, waits, sightings } = ledger;
     const error = refusals.find((what) => what.startsWith(`${act.kind}: `));
     const line = { at: clock.monotonic(), seq, doings: { orders, waits, sightings } };

@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { chanceFor } from "../../sim/engine/chance.ts";
 import { planLimits } from "../../sim/world/limits.ts";
 import { type App, createApp } from "../../src/app/app.ts";
-import { type Clock, systemClock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
-import type { Events } from "../../src/base/events.ts";
+import type { Events } from "../../src/base/events/events.ts";
+import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { serveAgent } from "../../src/tasks/rpc/index.ts";
@@ -42,8 +42,6 @@ export interface Setup {
   readonly firstOrder: number;
   /** The address of the service that tasks call, see `observer.ts`. */
   readonly service: string;
-  /** Whether others run an older version. */
-  readonly mixed: boolean;
   /** The port of its agent, the same in each life. */
   readonly port: number;
   /** Difference between its wall clock and the machine's. */
@@ -135,8 +133,7 @@ function noteEvents(): void {
   });
   subscribe("etask:loop:failed", (event) => {
     const { loop, error } = event as Events["etask:loop:failed"];
-    // Older versions are known to build commits that are invalid.
-    const isInvalid = isEtaskError(error) && error.code === "INVALID_COMMIT" && !setup.mixed;
+    const isInvalid = isEtaskError(error) && error.code === "INVALID_COMMIT";
     if (!isEtaskError(error) || isInvalid) broken(loop, error);
   });
   process.on("unhandledRejection", (error) => broken("nobody handled", error));
@@ -181,7 +178,7 @@ async function begin(): Promise<void> {
   if (role.kind === "worker") await app.createWorker({ ...role.options, awake }).start();
   if (role.kind === "beat") app.createBeat().start();
   if (role.kind !== "producer") return;
-  const limits = { ...planLimits(chanceFor(seed, "limits")), mixed: setup.mixed };
+  const limits = planLimits(chanceFor(seed, "limits"));
   const world = { app, clock, chance, process: name, journal, effects, firstOrder, limits };
   const producer = new Producer(world);
   producer.start();

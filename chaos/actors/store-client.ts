@@ -5,7 +5,7 @@
  */
 
 import type { Chance } from "../../sim/engine/chance.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { del, type Guard, keyAbsent, keyPresent, keyUnchanged, put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Entry, Revision, Store } from "../../src/store/store.ts";

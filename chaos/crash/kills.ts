@@ -9,8 +9,8 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Chance, chanceFor } from "../../sim/engine/chance.ts";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { compiledProgram } from "../../test/support/compiled-program.ts";
 import { examine, saidIn } from "./chain.ts";
 

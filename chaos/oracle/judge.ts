@@ -34,8 +34,8 @@ export interface Case {
   readonly compared: number;
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
-  /** Whether older versions took part. */
-  readonly mixed: boolean;
+  /** The results of checks that only this kind of store has. */
+  readonly placeRows?: readonly Row[];
 }
 
 /** The result for one invariant. */
@@ -54,9 +54,9 @@ export interface Verdict {
 
 /** Runs all checks. */
 export function judge(run: Case): Verdict {
-  const { history, evidence, timeOf, skewMs, mixed } = run;
+  const { history, evidence, timeOf, skewMs, placeRows = [] } = run;
   const findings: Finding[] = [...run.findings];
-  const oracle = new Oracle(evidence.ledger, { ordered: false, mixed });
+  const oracle = new Oracle(evidence.ledger, { ordered: false });
   for (const { revision, events, wall } of history) {
     oracle.step({ revision, events }, { at: timeOf(wall), late: false }, skewMs);
   }
@@ -75,7 +75,10 @@ export function judge(run: Case): Verdict {
   findings.push(...checkAcceptances(run.methods, history).findings);
   const store = judgeStore(run, findings);
   const tally = tallyOf(history);
-  return { findings, rows: rowsOf(run, tally, store, findings) };
+  return {
+    findings: [...findings, ...placeRows.flatMap((row) => row.findings)],
+    rows: [...rowsOf(run, tally, store, findings), ...placeRows],
+  };
 }
 
 /** The ids of tasks that were created more than once. */
@@ -131,8 +134,14 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
   return { invariant, revision: 0, subject, what };
 }
 
+/** Chaos runs have no operator of nodes, so only the simulation checks these. */
+type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15";
+
+/** The invariants of every run; the others come from {@link Case.placeRows}. */
+type CommonInvariant = Exclude<Invariant, "P1" | "P2" | OperatorInvariant>;
+
 /** The title of each invariant in the report, and the name of its violations. */
-const TITLES: Readonly<Record<Invariant, readonly [title: string, broken?: string]>> = {
+const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?: string]>> = {
   I1: ["nothing lost, nothing twice", "lost or doubled"],
   I2: ["one index key for each state", "wrong"],
   I3: ["legal transitions", "illegal"],
@@ -179,7 +188,7 @@ const TITLES: Readonly<Record<Invariant, readonly [title: string, broken?: strin
 function rowsOf(run: Case, tally: Tally, store: StoreFacts, findings: readonly Finding[]): Row[] {
   const accepted = findings.filter(({ invariant }) => invariant === "I5").length;
   return Object.entries(countsOf(run, tally, store, accepted)).map(([name, counts]) => {
-    const invariant = name as Invariant;
+    const invariant = name as CommonInvariant;
     const [title, word] = TITLES[invariant];
     const broken = findings.filter((each) => each.invariant === invariant);
     const judged = word === undefined ? counts : `${counts}, ${n(broken.length)} ${word}`;
@@ -196,7 +205,7 @@ function countsOf(
   tally: Tally,
   store: StoreFacts,
   accepted: number,
-): Readonly<Record<Invariant, string>> {
+): Readonly<Record<CommonInvariant, string>> {
   const { evidence, methods } = run;
   const { ledger, events } = evidence;
   const { counts: recorded } = checkAcceptances(methods, run.history);

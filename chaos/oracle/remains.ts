@@ -25,9 +25,10 @@ const HELD = [
   "expected/",
   "restart/",
   "unreachable/",
+  "forgotten/",
 ];
 /** Keys of processes: must be gone when every process has stopped. */
-const PRESENT = ["worker/", "agent/", "beat/"];
+const PRESENT = ["worker/", "reclaimed/", "agent/", "beat/"];
 /** Keys that remain when all tasks are gone; the record of a lost call does for a day. */
 const LASTING = ["meta", "queue/", "schedule/", "limit/", "node/", "accepted/", LINEAR_PREFIX];
 /** Permits of starts count for a period, and are removed by the next sweep. */

@@ -1,5 +1,5 @@
 /** Commands to a cluster of which some members may be away. */
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { EtcdServer } from "../../test/support/etcd-server.ts";
 
 const FLAGS = ["--command-timeout=2s", "--dial-timeout=1s"];

@@ -1,6 +1,8 @@
 import type { Chance } from "../../sim/engine/chance.ts";
 import type { Revision, Store } from "../../src/store/store.ts";
 import type { Actor } from "../actors/actor.ts";
+import type { Role } from "../actors/program.ts";
+import type { Row } from "../oracle/judge.ts";
 import type { Recorder } from "../recorder.ts";
 
 /** A fault that was caused, and how to repair it. */
@@ -27,7 +29,7 @@ export interface Place extends AsyncDisposable {
   /** Its parts with their current versions. */
   readonly title: string;
   /** The store URL for a process with this name, requested before the process starts. */
-  urlFor(actor: string): Promise<string>;
+  urlFor(actor: string, role: Role): Promise<string>;
   /** Opens the store without any faults in between. */
   openDirect(): Promise<Store>;
   /** Faults of the store and of the connections to it; at most one of each list at a time. */
@@ -44,6 +46,8 @@ export interface Place extends AsyncDisposable {
   maintain(recorded: Revision): Promise<void>;
   /** Faults that are impossible on this machine, with the reasons. */
   readonly leftOut: readonly string[];
+  /** The results of its own checks, when everything has stopped. */
+  check?(): Promise<readonly Row[]>;
   /** The remaining leases, to be checked when everything has stopped. */
   leases(): Promise<readonly string[]>;
 }

@@ -1,3 +1,4 @@
+import type { PostgresVersion } from "../../scripts/postgres.mjs";
 import { type PostgresServer, startPostgres } from "../../test/support/postgres-server.ts";
 import { LinkProxy } from "../network/link-proxy.ts";
 import type { ClientLinks } from "../network/links.ts";
@@ -22,12 +23,29 @@ export class PostgresCluster implements AsyncDisposable {
     this.#primary = primary;
   }
 
-  static async start(): Promise<PostgresCluster> {
-    return new PostgresCluster(await startPostgres(SETTINGS));
+  static async start(version?: PostgresVersion): Promise<PostgresCluster> {
+    return new PostgresCluster(await startPostgres(SETTINGS, version));
   }
 
   get primary(): PostgresServer {
     return this.#primary;
+  }
+
+  /** @throws if there is none. */
+  get replica(): PostgresServer {
+    if (!this.#replica) throw new Error("There is no replica.");
+    return this.#replica;
+  }
+
+  async title(): Promise<string> {
+    const [settings] = await this.#primary.sql("show server_version");
+    return `PostgreSQL ${String(settings?.server_version).split(" ")[0]}`;
+  }
+
+  /** The ids of the store's leases. */
+  async leases(): Promise<string[]> {
+    const rows = await this.#primary.sql("select id from etask.leases");
+    return rows.map(({ id }) => String(id));
   }
 
   /** A store URL that stays valid after a promotion. Its connections behave as `link` says. */
@@ -65,12 +83,12 @@ export class PostgresCluster implements AsyncDisposable {
 
   /** The replica receives nothing more. */
   async disconnectReplica(): Promise<void> {
-    await configure(this.#requireReplica(), "primary_conninfo", "");
+    await configure(this.replica, "primary_conninfo", "");
   }
 
   /** Makes the replica the primary, and deletes the old one. */
   async promote(): Promise<void> {
-    const [old, replica] = [this.#primary, this.#requireReplica()];
+    const [old, replica] = [this.#primary, this.replica];
     const [answer] = await replica.sql("select pg_promote() as done");
     if (answer?.done !== true) throw new Error("The replica was not promoted.");
     [this.#primary, this.#replica] = [replica, undefined];
@@ -80,11 +98,6 @@ export class PostgresCluster implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const all = [...this.#proxies, this.#primary, this.#replica];
     await Promise.all(all.map((each) => each?.[Symbol.asyncDispose]()));
-  }
-
-  #requireReplica(): PostgresServer {
-    if (!this.#replica) throw new Error("There is no replica.");
-    return this.#replica;
   }
 }
 

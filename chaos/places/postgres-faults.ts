@@ -1,5 +1,5 @@
 import pg from "pg";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { put } from "../../src/store/part.ts";
 import type { PartResult, Store } from "../../src/store/store.ts";
 import { damagedKey } from "../record-faults.ts";
@@ -98,7 +98,7 @@ function foreignTransaction(cluster: PostgresCluster, store: Store): Fault {
 }
 
 /** Resolves when a new commit has reached the recorder's watch. @throws if none does. */
-async function requireWorking(store: Store, recorder: Recorder): Promise<void> {
+export async function requireWorking(store: Store, recorder: Recorder): Promise<void> {
   const writes = [put(damagedKey("probe/", 0), Buffer.from("1"))];
   const [result] = await insist(() => store.commit([{ guards: [], writes }]));
   const { revision } = result as PartResult;

@@ -2,6 +2,8 @@
  * A PostgreSQL server on the loopback address. Each process reaches it through a proxy of its own,
  * which leads to whichever server is the primary.
  */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
@@ -12,15 +14,20 @@ import type { Fault, Place } from "./place.ts";
 import { PostgresCluster } from "./postgres-cluster.ts";
 import { postgresFaults } from "./postgres-faults.ts";
 
-/** Starts the server. @throws MissingProgram if there is no PostgreSQL. */
-export async function postgresPlace(): Promise<Place> {
+/**
+ * Starts the server. The version of the `older` program creates the schema, so that the current
+ * one has to upgrade it.
+ *
+ * @throws MissingProgram if there is no PostgreSQL.
+ */
+export async function postgresPlace(older?: URL): Promise<Place> {
   const cluster = await PostgresCluster.start();
-  const [settings] = await cluster.primary.sql("show server_version");
+  if (older) await createSchemaWith(older, cluster.primary.url);
   const direct = await cluster.urlThrough(new ClientLinks());
   const own = await openStore(direct);
   const links = new Map<string, ClientLinks>();
   return {
-    title: `PostgreSQL ${String(settings?.server_version).split(" ")[0]}`,
+    title: await cluster.title(),
     urlFor: (actor) => {
       const link = new ClientLinks();
       links.set(actor, link);
@@ -35,15 +42,19 @@ export async function postgresPlace(): Promise<Place> {
     hands: [postgresFaults(cluster, own), [...clientFaults(links, 1), compactionOf(own)]],
     leftOut: [],
     maintain: async () => {},
-    leases: async () => {
-      const rows = await cluster.primary.sql("select id from etask.leases");
-      return rows.map(({ id }) => String(id));
-    },
+    leases: () => cluster.leases(),
     [Symbol.asyncDispose]: async () => {
       await own.close();
       await cluster[Symbol.asyncDispose]();
     },
   };
+}
+
+async function createSchemaWith(program: URL, store: string): Promise<void> {
+  const module = new URL("../../src/store/open-store.js", program);
+  const script = `const { openStore } = await import(${JSON.stringify(module)});
+    await (await openStore(${JSON.stringify(store)})).close();`;
+  await promisify(execFile)(process.execPath, ["--input-type=module", "-e", script]);
 }
 
 function compactionOf({ upkeep }: Store): Fault {

@@ -1,4 +1,4 @@
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { put } from "../../src/store/part.ts";
 import type { Revision, Store } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";

@@ -2,7 +2,7 @@
  * `node --import tsx examples/fleet/api.ts`: enqueues tasks for nodes, and shows their
  * progress.
  *
- *   curl -X POST 'localhost:8080/node-1/disk.format?device=sda'
+ *   curl -X POST 'localhost:8080/node-1/disk.format?device=sda&request=ticket-81'
  *   curl localhost:8080/node-1
  *   curl localhost:8080/messages --data '{ "to": ["anna", "ben"], "text": "node-1 is full" }'
  */
@@ -34,8 +34,10 @@ async function answerTo(request: IncomingMessage): Promise<readonly [number, unk
     return [202, sent.map(({ id }) => id)];
   }
   if (!tasks.some((task) => task.name === name)) return [404, { message: `No task ${name}.` }];
-  const input = { node: place, ...Object.fromEntries(searchParams) };
-  const { id } = await app.tasks.enqueue(name, input, { idPrefix }, WAIT);
+  const { request: requestId, ...fields } = Object.fromEntries(searchParams);
+  // The id names the request, so a repeated one creates no task, and a new one always does.
+  const options = requestId ? { id: idPrefix + requestId } : { idPrefix };
+  const { id } = await app.tasks.enqueue(name, { ...fields, node: place }, options, WAIT);
   return [202, { id }];
 }
 

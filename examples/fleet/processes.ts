@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { createInterface, type Interface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-const LEASH = ["--import", new URL("./leash.ts", import.meta.url).href];
+const LEASH = ["--import", new URL("./leash.mjs", import.meta.url).href];
 
-/** One of the programs beside this file, in its own process. */
+/** A program in its own process. */
 export class Program {
   /** Resolves when the process has ended and all its output was read. */
   readonly ended: Promise<unknown>;
@@ -14,24 +14,19 @@ export class Program {
   readonly #lines: Interface;
   readonly #said: string[] = [];
 
-  /** Runs `file`, and calls `hear` with each line of its output. */
-  constructor(
-    file: string,
-    args: readonly string[],
-    env: NodeJS.ProcessEnv,
-    hear: (line: string) => void,
-  ) {
+  constructor(file: string, args: readonly string[], env: NodeJS.ProcessEnv) {
     this.#process = fork(fileURLToPath(new URL(file, import.meta.url)), args, {
-      execArgv: [...process.execArgv, ...LEASH],
+      execArgv: file.endsWith(".ts") ? [...process.execArgv, ...LEASH] : LEASH,
       env: { ...process.env, ...env },
       stdio: ["ignore", "pipe", "inherit", "ipc"],
     });
     this.#lines = createInterface({ input: this.#process.stdout as NodeJS.ReadableStream });
-    this.#lines.on("line", (line) => {
-      this.#said.push(line);
-      hear(line);
-    });
+    this.#lines.on("line", (line) => this.#said.push(line));
     this.ended = once(this.#process, "close");
+  }
+
+  get pid(): number | undefined {
+    return this.#process.pid;
   }
 
   /** Waits for a line of its output. */
@@ -48,60 +43,5 @@ export class Program {
   async end(signal: NodeJS.Signals): Promise<void> {
     this.#process.kill(signal);
     await this.ended;
-  }
-}
-
-/** A node: restarts its agent whenever it has ended, unless the node is off. */
-export class ClusterNode {
-  /** All output of its agents. */
-  readonly said: string[] = [];
-  readonly #name: string;
-  readonly #env: NodeJS.ProcessEnv;
-  readonly #hear: (line: string) => void;
-  #address = "127.0.0.1:0";
-  #agent: Program | undefined;
-  #isOn = false;
-
-  constructor(name: string, env: NodeJS.ProcessEnv, hear: (line: string) => void) {
-    this.#name = name;
-    this.#env = env;
-    this.#hear = hear;
-  }
-
-  /** Turns it on, and waits until its agent serves. */
-  async on(): Promise<void> {
-    this.#isOn = true;
-    await this.#start();
-  }
-
-  /** A short power failure. */
-  async losePower(): Promise<void> {
-    await this.#agent?.end("SIGKILL");
-  }
-
-  /** Stops its agent and leaves it off. */
-  async off(signal: NodeJS.Signals): Promise<void> {
-    this.#isOn = false;
-    await this.#agent?.end(signal);
-  }
-
-  /** How often a line was in its agents' output. */
-  count(text: string): number {
-    return this.said.filter((line) => line.includes(text)).length;
-  }
-
-  async #start(): Promise<void> {
-    const agent = new Program("./agent.ts", [this.#name, this.#address], this.#env, (line) => {
-      this.said.push(line);
-      this.#hear(line);
-    });
-    this.#agent = agent;
-    // An agent that ends before it serves is restarted, too.
-    agent.ended.then(() => {
-      if (this.#isOn) this.#start().catch(() => {});
-    });
-    // The same address each time, so that workers detect at once that it is back.
-    const [, address = ""] = await agent.says(/ serves at (\S+)$/);
-    this.#address = address;
   }
 }

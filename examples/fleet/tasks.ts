@@ -5,11 +5,12 @@
 import { defineSchedule, defineTask } from "etask";
 import { rpcTask } from "etask/tasks/rpc";
 import { z } from "zod";
+import { tasks as rolloutTasks, takesNodeDown } from "./rollout.ts";
 
 /** The prefix of all task ids of this cluster. */
 export const CLUSTER = process.env.CLUSTER ?? "cluster-1";
 
-const NODES = ["node-1", "node-2", "node-3"];
+const NODES = ["node-1", "node-2", "node-3", "node-4"];
 const DEVICES = ["sda", "sdb"];
 
 const node = z.object({ node: z.string() });
@@ -48,40 +49,9 @@ export const checkDisk = rpcTask({
 export const upgradeNode = rpcTask({
   name: "node.upgrade",
   input: node.extend({ version: z.string() }),
-  agent: byNode,
   method: "node.upgrade",
   priority: 8,
-});
-
-/** Reboots a node, once, and at most two nodes at a time. */
-export const rebootNode = rpcTask({
-  name: "node.reboot",
-  input: node,
-  agent: byNode,
-  method: "node.reboot",
-  priority: 9,
-  atMostOnce: true,
-  limit: { running: 2 },
-});
-
-/** Reboots a node unless the maintenance window has closed, and checks its health. */
-export const renewNode = defineTask({
-  name: "node.renew",
-  input: node.extend({ until: z.string() }),
-  run: async ({ node, until }, ctx) => {
-    await ctx.run(rebootNode, { node }, { expiresAt: until });
-    await ctx.run(checkDisk, { node, device: "sda" });
-  },
-});
-
-/** Renews two nodes at a time, and stops at the first failure. */
-export const rollout = defineTask({
-  name: "cluster.rollout",
-  input: z.object({ nodes: z.array(z.string()), until: z.string() }),
-  run: async ({ nodes, until }, ctx) => {
-    const inputs = nodes.map((node) => ({ node, until }));
-    await ctx.map(renewNode, inputs, { open: 2, failures: "stop" });
-  },
+  ...takesNodeDown,
 });
 
 /** Sends a message. */
@@ -99,7 +69,7 @@ export const checkDisks = defineTask({
   run: async (_input: undefined, ctx) => {
     const disks = NODES.flatMap((node) => DEVICES.map((device) => ({ node, device })));
     const checks = await checkDisk.delayMany(disks, ({ node, device }) => ({
-      id: `${CLUSTER}/${node}/${device}/${ctx.id}`,
+      id: `${CLUSTER}/${node}/${ctx.id}/${device}`,
     }));
     return checks.map(({ id }) => id);
   },
@@ -113,6 +83,6 @@ export const nightly = defineSchedule({
 });
 
 export const tasks = [
-  ...[formatDisk, scrubDisk, checkDisk, upgradeNode, rebootNode],
-  ...[renewNode, rollout, sendMessage, checkDisks],
+  ...[formatDisk, scrubDisk, checkDisk, upgradeNode, sendMessage, checkDisks],
+  ...rolloutTasks,
 ];

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta, timezone
 from etask import Client, TaskFailed
 
 client = Client(*sys.argv[1:3])
+minute = timedelta(minutes=1)
 run = f"run-{uuid.uuid4().hex[:8]}/"
 revision = client.call("tasks.list", prefix=run)["revision"]
 
@@ -25,15 +26,15 @@ print("cancel:", client.cancel(later, reason="postponed")["outcome"])
 disks = [{"input": {"device": name}, "id": run + name} for name in ("sda", "sdb", "xyz")]
 for disk in client.enqueue_many("disk.check", disks, priority=9):
     try:
-        print("check:", client.result(disk, timeout=60))
+        print("check:", client.result(disk, timeout=minute))
     except TaskFailed as failure:
         print("check:", failure.task["error"]["message"])
         client.retry(disk, input={"device": "sdc"})
-        print("retry:", client.result(disk, timeout=60))
+        print("retry:", client.result(disk, timeout=minute))
 
 now = client.enqueue("node.reboot", {"node": "node-2"}, id=run + "node-2")
 client.signal(now, "approved", {"by": "on-call"}, signalId="ticket-1")
-print("reboot:", client.result(now, timeout=60))
+print("reboot:", client.result(now, timeout=minute))
 
 # Every change since the start is still there, in order.
 states = []

@@ -1,21 +1,46 @@
 """A client for etask's HTTP API. Copy this file; it needs only Python 3.9's standard library.
 
     client = Client("http://127.0.0.1:4680/", token)
-    task_id = client.enqueue("disk.format", {"device": "sdb"}, id="node-7/sdb")
-    print(client.result(task_id, timeout=600))
+    task_id = client.enqueue("disk.format", {"device": "sdb"}, id="ticket-4711/format")
+    print(task_id.created, client.result(task_id, timeout=timedelta(minutes=10)))
 
 Options have the names of the API, such as idPrefix. Write in_ for the option "in". A datetime needs
-a time zone. A timedelta, or a text such as "5m", is a duration; a bare number is milliseconds.
+a time zone. Every duration is a timedelta. A bare number is deprecated: it means seconds for
+`patience` and in `result`, and milliseconds elsewhere.
 """
 
 import http.client
+import inspect
 import json
+import math
 import time
 import urllib.error
 import urllib.request
+import warnings
 from datetime import datetime, timedelta
 
 POLL_SECONDS = 30
+# Longer than the longest wait that the server accepts.
+REQUEST_SECONDS = 310
+# How long an answer that the server sends at a deadline may take to arrive.
+TRANSIT_SECONDS = 0.5
+
+# The options that take a duration.
+DURATIONS = {
+    "catchUp", "debounce.maxWait", "debounce.wait", "every", "expiresIn", "for", "grace", "in",
+    "jitter", "retention", "retention.failed", "retention.succeeded", "retry.delay", "retry.max",
+    "since", "throttle.per", "timeout", "timeout.hard", "timeout.soft", "totalTimeout", "until",
+    "wait",
+}
+
+
+class TaskId(str):
+    """The id of an enqueued task. `created` is False if the task existed already.
+
+    That includes a task that the same call created before an outage made it repeat the request.
+    """
+
+    created: bool
 
 
 class EtaskError(Exception):
@@ -37,35 +62,34 @@ class TaskFailed(Exception):
 
 
 class Client:
-    def __init__(self, url, token=None, patience=60):
-        """Requests that are safe to repeat are repeated for `patience` seconds of an outage."""
+    def __init__(self, url, token=None, patience=timedelta(minutes=1)):
+        """Requests that are safe to repeat are repeated during an outage, for `patience`."""
         self._url = url.split("#")[0].rstrip("/") + "/api/"
         self._headers = {"Content-Type": "application/json"}
         if token:
             self._headers["Authorization"] = f"Bearer {token}"
-        self._patience = patience
+        self._patience = _seconds("patience", patience)
 
     def enqueue(self, name, input=None, **options):
-        """Returns the task's id. With `id`, the task is created once, however often this is sent."""
+        """Returns a TaskId. With `id`, the task is created once, however often this is sent."""
         fields = {"name": name, **_given(input=input), **options}
-        return self._send("tasks.enqueue", fields, repeat=bool(options.get("id")))["id"]
+        return _task_id(self._send("tasks.enqueue", fields, repeat=bool(options.get("id"))))
 
     def enqueue_many(self, name, items, **options):
-        """Each item is a dict with "input" and its own options. Returns the ids in order."""
+        """Takes up to 10,000 dicts, each with "input" and options. Returns TaskIds in order."""
         items = list(items)
         fields = {"name": name, "items": items, **options}
         answer = self._send("tasks.enqueueMany", fields, repeat=all(each.get("id") for each in items))
-        return [each["id"] for each in answer["items"]]
+        return [_task_id(each) for each in answer["items"]]
 
     def get(self, id):
         return self._send("tasks.get", {"id": id}, repeat=True)
 
     def result(self, id, timeout=None):
-        """Waits for the task's result, at most `timeout` seconds. Raises TaskFailed, TimeoutError."""
-        end = float("inf") if timeout is None else time.monotonic() + timeout
+        """Returns the task's result. Raises TaskFailed, or TimeoutError, also during an outage."""
+        end = math.inf if timeout is None else time.monotonic() + _seconds("timeout", timeout)
         while True:
-            wait = timedelta(seconds=max(0.001, min(POLL_SECONDS, end - time.monotonic())))
-            task = self._send("tasks.wait", {"id": id, "timeout": wait}, repeat=True)
+            task = self._repeat(lambda: self._wait(id, end), end)
             if task["state"] == "succeeded":
                 return task.get("result")
             if task["state"] in ("failed", "cancelled", "expired"):
@@ -104,33 +128,90 @@ class Client:
         """Performs any operation of api/openapi.json, once."""
         return self._send(operation, fields, repeat=False)
 
+    def _wait(self, id, end):
+        left = max(0.001, end - time.monotonic())
+        request = self._request(
+            "tasks.wait", {"id": id, "timeout": timedelta(seconds=min(POLL_SECONDS, left))}
+        )
+        return _answer(request, min(REQUEST_SECONDS, left + TRANSIT_SECONDS))
+
     def _send(self, operation, fields, repeat):
-        named = {name.rstrip("_"): value for name, value in fields.items()}
-        body = json.dumps(named, default=_to_json, allow_nan=False).encode()
-        request = urllib.request.Request(self._url + operation, body, self._headers)
+        request = self._request(operation, fields)
+        return self._repeat(lambda: _answer(request)) if repeat else _answer(request)
+
+    def _request(self, operation, fields):
+        body = json.dumps(_options(fields), default=_to_json, allow_nan=False).encode()
+        return urllib.request.Request(self._url + operation, body, self._headers)
+
+    def _repeat(self, send, end=math.inf):
         down_since = None
         while True:
             try:
-                return _answer(request)
+                return send()
             except (EtaskError, OSError, http.client.HTTPException) as error:
-                down_since = down_since or time.monotonic()
-                down_for = time.monotonic() - down_since
-                passes = getattr(error, "status", 503) in (429, 502, 503, 504)
-                if not (repeat and passes and down_for < self._patience):
+                if getattr(error, "status", 503) not in (429, 502, 503, 504):
                     raise
-                time.sleep(min(2, 0.1 + down_for / 2))
+                now = time.monotonic()
+                if now >= end:
+                    raise TimeoutError(f"The server did not answer in time: {error}") from error
+                down_since = down_since or now
+                if now - down_since >= self._patience:
+                    raise
+                time.sleep(min(2, 0.1 + (now - down_since) / 2, end - now))
 
 
-def _answer(request):
+def _answer(request, seconds=REQUEST_SECONDS):
     try:
-        # Longer than the longest wait that the server accepts.
-        with urllib.request.urlopen(request, timeout=310) as response:
+        with urllib.request.urlopen(request, timeout=seconds) as response:
             return json.load(response)
     except urllib.error.HTTPError as error:
         try:
             raise EtaskError(error.code, json.load(error)) from None
         except (ValueError, KeyError, TypeError):
             raise EtaskError(error.code, {"code": "HTTP", "message": str(error)}) from None
+
+
+def _task_id(receipt):
+    task_id = TaskId(receipt["id"])
+    task_id.created = receipt["created"]
+    return task_id
+
+
+def _options(fields):
+    """Gives options the names of the API, and warns of bare numbers. Payloads stay as they are."""
+    if isinstance(fields, list):
+        return [_options(each) for each in fields]
+    if not isinstance(fields, dict):
+        return fields
+    named = {name.rstrip("_"): value for name, value in fields.items()}
+    for path in DURATIONS:
+        name, _, member = path.partition(".")
+        value = named.get(name)
+        if member:
+            value = value.get(member) if isinstance(value, dict) else None
+        if type(value) in (int, float):
+            _warn_of_number(path, value, "milliseconds")
+    for name in named.keys() & {"items", "change", "filter"}:
+        named[name] = _options(named[name])
+    return named
+
+
+def _seconds(name, duration):
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if not isinstance(duration, (int, float)):
+        raise TypeError(f"{name} must be a timedelta; got {duration!r}.")
+    _warn_of_number(name, duration, "seconds")
+    return duration
+
+
+def _warn_of_number(name, number, unit):
+    # The warning points at the first caller outside this file.
+    frame, level = inspect.currentframe(), 1
+    while frame and frame.f_globals is globals():
+        frame, level = frame.f_back, level + 1
+    message = f"A bare number for {name} is deprecated. Pass timedelta({unit}={number})."
+    warnings.warn(message, DeprecationWarning, stacklevel=level)
 
 
 def _given(**fields):

@@ -33,7 +33,7 @@ async function build(site) {
     readme: join(ROOT, "README.md"),
     projectDocuments: sections.flatMap(({ pages }) => pages.map((path) => join(ROOT, path))),
     navigation: { includeGroups: true },
-    highlightLanguages: ["js", "ts", "tsx", "python", ...LANGUAGES],
+    highlightLanguages: ["js", "ts", "tsx", "python", "prisma", "sql", ...LANGUAGES],
     excludePrivate: true,
     excludeExternals: true,
     disableSources: true,

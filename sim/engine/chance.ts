@@ -1,5 +1,5 @@
-import { hash } from "../../src/base/hash.ts";
-import type { Random } from "../../src/base/random.ts";
+import { hash } from "../../src/base/values/hash.ts";
+import type { Random } from "../../src/base/values/random.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 
 /** Randomness for one purpose: draws in one part of the simulation never affect another part. */

@@ -1,4 +1,4 @@
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { Life, Scheduler } from "./scheduler.ts";
 
 /** The true wall time at the beginning of every world; a minute ends soon after. */

@@ -9,8 +9,8 @@
  * An event may belong to a life, which is the time between a process's start and its death. Events
  * of a dead life are dropped; those of a paused one happen after the pause.
  */
-import type { CancelTimer } from "../../src/base/clock.ts";
-import { systemClock } from "../../src/base/clock.ts";
+import type { CancelTimer } from "../../src/base/time/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { Chance } from "./chance.ts";
 import { EventQueue, type Timed } from "./event-queue.ts";
 import type { Trace } from "./trace.ts";

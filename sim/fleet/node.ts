@@ -1,66 +1,31 @@
-/** A simulated node with its agent, through all of its lives; and the tasks that call it. */
-import type { Clock } from "../../src/base/clock.ts";
-import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+/** A simulated node with its agent, through all of its lives. */
+import type { Clock } from "../../src/base/time/clock.ts";
 import { Agent } from "../../src/tasks/rpc/agent.ts";
 import type { AgentCall } from "../../src/tasks/rpc/agent-method.ts";
 import { resolveAgentOptions } from "../../src/tasks/rpc/agent-options.ts";
-import { rpcTask } from "../../src/tasks/rpc/rpc-task.ts";
 import type { Process } from "../network/network.ts";
-import { type ActorWorld, beginLife } from "../world/actor.ts";
+import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";
-import type { NodeCheck } from "./node-check.ts";
+import type { Journal, MethodRun } from "./journal.ts";
+import { type Job, work } from "./tasks.ts";
 import type { Wires } from "./wires.ts";
-
-/** The input of every task. */
-export interface Job {
-  readonly node: string;
-  readonly ms: number;
-  /** The method ignores its signal; a reboot kills its agent. */
-  readonly isRough: boolean;
-  readonly fails: boolean;
-}
 
 /** What the nodes of a world share. */
 export interface NodeWorld extends Pick<ActorWorld, "seed" | "network"> {
   readonly wires: Wires;
-  readonly check: NodeCheck;
-}
-
-/** The kinds of tasks. `work` and `format` share a limit of two; one node reboots at a time. */
-export function fleetTasks(clock: Clock, process: Process, check: NodeCheck): BaseTask[] {
-  const agent = ({ node }: Job) => node;
-  const limit = { across: "disks", running: 2 };
-  const retry = { attempts: 3, delay: 200 };
-  const tasks = [
-    rpcTask({ name: "work", agent, method: "work", limit, retry }),
-    rpcTask({ name: "format", agent, method: "work", limit, retry, atMostOnce: true }),
-    rpcTask({ name: "reboot", agent, method: "reboot", limit: { running: 1 }, atMostOnce: true }),
-    rpcTask({ name: "window", agent, method: "work", expiresIn: "4s", limit: { unfinished: 2 } }),
-    rpcTask({ name: "timed", agent, method: "work", limit, retry, timeout: { hard: "2s" } }),
-    rpcTask({ name: "plain", agent, method: "work" }),
-    rpcTask<Job>({ name: "any", agent: { labels: {} }, method: "work", retry, atMostOnce: true }),
-    defineTask({
-      ...{ name: "pay", atMostOnce: true, retry },
-      run: (job: Job, { id, signal }) =>
-        check.during(id, process, signal, () => work(job, clock, signal)),
-    }),
-  ];
-  return tasks as unknown as BaseTask[];
-}
-
-async function work({ ms, isRough, fails }: Job, clock: Clock, signal: AbortSignal) {
-  await clock.sleep(ms, isRough ? undefined : signal);
-  if (fails) throw new Error("It fails.");
-  return "done";
+  readonly journal: Journal;
 }
 
 /** One node. */
 export class SimNode implements Victim {
   readonly name: string;
   process: Process | undefined;
+  /** It does not start again until it is repaired. */
+  isBroken = false;
   readonly #with: NodeWorld;
   readonly #callsMax: number;
   #lives = 0;
+  #skewMs = 0;
   #agent: Agent | undefined;
 
   constructor(world: NodeWorld, name: string, callsMax: number) {
@@ -74,22 +39,15 @@ export class SimNode implements Victim {
   }
 
   start(): void {
-    if (this.process?.dead === false) return;
-    const { wires, check } = this.#with;
+    if (this.process?.dead === false || this.isBroken) return;
+    const { wires, network } = this.#with;
     this.#lives += 1;
-    const { process, clock, random, store } = beginLife(
-      this.#with,
-      `${this.name}.${this.#lives}`,
-      0,
-    );
+    const life = beginLife(this.#with, `${this.name}.${this.#lives}`, this.#skewMs);
+    const { process, clock, random, store } = life;
+    network.scheduler.note(`${process.name} is born`);
     this.process = process;
     this.#agent = undefined;
-    const methods = {
-      work: (job: Job, { task, signal }: AgentCall) =>
-        check.during(task, process, signal, () => work(job, clock, signal)),
-      reboot: (job: Job, call: AgentCall) =>
-        check.during(call.task, process, call.signal, () => this.#reboot(job, call, clock)),
-    };
+    const methods = this.#methods(life);
     const given = { store, name: this.name, methods, callsMax: this.#callsMax, clock, random };
     const options = resolveAgentOptions({ ...given, idle: false, drain: "2s" });
     const serve = async () => {
@@ -98,6 +56,12 @@ export class SimNode implements Victim {
     };
     const again = () => void serve().catch(() => clock.after(500, again));
     again();
+  }
+
+  /** Starts a broken node, or a new machine with its name: an agent keeps nothing on disk. */
+  repair(): void {
+    this.isBroken = false;
+    this.start();
   }
 
   kill(): void {
@@ -114,17 +78,36 @@ export class SimNode implements Victim {
     if (process === this.process) this.kill();
   }
 
-  setSkew(): void {}
+  setSkew(ms: number): void {
+    this.#skewMs = ms;
+    if (this.process) this.process.skewMs = ms;
+  }
 
-  async #reboot({ ms, isRough }: Job, call: AgentCall, clock: Clock): Promise<void> {
-    const { network, check, wires } = this.#with;
-    await call.endsAgent({ within: "2m" });
-    check.goesDown(call.task, this.name);
+  #methods({ process: life, clock }: SimLife) {
+    const { journal } = this.#with;
+    const startOf = (job: Job, { task: id, fence, signal }: AgentCall) => {
+      return { id, fence, signal, job, life, node: this.name };
+    };
+    return {
+      work: (job: Job, call: AgentCall) =>
+        journal.during(startOf(job, call), () => work(job, clock, call.signal)),
+      reboot: (job: Job, call: AgentCall) =>
+        journal.during(startOf(job, call), (run) => this.#reboot(run, call, clock)),
+    };
+  }
+
+  async #reboot(run: MethodRun, call: AgentCall, clock: Clock): Promise<number> {
+    const { network, journal, wires } = this.#with;
+    const { ms, isRough, breaksNode, withinMs, serial } = run.job;
+    await call.endsAgent({ within: withinMs });
+    journal.reboots(run);
+    this.isBroken ||= breaksNode;
     clock.after(10, async () => {
       if (isRough) wires.silence(this.address, ms);
       if (isRough) this.kill();
       else await this.stop();
       network.scheduler.after(ms, () => this.start());
     });
+    return serial;
   }
 }

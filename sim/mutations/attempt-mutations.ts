@@ -139,7 +139,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     source: "Oban #862, graphile-worker #204 (tasks of a crashed worker stay stuck)",
     edits: [
       {
-        file: "src/worker/take/hands.ts",
+        file: "src/worker/take/taken-batches.ts",
         find: "    if (open?.left.size !== 1) return NOTHING;",
         replace: "    if (!open) return NOTHING;",
       },
@@ -284,7 +284,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "    if (!run.spec) await readSpec(run, this.#with).catch(() => {});\n",
+        find: "    if (!run.spec) await readSpec(run, this.#deps).catch(() => {});\n",
         replace: "",
       },
     ],

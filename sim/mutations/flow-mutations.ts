@@ -56,7 +56,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/engine/sleep.ts",
-        find: "    guards.push(keyUnchanged(key, rungAt));\n",
+        find: "    guards.push(keyUnchanged(key, notifiedAt));\n",
         replace: "",
       },
     ],
@@ -208,8 +208,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/engine/sleep.ts",
-        find: "    if (rungAt > waits.seenAt) {",
-        replace: "    if (rungAt === -1) {",
+        find: "    if (notifiedAt > waits.seenAt) {",
+        replace: "    if (notifiedAt === -1) {",
       },
     ],
     caughtBy: ["W4"],

@@ -24,8 +24,8 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/taker.ts",
-        find: "if (wants.any()) this.#with.preempt(",
-        replace: "if (wants.any('none')) this.#with.preempt(",
+        find: "if (wants.any()) this.#deps.preempt(",
+        replace: "if (wants.any('none')) this.#deps.preempt(",
       },
     ],
     caughtBy: ["W9"],
@@ -54,7 +54,7 @@ export const IDLE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/limits/permit-asks.ts",
-        find: "if (!world.permits.wants.any()) return;",
+        find: "if (!deps.permits.wants.any()) return;",
         replace: "return;",
       },
     ],

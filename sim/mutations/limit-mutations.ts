@@ -98,7 +98,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "const leavesPermits = goesOn && ",
+        find: "const leavesPermits = !run.handlerEnded && ",
         replace: "const leavesPermits = attempt.fence === -1 && ",
       },
     ],
@@ -339,7 +339,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
       "Solid Queue #689 (a job that is blocked just when a permit becomes free stays blocked)",
     edits: [
       {
-        file: "src/worker/take/limits/aside.ts",
+        file: "src/worker/take/limits/blocked-lines.ts",
         find: "if (waits) this.#open(pool);",
         replace: "if (waits) this.#close(pool);",
       },

@@ -34,7 +34,7 @@ export function isCaught({ caughtBy }: Mutation, { findings }: Report): boolean 
 export async function simulationWith(
   changes: Pick<Mutation, "name" | "edits">,
 ): Promise<typeof runPlan> {
-  const sources = await edited(changes);
+  const sources = await editedSources(changes);
   // Inside the repository, so that packages are found.
   const outfile = join(ROOT, ".cache", "programs", `mutation-${randomUUID()}.mjs`);
   try {
@@ -65,7 +65,7 @@ export async function simulationWith(
 }
 
 /** The edited files of a mutation, by path. */
-async function edited({
+export async function editedSources({
   name,
   edits,
 }: Pick<Mutation, "name" | "edits">): Promise<Map<string, string>> {

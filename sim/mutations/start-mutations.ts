@@ -24,9 +24,9 @@ export const START_MUTATIONS: readonly Mutation[] = [
     source: "etask, which said that the next task should start within a second",
     edits: [
       {
-        file: "src/worker/take/free-places.ts",
-        find: "    if (probation.suspect) return toldOf(obstacleIn(first, this.#with), first);",
-        replace: "    if (probation.suspect) return toldOf(undefined, first);",
+        file: "src/worker/take/unused-slots.ts",
+        find: "    if (probation.suspect) return obstacleFrom(obstacleIn(first, this.#deps), first);",
+        replace: "    if (probation.suspect) return obstacleFrom(undefined, first);",
       },
     ],
     caughtBy: ["I18"],

@@ -135,8 +135,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/steps/engine/journal.ts",
-        find: "this.#host.commit({ guards, writes,",
-        replace: "this.#host.commit({ guards: [], writes,",
+        find: "this.#host.commits.commit({ guards, writes,",
+        replace: "this.#host.commits.commit({ guards: [], writes,",
       },
     ],
     caughtBy: ["W2"],

@@ -28,7 +28,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/commit-until-known.ts",
-        find: "  return untilAnswered(() => store.commit(parts), world, signal, passes);",
+        find: "  return untilAnswered(() => store.commit(parts), runtime, signal, passes);",
         replace: "  return store.commit(parts);",
       },
       {

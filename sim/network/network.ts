@@ -3,7 +3,7 @@
  * faults of the store itself. It stands for the driver, the network and the server together, so
  * callers see exactly what the contract of `Store` permits a driver to do.
  */
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult } from "../../src/store/store.ts";

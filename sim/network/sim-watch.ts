@@ -1,4 +1,4 @@
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { inRange, type KeyRange } from "../../src/store/range.ts";
 import type { Revision, WatchBatch, WatchOptions } from "../../src/store/store.ts";
 import type { Asked, Network, OpenWatch, Process } from "./network.ts";

@@ -20,12 +20,6 @@ export class BlameCheck {
   readonly #running = new Map<string, Set<string>>();
   readonly #rescued = new Map<string, number>();
   readonly #losses = new Map<string, number>();
-  readonly #mixed: boolean;
-
-  /** `mixed`: older versions take part, which count the losses before a remembered step, too. */
-  constructor({ mixed = false }: { readonly mixed?: boolean } = {}) {
-    this.#mixed = mixed;
-  }
 
   /** Checks one revision. */
   step({ revision, events }: WatchBatch, steps: readonly TaskStep[]): void {
@@ -42,7 +36,7 @@ export class BlameCheck {
     for (const { type, key } of events) {
       // Losses before a remembered step no longer count.
       const flow = /^step\/([^#]+)#/.exec(key)?.[1];
-      if (type === "put" && flow !== undefined && !this.#mixed) this.#losses.delete(flow);
+      if (type === "put" && flow !== undefined) this.#losses.delete(flow);
       const worker = /^hand\/([^/]+)\//.exec(key)?.[1] ?? "";
       if (type === "put" && key === stoppingKey(worker)) this.#stopping.add(worker);
     }

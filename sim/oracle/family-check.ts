@@ -22,7 +22,6 @@ export const ORPHANED_MS_MAX = 25_000;
 export class FamilyCheck {
   readonly findings: Finding[] = [];
   readonly #history: HistoryCheck;
-  readonly #mixed: boolean;
   readonly #parents = new Map<string, string>();
   readonly #steps = new Map<string, Set<string>>();
   /** The keys of a task's remembered results, signals and bell. */
@@ -32,10 +31,8 @@ export class FamilyCheck {
   /** Ended tasks that have lost some of what belongs to them. */
   readonly #torn = new Set<string>();
 
-  /** `mixed`: older versions take part, which may start steps that should be cancelled. */
-  constructor(history: HistoryCheck, { mixed }: { readonly mixed: boolean }) {
+  constructor(history: HistoryCheck) {
     this.#history = history;
-    this.#mixed = mixed;
   }
 
   /** Checks one revision with its time; `HistoryCheck` has replayed it already. */
@@ -46,7 +43,7 @@ export class FamilyCheck {
       else if (parseTaskKey(event.key)?.part === "spec") this.#begin(event, at);
     }
     for (const step of steps) {
-      if (!this.#mixed && step.next?.state === "running" && !isNoted(step)) this.#start(step);
+      if (step.next?.state === "running" && !isNoted(step)) this.#start(step);
       this.#judge(step, at);
     }
   }
@@ -109,9 +106,7 @@ export class FamilyCheck {
     const steps = this.#steps.get(id) ?? [];
     if (!next) {
       this.#torn.delete(id);
-      // A retry by a version without steps forgets them. They go when their retention is over.
-      const isForgotten = this.#mixed && before?.steps !== 1 && (before?.generation ?? 1) > 1;
-      for (const step of isForgotten ? [] : steps) {
+      for (const step of steps) {
         this.#find("W7", revision, step, "its task was removed before it");
       }
       this.#steps.delete(id);

@@ -1,4 +1,4 @@
-/** The invariants of the queue; `sim/README.md` describes them. */
+/** The invariants of the queue; `sim/README.md` describes them, and `chaos/README.md` P1 and P2. */
 export type Invariant =
   | "I1"
   | "I2"
@@ -40,7 +40,14 @@ export type Invariant =
   | "A7"
   | "A8"
   | "A9"
-  | "A10";
+  | "A10"
+  | "A11"
+  | "A12"
+  | "A13"
+  | "A14"
+  | "A15"
+  | "P1"
+  | "P2";
 
 /** A violation of an invariant. */
 export interface Finding {

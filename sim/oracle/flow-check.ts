@@ -31,11 +31,7 @@ export class FlowCheck {
   /** Tasks that sleep between two steps. */
   readonly #asleep = new Set<string>();
 
-  readonly #mixed: boolean;
-
-  /** `mixed`: older versions take part, which repeat a query. */
-  constructor(history: HistoryCheck, ledger: Ledger, { mixed }: { readonly mixed: boolean }) {
-    this.#mixed = mixed;
+  constructor(history: HistoryCheck, ledger: Ledger) {
     this.#history = history;
     this.#ledger = ledger;
   }
@@ -139,7 +135,7 @@ export class FlowCheck {
         `it is finished with ${inputs} inputs instead of ${all.length}`,
       );
     }
-    const wrong = this.#mixed ? undefined : wrongRow(all.flatMap(({ row }) => (row ? [row] : [])));
+    const wrong = wrongRow(all.flatMap(({ row }) => (row ? [row] : [])));
     if (wrong) this.#find("W13", modRevision, key, wrong);
   }
 

@@ -36,9 +36,6 @@ import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";
  */
 export class HistoryCheck {
   readonly findings: Finding[] = [];
-  readonly #mixed: boolean;
-  /** Retried tasks, if some processes run a version without workflows. */
-  readonly #retried = new Set<string>();
   readonly tasks = new Map<string, TaskNow>();
   readonly #hands = new Map<string, ReadonlySet<string>>();
   readonly #workers = new Map<string, WorkerRecord>();
@@ -58,11 +55,6 @@ export class HistoryCheck {
   /** Replays the whole history. */
   run(log: readonly WatchBatch[]): void {
     for (const batch of log) this.step(batch);
-  }
-
-  /** `mixed`: older versions take part. */
-  constructor({ mixed = false }: { readonly mixed?: boolean } = {}) {
-    this.#mixed = mixed;
   }
 
   /** Replays one revision; returns its changes of states. */
@@ -253,9 +245,11 @@ export class HistoryCheck {
       if (next.attempt !== before?.attempt) find("I3", "its adoption began another attempt");
       return;
     }
+    // A resolve gives a failed task its result, without a new generation.
+    const isResolved = from === "failed" && next.state === "succeeded" && !!next.resolved;
     // Only a task that waits for a step can be taken together with the end of that step.
     const isEarly = from === "scheduled" && next.state === "running" && !before?.asleep;
-    if (isEarly || !mayFollow(from, next.state)) {
+    if (isEarly || !(isResolved || mayFollow(from, next.state))) {
       find("I3", `${from} was followed by ${next.state}`);
     }
     const counted = next.attempt - (before?.attempt ?? 0);
@@ -266,7 +260,7 @@ export class HistoryCheck {
       find("I3", `its attempts changed by ${counted}`);
     }
     const generations = (next.generation ?? 1) - (before?.generation ?? 1);
-    if (generations !== (isFinal(from) ? 1 : 0)) {
+    if (generations !== (isFinal(from) && !isResolved ? 1 : 0)) {
       find("I3", `its generation grew by ${generations}`);
     }
     if (generations === 0 && notFailed(next) < notFailed(before)) {
@@ -294,17 +288,11 @@ export class HistoryCheck {
     if (ready.size !== (name === "pending" ? 1 : 0)) find(`${ready.size} ready entries`);
     if (due.size !== (name === "scheduled" ? 1 : 0)) find(`${due.size} due entries`);
     const called = name === "scheduled" && state?.calls ? 1 : 0;
-    // Older versions leave this entry for the Beat to remove.
-    if (calls.size < called || (calls.size > called && !this.#mixed)) {
-      find(`${calls.size} entries for an agent`);
-    }
+    if (calls.size !== called) find(`${calls.size} entries for an agent`);
     const entries = expireEntries(this.#task(id));
     // A step is removed together with its parent.
     const own = spec?.parent ? 0 : 1;
-    // Older versions that retry a workflow leave its entry for the Beat to remove.
-    if (this.#mixed && (state?.generation ?? 1) > 1) this.#retried.add(id);
-    const isLeft = this.#retried.has(id) && entries === (ended ? own : 0) + 1;
-    if (entries !== (ended ? own : 0) && !isLeft) find(`${entries} expire entries`);
+    if (entries !== (ended ? own : 0)) find(`${entries} expire entries`);
     if (failed.size !== (name === "failed" ? own : 0)) find(`${failed.size} dead letters`);
     if (name === "removed" && state) find("it has a state");
     this.#checkUnique(revision, id);

@@ -60,7 +60,9 @@ export class IdentityCheck {
       const { kind } = answer;
       if (kind === "created" && count === 0) this.#wrong(order, count);
       // The store refused a second copy, and the first one arrived when it was no longer refused.
-      const late = this.#late.has(order.n);
+      // A store error must say that this can happen.
+      const deniesWrite = answer.kind === "refused" && answer.code?.startsWith("STORE_");
+      const late = !deniesWrite && (this.#late.has(order.n) || order.resent);
       // A second copy found the task of the first one, which somebody else had changed since.
       const own = answer.kind === "joined" && answer.id === this.#idOf.get(order.n);
       // Or the task of the first copy was removed before the second one arrived.
@@ -113,8 +115,9 @@ export class IdentityCheck {
   }
 
   #wrong({ n, answer }: Order, count: number): void {
-    const id = "id" in answer ? answer.id : "";
-    this.#find(0, id, `order ${n} was ${answer.kind}, and carried out ${count} times`);
+    const id = this.#idOf.get(n) ?? ("id" in answer ? answer.id : "");
+    const how = "code" in answer ? `${answer.kind} with ${answer.code}` : answer.kind;
+    this.#find(0, id, `order ${n} was ${how}, and carried out ${count} times`);
   }
 
   #find(revision: number, subject: string, what: string): void {

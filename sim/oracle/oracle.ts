@@ -39,18 +39,18 @@ export class Oracle {
   readonly #ordered: boolean;
   #ends = 0;
 
-  /** `ordered`: no fault disturbs the order of tasks. `mixed`: older versions take part. */
-  constructor(ledger: Ledger, { ordered, mixed = false }: { ordered: boolean; mixed?: boolean }) {
+  /** `ordered`: no fault disturbs the order of tasks. */
+  constructor(ledger: Ledger, { ordered }: { ordered: boolean }) {
     this.#ordered = ordered;
-    this.history = new HistoryCheck({ mixed });
-    this.#blame = new BlameCheck({ mixed });
+    this.history = new HistoryCheck();
+    this.#blame = new BlameCheck();
     this.schedules = new ScheduleCheck(this.history);
-    this.families = new FamilyCheck(this.history, { mixed });
+    this.families = new FamilyCheck(this.history);
     this.attempts = new AttemptCheck(this.history, ledger);
     this.#identity = new IdentityCheck(this.history, ledger);
     this.#times = new TimeCheck(ledger);
     this.#watches = new WatchCheck(ledger);
-    this.#flows = new FlowCheck(this.history, ledger, { mixed });
+    this.#flows = new FlowCheck(this.history, ledger);
     this.limits = new LimitCheck(this.history, ledger);
     this.starts = new StartCheck(this.history);
   }

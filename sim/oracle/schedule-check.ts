@@ -1,4 +1,4 @@
-import { CLOCKS_APART_MS } from "../../src/base/clock.ts";
+import { CLOCKS_APART_MS } from "../../src/base/time/clock.ts";
 import { tickId } from "../../src/schedule/run-part.ts";
 import { decodeSchedule, type ScheduleRecord } from "../../src/schedule/schedule-record.ts";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";

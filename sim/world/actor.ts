@@ -7,7 +7,7 @@
  * arrive.
  */
 import { type App, createApp } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";

@@ -1,7 +1,7 @@
 /** What users do with a queue, as data, and how a process executes it. */
 import type { App } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type {
   PauseLimitOptions,
   ResumeLimitOptions,
@@ -84,7 +84,7 @@ export function planAct(chance: Chance, uses: Uses): Act {
     [3, () => ({ kind: "cancel", id, graceMs: Math.max(0, chance.below(8_000) - 4_000) })],
     [2, () => ({ kind: "update", id, change: planChange(chance, queue) })],
     [3, () => ({ kind: "retry", id })],
-    [2, () => planSignal(chance, uses, id)],
+    [2, () => planSignal(chance, id)],
     [0.5, () => ({ kind: "retry many", queue })],
     [0.7, () => ({ kind: "remove", id })],
     [1, () => ({ kind: "take", id, end: chance.pick(["succeed", "fail", "release"]) })],
@@ -142,8 +142,8 @@ function planEnqueue(chance: Chance, uses: Uses): Act {
 }
 
 /** Signals have few ids, so that some are repeated. */
-function planSignal(chance: Chance, { mixed }: Uses, id: string): Act {
-  if (mixed || chance.happens(0.5)) return { kind: "signal", id };
+function planSignal(chance: Chance, id: string): Act {
+  if (chance.happens(0.5)) return { kind: "signal", id };
   return { kind: "signal", id, options: { id: chance.pick(["e1", "e2"]) } };
 }
 
@@ -284,18 +284,11 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
     const since = handle.created ? { since: handle.revision } : {};
     if (act.wait) doer.also({ kind: "wait", id: handle.id, ...since });
   } catch (error) {
-    order.answer = { kind: isCertain(error) ? "refused" : "unknown" };
+    const code = isEtaskError(error) ? error.code : String(error);
+    const mayHaveLanded = error instanceof StoreError && error.applied === "unknown";
+    order.answer = mayHaveLanded ? { kind: "unknown" } : { kind: "refused", code };
     throw error;
   }
-}
-
-/**
- * Whether an error proves that nothing was enqueued. Admission may have been closed when a copy of
- * a lost request was judged, and open when the first copy arrived after all.
- */
-function isCertain(error: unknown): boolean {
-  if (!(error instanceof StoreError)) return true;
-  return error.applied === "no" && error.code !== "STORE_NEARLY_FULL";
 }
 
 async function wait({ id, since }: Act & { kind: "wait" }, doer: Doer): Promise<void> {

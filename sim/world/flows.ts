@@ -2,7 +2,7 @@
  * Tasks with steps: random programs whose handlers wait for several things at once, and whose next
  * steps depend on which was first.
  */
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
@@ -56,17 +56,14 @@ const RELAY_MOVES: readonly Move[] = [...OWN_MOVES, "succeed", "succeed", "succe
 export interface Means {
   /** Number of tasks that a single step may have, where there is room for them. */
   readonly crowd: number;
-  /** Older versions take part, whose programs know neither `ctx.race` nor ids of signals. */
-  readonly mixed?: boolean | undefined;
 }
 
-const OLDER_WAITS: readonly Stage["waits"][] = ["all", "together", "first"];
-const WAITS: readonly Stage["waits"][] = [...OLDER_WAITS, "race", "branches"];
+const WAITS: readonly Stage["waits"][] = ["all", "together", "first", "race", "branches"];
 
 /** Creates a random program. */
 export function planStages(chance: Chance, means: Means, depth = 0): Stage[] {
   return Array.from({ length: 1 + chance.below(3) }, () => ({
-    waits: chance.pick(means.mixed ? OLDER_WAITS : WAITS),
+    waits: chance.pick(WAITS),
     parts: [
       ...Array.from({ length: 1 + chance.below(3) }, () => planPart(chance, means, depth)),
       // A function that takes long overlaps with what the handler does besides its steps.
@@ -81,7 +78,7 @@ function planPart(chance: Chance, means: Means, depth: number): Part {
   return { ...part, lateMs: chance.below(chance.pick([50, 500, 1_500])) };
 }
 
-function planKind(chance: Chance, { crowd, mixed }: Means, depth: number): PartKind {
+function planKind(chance: Chance, { crowd }: Means, depth: number): PartKind {
   const moves = [chance.pick(MOVES), chance.pick(MOVES)];
   return chance.pick<() => PartKind>([
     () => ({ kind: "task", moves }),
@@ -99,7 +96,7 @@ function planKind(chance: Chance, { crowd, mixed }: Means, depth: number): PartK
     },
     () =>
       depth < 1
-        ? { kind: "flow", stages: planStages(chance, { crowd: 0, mixed }, depth + 1) }
+        ? { kind: "flow", stages: planStages(chance, { crowd: 0 }, depth + 1) }
         : { kind: "sleep", ms: 0 },
   ])();
 }

@@ -1,4 +1,4 @@
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { batched } from "../../src/task/define/batch.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { retryAt, snooze } from "../../src/task/define/outcome.ts";

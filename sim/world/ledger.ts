@@ -7,8 +7,11 @@ export interface Order {
   readonly n: number;
   /** Virtual time at which it was first sent. */
   readonly sentAt: number;
+  /** Set by chaos runs: its process sent a commit again meanwhile, after a lost answer. */
+  resent?: true;
   answer:
-    | { readonly kind: "waiting" | "refused" | "unknown" }
+    | { readonly kind: "waiting" | "unknown" }
+    | { readonly kind: "refused"; readonly code?: string }
     | { readonly kind: "created" | "joined"; readonly id: string };
 }
 

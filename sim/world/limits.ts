@@ -23,11 +23,6 @@ export interface SharedLimits {
   readonly numbers: Numbers;
   readonly kinds: readonly LimitKind[];
   readonly keys: readonly string[];
-  /**
-   * Whether older versions enqueue as well. They do not see unique keys held by tasks with limits.
-   * The guide says to upgrade them first; here no such task is unique.
-   */
-  readonly mixed?: boolean;
 }
 
 /** In some of the worlds, gives tasks limits and adds actions of users on these. */
@@ -91,9 +86,8 @@ function planRate(chance: Chance): string {
 }
 
 function limitedAct(chance: Chance, act: Act, shared: SharedLimits): Act {
-  const { numbers, kinds, keys, mixed } = shared;
+  const { numbers, kinds, keys } = shared;
   if (act.kind !== "enqueue" || !chance.happens(TASKS)) return act;
-  if (mixed && act.options.unique !== undefined) return act;
   const chosen = kinds.filter(() => chance.happens(0.6)).slice(0, 3);
   const limits = (chosen.length > 0 ? chosen : kinds.slice(0, 1)).map((kind): FixedLimit => {
     const key = chance.happens(0.8) ? { key: chance.pick(keys) } : {};

@@ -1,5 +1,5 @@
 import type { App } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 
 const PAUSE_MS = 1_000;
 const HELD_BYTES = 50_000;

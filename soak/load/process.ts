@@ -1,9 +1,9 @@
 /** One process under load, as its parent sees it. */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
-import { within } from "../../src/base/within.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
+import { within } from "../../src/base/async/within.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { Command, Notice, Setup } from "./program.ts";
 
 const PROGRAM = new URL("./program.ts", import.meta.url);

@@ -6,7 +6,7 @@
 import { defineTasks } from "../../chaos/actors/handlers.ts";
 import { chanceFor } from "../../sim/engine/chance.ts";
 import { createApp } from "../../src/app/app.ts";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { BeatOptions } from "../../src/beat/beat-options.ts";
 import { openOwnGauge } from "../gauges/own-gauge.ts";
 import { leak } from "./leak.ts";

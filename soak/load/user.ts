@@ -5,8 +5,8 @@
 import type { Chance } from "../../sim/engine/chance.ts";
 import { type Input, KINDS, MOVES, type Move } from "../../sim/world/handlers.ts";
 import { type App, createApp } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import type { TaskHandle } from "../../src/task/define/handle.ts";
 

@@ -1,13 +1,13 @@
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { requireNoOptions } from "../base/values/options.ts";
+import { type NodeDetails, readNodeDetails } from "../broker/nodes/details.ts";
+import { type DrainNodeOptions, drainNode, resumeNode } from "../broker/nodes/drain.ts";
 import {
-  type DrainNodeOptions,
-  drainNode,
+  type ForgetNodeOptions,
+  type ForgetNodeReport,
   forgetNode,
-  type ListNodesOptions,
-  listNodes,
-  type NodeView,
-  resumeNode,
-} from "../broker/nodes.ts";
+} from "../broker/nodes/forget.ts";
+import { type ListNodesOptions, listNodes, type NodeView } from "../broker/nodes/list.ts";
 import type { Store } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import type { Page } from "../task/read/page.ts";
@@ -38,8 +38,19 @@ export class Agents {
   }
 
   /**
+   * One node with its calls, waiting tasks and permits. Its agent is not asked.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
+   */
+  async get(name: string, ...extra: []): Promise<NodeDetails> {
+    requireNoOptions("get", extra);
+    return readNodeDetails(this.#store, name);
+  }
+
+  /**
    * Lets a node finish its calls and gives it no new ones until {@link resume}, also after a
-   * reboot. Its tasks wait. Returns false if it was drained already.
+   * reboot. Its tasks wait, unless they have `whileDrained`. Returns false if it was drained
+   * already.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or an agent that is too
    *   old.
@@ -54,16 +65,17 @@ export class Agents {
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node.
    */
-  resume(name: string): Promise<boolean> {
+  async resume(name: string, ...extra: []): Promise<boolean> {
+    requireNoOptions("resume", extra);
     return resumeNode(this.#store, name);
   }
 
   /**
-   * Removes a node that is off for good from {@link nodes}.
+   * Removes a node that is off for good from {@link nodes}, and cancels its unfinished tasks.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node, or one with a live agent.
    */
-  forget(name: string): Promise<void> {
-    return forgetNode(this.#store, name);
+  forget(name: string, options?: ForgetNodeOptions): Promise<ForgetNodeReport> {
+    return forgetNode(this.#store, this.#clock, name, options);
   }
 }

@@ -1,30 +1,32 @@
-import { type ByteSize, wholeBytes } from "../base/byte-size.ts";
-import { type Clock, systemClock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { consoleLogger, type Logger } from "../base/event-log.ts";
-import { requireKnownKeys, shown } from "../base/options.ts";
-import { PAYLOAD_BYTES_MAX } from "../base/payload.ts";
-import { type Random, systemRandom } from "../base/random.ts";
+import { consoleLogger, type Logger } from "../base/events/event-log.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { type ByteSize, wholeBytes } from "../base/values/byte-size.ts";
+import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
+import { type Random, systemRandom } from "../base/values/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
 import { type DeclaredSchedule, requireDeclared } from "../schedule/define-schedule.ts";
 import { requireStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
+import type { StoreConfig } from "../store/store-url.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
+import type { LayoutNeed } from "../task/records/meta.ts";
 import type { App } from "./app.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
 
 /** Options of {@link createApp}. */
 export interface AppOptions {
   /**
-   * A store URL, or an open store, which stays open when the app closes. Default: the environment
-   * variable `ETASK_STORE`, or else the project's `.etask` folder.
+   * A store URL, `postgresStore(…)`, or an open store, which stays open when the app closes.
+   * Default: the environment variable `ETASK_STORE`, or else the project's `.etask` folder.
    */
-  readonly store?: string | Store;
+  readonly store?: string | StoreConfig | Store;
   /**
    * The app that owns the declared schedules, if several share a store: 1 to 100 letters, digits
    * and `_ . -`. Programs without a name join the app that has one.
@@ -55,12 +57,16 @@ export interface AppOptions {
   /** The source of random numbers, for tests. */
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
+  /** @internal */ readonly [LAYOUT_NEEDS]?: readonly LayoutNeed[];
   /** @internal The options of the app that a test has moved. */
   readonly [DEFINITION]?: AppOptions | undefined;
 }
 
 /** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
 export const WATCHED: unique symbol = Symbol.for("etask.watched");
+
+/** @internal The option that lists the features of an app which need a layout above 1. */
+export const LAYOUT_NEEDS: unique symbol = Symbol.for("etask.layoutNeeds");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -89,7 +95,7 @@ const PAYLOAD_BYTES_DEFAULT = 262_144;
 /** The checked options of an app. */
 export interface AppPlan {
   /** The store or its URL. */
-  readonly given: string | Store;
+  readonly given: string | StoreConfig | Store;
   /** Identifies the app, also after a test has moved it. */
   readonly definition: AppOptions;
   /** Whether the store of its definition outlives the process. */
@@ -105,6 +111,8 @@ export interface AppPlan {
   readonly clock: Clock;
   readonly random: Random;
   readonly watched: boolean;
+  /** A feature whose records older releases would damage adds itself here, in `appPlanOf`. */
+  readonly layoutNeeds: readonly LayoutNeed[];
 }
 
 /** Checks the options and fills in the defaults. Opens nothing. */
@@ -131,8 +139,9 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const definition = options[DEFINITION] ?? { ...options };
   const store = definition.store ?? storeOfEnvironment();
   const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
-  const world = { clock, random, payloadBytesMax, beat, middleware, definition, isReal };
-  return { ...world, name, schedules, registry, telemetry, given, logger, watched };
+  const runtime = { clock, random, payloadBytesMax, beat, middleware, definition, isReal };
+  const layoutNeeds = options[LAYOUT_NEEDS] ?? [];
+  return { ...runtime, name, schedules, registry, telemetry, given, logger, watched, layoutNeeds };
 }
 
 const TELEMETRY = ["enqueue", "run", "observe"];

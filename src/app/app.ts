@@ -1,43 +1,44 @@
-import { Backend } from "../backend/backend.ts";
-import { type Clock, systemClock } from "../base/clock.ts";
+import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { logEvents } from "../base/event-log.ts";
-import { publish } from "../base/events.ts";
-import { type Random, systemRandom } from "../base/random.ts";
-import { within } from "../base/within.ts";
+import { logEvents } from "../base/events/event-log.ts";
+import { publish } from "../base/events/events.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { requireNoOptions } from "../base/values/options.ts";
+import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
-import { Broker } from "../broker/broker.ts";
+import { LayoutGuard } from "../broker/layout-guard.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
 import { Queues } from "../broker/queues.ts";
 import { logFindings } from "../diagnosis/diagnose.ts";
 import { declareSchedules } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
-import { openStore } from "../store/open-store.ts";
+import { isOpenStore, openStore } from "../store/open-store.ts";
 import { openSharedStore } from "../store/shared-store.ts";
 import type { Store } from "../store/store.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
+import type { StoreConfig } from "../store/store-url.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
 import { addHost, bindComing } from "../task/define/bindings.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
-import { requestOf } from "../task/define/enqueue-request.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import { requireId, requireTaskName } from "../task/keys/names.ts";
-import { ensureSchema } from "../task/records/meta.ts";
+import { LayoutMonitor } from "../task/layout-monitor.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
 import { Agents } from "./agents.ts";
 import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
-import { DEFAULT_STORE } from "./default-store.ts";
+import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
+import { Backend, Broker } from "./deprecated.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { Tasks, Workers } from "./nouns.ts";
 import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
 import { addMethods } from "./operations/operation.ts";
 import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
+import { TaskServices } from "./task-services.ts";
 import { Workforce } from "./workforce.ts";
 
 export { type AppOptions, DEFAULT_STORE, type Telemetry };
@@ -54,7 +55,7 @@ const OBSERVED_MS_MAX = 5_000;
 
 /** The members of an app that reach its store. */
 const ON_STORE = [
-  ...["store", "host", "tasks", "broker", "backend"],
+  ...["store", "host", "services", "tasks", "broker", "backend"],
   ...["queues", "limits", "schedules", "workers", "agents"],
 ] as const;
 
@@ -85,9 +86,11 @@ export class App implements AsyncDisposable {
   readonly agents: Agents;
   /** @internal */ readonly registry: Registry;
   /** @internal */ readonly host: AppHost;
+  /** @internal */ readonly services: TaskServices;
   readonly #plan: AppPlan;
-  readonly #world: { clock: Clock; random: Random };
+  readonly #runtime: { clock: Clock; random: Random };
   readonly #release: Release;
+  readonly #layout: LayoutMonitor;
   readonly #unbinds: (() => void)[];
   readonly #workforce: Workforce;
   /** Its own members, which a test does not replace. */
@@ -95,26 +98,34 @@ export class App implements AsyncDisposable {
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
-  constructor(store: Store, plan: AppPlan, release: Release) {
+  constructor(store: Store, plan: AppPlan, release: Release, layout: LayoutMonitor) {
     const { clock, random, registry, payloadBytesMax, middleware } = plan;
     this.store = store;
     this.registry = registry;
     this.#plan = plan;
-    this.#world = { clock, random };
+    this.#runtime = { clock, random };
     this.#release = release;
-    this.queues = new Queues(store, this.#world);
-    this.limits = new Limits(store, this.#world);
-    const workforce = new Workforce(store, clock);
+    this.#layout = layout;
+    const guarded = new LayoutGuard(store, layout);
+    this.queues = new Queues(store, this.#runtime);
+    this.limits = new Limits(store, this.#runtime);
+    const workforce = new Workforce(guarded, clock);
     this.#workforce = workforce;
-    const { enqueue, store: noted } = workforce;
-    this.broker = new Broker(noted, this.#world, payloadBytesMax, registry, middleware, enqueue);
-    this.backend = new Backend(store, this.#world, this.broker, () => workforce.workers);
-    this.tasks = new Tasks(this, clock) as App["tasks"];
+    this.services = new TaskServices(store, this.#runtime, payloadBytesMax, {
+      registry,
+      middleware,
+      begin: workforce.enqueue,
+      writer: workforce.store,
+      workers: () => workforce.workers,
+    });
+    this.broker = new Broker(this.services, this.#runtime, payloadBytesMax);
+    this.backend = new Backend(this.services, this.#runtime, this.services.editor);
+    this.tasks = new Tasks(this) as App["tasks"];
     this.workers = new Workers(store, clock);
     this.agents = new Agents(store, clock);
-    this.schedules = new Schedules(store, this.#world, {
+    this.schedules = new Schedules(guarded, this.#runtime, {
       find: (name) => registry.find(name),
-      handle: (receipt) => this.backend.handle(receipt),
+      handle: (receipt) => this.services.handle(receipt),
       middleware,
     });
     addMethods(this, OPERATIONS, clock);
@@ -140,16 +151,13 @@ export class App implements AsyncDisposable {
   }
 
   /** @deprecated Use `app.tasks.enqueue`. */
-  async enqueue(
+  enqueue(
     name: string,
     input?: unknown,
     options?: DelayOptions,
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
-    const task = this.registry.find(requireTaskName(name));
-    const { broker, backend } = this;
-    const made = requestOf(task ?? name, input, this.#plan.payloadBytesMax, options);
-    return backend.handle(await broker.enqueue(made instanceof Promise ? await made : made, wait));
+    return this.tasks.enqueue(name, input, options, wait);
   }
 
   /** This app's workers in this process that have not stopped. */
@@ -158,8 +166,9 @@ export class App implements AsyncDisposable {
   }
 
   /** @deprecated Use `app.tasks.handle`. */
-  handle(id: string): TaskHandle {
-    return this.backend.handle({ id: requireId(id), revision: 0, created: false });
+  handle(id: string, ...extra: []): TaskHandle {
+    requireNoOptions("app.handle", extra);
+    return this.tasks.handle(id);
   }
 
   /**
@@ -178,13 +187,14 @@ export class App implements AsyncDisposable {
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     const parts = {
       store: this.store,
-      world: this.#world,
+      runtime: this.#runtime,
       registry: this.registry,
+      layout: this.#layout,
       host: this.host,
       middleware: this.#plan.middleware,
       resultBytesMax: this.#plan.payloadBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
-      neglected: (id: string) => this.#own.backend.attend(id),
+      neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
@@ -197,13 +207,21 @@ export class App implements AsyncDisposable {
    * Creates a Beat for the app's store; call its `start()` or `run()`. Closing the app stops it.
    * Workers start one by themselves, unless the app has `beat: false`.
    */
-  createBeat(): Beat {
+  createBeat(...extra: []): Beat {
+    requireNoOptions("app.createBeat", extra);
     const test = testFor(this.#plan);
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
     const { beat: options, middleware } = this.#plan;
-    const beat = new Beat(this.store, this.#world, options, middleware, { logFindings });
+    const beat = new Beat(
+      this.store,
+      this.#runtime,
+      options,
+      middleware,
+      { logFindings },
+      this.#layout,
+    );
     this.#workforce.addBeat(beat);
     return beat;
   }
@@ -212,7 +230,8 @@ export class App implements AsyncDisposable {
    * Stops the workers, ends all waits, and closes the store if the app opened it. Idempotent. Calls
    * of `task.delay` and their handles continue while another app of the same store is open.
    */
-  close(): Promise<void> {
+  close(...extra: []): Promise<void> {
+    requireNoOptions("app.close", extra);
     this.#closed ??= this.#end();
     return this.#closed;
   }
@@ -225,9 +244,9 @@ export class App implements AsyncDisposable {
     await this.#workforce.stop();
     // Only now, because running handlers may enqueue tasks until their workers have stopped.
     for (const unbind of this.#unbinds) unbind();
-    const { broker, backend, host } = this.#own;
-    await broker.close();
-    await backend.close();
+    const { services, host } = this.#own;
+    await services.consumer.close();
+    await services.endWaits();
     const uses = [this.#workforce.departures, host.outliving];
     await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
   }
@@ -245,7 +264,8 @@ export class App implements AsyncDisposable {
  * @throws StoreError when the store cannot be reached or must not be used.
  * @throws InvalidScheduleError, ScheduleConflictError when a declared schedule cannot be stored.
  * @throws LimitConflictError (`LIMIT_CONFLICT`) when the limits of two tasks contradict each other.
- * @throws SchemaVersionError (`SCHEMA_VERSION`) when another version of etask set its layout.
+ * @throws SchemaVersionError (`SCHEMA_VERSION`) when the store's layout is too new for this etask,
+ *   or too old for a feature of the app.
  */
 export function createApp(options: AppOptions = {}): Promise<App> {
   try {
@@ -289,12 +309,16 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
 async function openApp(plan: AppPlan): Promise<App> {
   const { given, registry, schedules, name } = plan;
   const { clock, random, logger, telemetry } = plan;
+  if (logger && !plan.definition.store && given === DEFAULT_STORE) {
+    const warning = fallbackWarning(given, process.env);
+    if (warning !== undefined) logger.warn?.(warning, {});
+  }
   const stopLogging = logger ? logEvents(logger) : () => {};
   let store: Store | undefined;
   let app: App | undefined;
   let observed: AsyncDisposable | undefined;
   const closeStore = async () => {
-    if (typeof given === "string") await store?.close();
+    if (!isOpenStore(given)) await store?.close();
   };
   const release: Release = async (inUse) => {
     try {
@@ -309,15 +333,16 @@ async function openApp(plan: AppPlan): Promise<App> {
     }
   };
   try {
-    store = typeof given === "string" ? await openStoreAt(given, { clock, random }) : given;
+    store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
-    await ensureSchema(store, clock);
+    const layout = new LayoutMonitor(store, { clock, random });
+    await layout.open(plan.layoutNeeds);
     await declareLimits(store, registry.tasks, plan.watched);
     if (schedules.length > 0) {
       const find = (task: string) => registry.find(task);
       await declareSchedules(store, { clock, random }, name, schedules, find, plan.watched);
     }
-    app = new App(store, plan, release);
+    app = new App(store, plan, release, layout);
     observed = telemetry?.observe?.(app);
     return app;
   } catch (error) {
@@ -326,7 +351,10 @@ async function openApp(plan: AppPlan): Promise<App> {
   }
 }
 
-function openStoreAt(url: string, world: { clock: Clock; random: Random }): Promise<Store> {
-  const isOrdinary = world.clock === systemClock && world.random === systemRandom;
-  return isOrdinary ? openSharedStore(url) : openStore(url, world);
+function openStoreAt(
+  url: string | StoreConfig,
+  runtime: { clock: Clock; random: Random },
+): Promise<Store> {
+  const isOrdinary = runtime.clock === systemClock && runtime.random === systemRandom;
+  return isOrdinary ? openSharedStore(url) : openStore(url, runtime);
 }

@@ -3,7 +3,8 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, isAbsolute, resolve, sep } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { shellWord } from "../base/shell-word.ts";
+import { processWide } from "../base/process/process-wide.ts";
+import { shellWord } from "../base/text/shell-word.ts";
 import { projectRoot, projectStoreUrl } from "../store/project-store.ts";
 import { parseStoreUrl, StoreUrlError } from "../store/store-url.ts";
 
@@ -62,6 +63,35 @@ export function programStoreWarning(): string | undefined {
     return undefined;
   }
   return otherStoreWarning(storeOfEnvironment(), script);
+}
+
+const FALLBACK = processWide("fallback-store", () => ({ hasWarned: false, shared: "" }));
+
+/** Makes `url` the store of all later apps of this process and its children that name none. */
+export function shareStore(url: string): void {
+  if (url === DEFAULT_STORE) return;
+  if (!process.env.ETASK_STORE) FALLBACK.shared = url;
+  process.env.ETASK_STORE = url;
+}
+
+/**
+ * A warning for an app that names no store and so uses `url`, if the environment names none either
+ * and looks like a deployment. It is returned once in a process.
+ */
+export function fallbackWarning(url: string, env: NodeJS.Dict<string>): string | undefined {
+  const isChosen = env.ETASK_STORE && env.ETASK_STORE !== FALLBACK.shared;
+  const isProduction = env.NODE_ENV === "production";
+  if (isChosen || FALLBACK.hasWarned || !(isProduction || env.DATABASE_URL)) return undefined;
+  FALLBACK.hasWarned = true;
+  // The value of DATABASE_URL is not shown, because it may hold a password.
+  const isPostgres = /^postgres(ql)?:/.test(env.DATABASE_URL ?? "");
+  return (
+    `${isProduction ? "NODE_ENV is production" : "DATABASE_URL is set"}, but no store is ` +
+    `configured, so tasks are kept in the folder ${directoryOf(url)}. Other machines cannot see ` +
+    "them, and a deployment may delete them. Pass store to createApp(), or set " +
+    `ETASK_STORE=${isPostgres ? '"$DATABASE_URL"' : "postgres://HOST:PORT/DATABASE"}. ` +
+    `To keep the folder, set ETASK_STORE=${shellWord(url)}`
+  );
 }
 
 /** `undefined` if the module is missing, or has neither a project nor a store around it. */

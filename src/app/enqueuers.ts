@@ -1,8 +1,9 @@
-/** How tasks reach the broker of their app, also of one that their first use opens. */
+/** How tasks reach the producer of their app, also of one that their first use opens. */
 
-import type { Clock } from "../base/clock.ts";
-import { limitWait, waitMs } from "../base/wait-limit.ts";
-import { within } from "../base/within.ts";
+import { limitWait, waitMs } from "../base/async/wait-limit.ts";
+import { within } from "../base/async/within.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import { givenUp } from "../store/bounded-store.ts";
 import { type Host, hostFor } from "../task/define/bindings.ts";
 import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
@@ -24,7 +25,7 @@ export class AppHost implements Host {
   /** Number of enqueues under way, and what to call when there is none left. */
   #calls = 0;
   #drained = () => {};
-  readonly #parts = () => hostFor(this).app.backend.parts;
+  readonly #parts = () => hostFor(this).app.services.parts;
 
   constructor(app: App, payloadBytesMax: number, takeOver: Host["takeOver"]) {
     this.app = app;
@@ -43,23 +44,25 @@ export class AppHost implements Host {
 
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
     if (this.#now !== this) return this.#now.enqueue(request, wait);
-    const { broker, backend } = this.app;
-    return backend.handle(await this.#count(broker.enqueue(request, wait)), this.#parts);
+    const { services } = this.app;
+    const receipt = await this.#count(services.producer.enqueue(request, wait));
+    return services.handle(receipt, this.#parts);
   }
 
   enqueueMany(...[requests, wait]: Parameters<Host["enqueueMany"]>): Promise<TaskHandle[]> {
     if (this.#now !== this) return this.#now.enqueueMany(requests, wait);
-    const { broker, backend } = this.app;
-    return this.#count(broker.enqueueMany(requests, (of) => backend.handle(of, this.#parts), wait));
+    const { services } = this.app;
+    const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#parts);
+    return this.#count(services.producer.enqueueMany(requests, handleOf, wait));
   }
 
   enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
     if (this.#now !== this) return this.#now.enqueueEach(...given);
-    return this.#count(this.app.broker.enqueueEach(...given));
+    return this.#count(this.app.services.producer.enqueueEach(...given));
   }
 
   handle(id: string): TaskHandle {
-    return this.app.backend.handle({ id, revision: 0, created: false }, this.#parts);
+    return this.app.services.handle({ id, revision: 0, created: false }, this.#parts);
   }
 
   /** Another one during a test, and after the app has closed. */
@@ -114,7 +117,7 @@ function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHand
     ...{ id, revision: 0, created: false, enqueued: "joined", toJSON: () => id },
     result: async (...given) => (await handle()).result(...given),
     settle: async (...given) => (await handle()).settle(...given),
-    state: async () => (await handle()).state(),
+    state: async (...given) => (await handle()).state(...given),
     async *watch(...given) {
       yield* (await handle()).watch(...given);
     },
@@ -125,6 +128,6 @@ function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHand
     reschedule: async (...given) => (await handle()).reschedule(...given),
     setPriority: async (...given) => (await handle()).setPriority(...given),
     edit: async (...given) => (await handle()).edit(...given),
-    retry: async (...given) => (await handle()).retry(...given),
+    retry: (async (options) => (await handle()).retry(options)) as TaskHandle["retry"],
   };
 }

@@ -1,34 +1,54 @@
 /**
  * The typed methods of `app.tasks` and `app.workers`, which `operations/table.ts` offers as
- * commands and over HTTP. `Broker` and `Backend` do the work.
+ * commands and over HTTP.
  */
 
-import type { BackendWatchOptions, FollowLogOptions } from "../backend/backend.ts";
-import type { WholeTree } from "../backend/task-tree.ts";
-import type { TaskChange } from "../backend/watch-tasks.ts";
-import type { Arrived } from "../base/arrived.ts";
-import type { Clock } from "../base/clock.ts";
+import { followLog } from "../backend/follow-log.ts";
+import { readTree, type WholeTree } from "../backend/task-tree.ts";
+import { type TaskChange, watchStart, watchTasks } from "../backend/watch-tasks.ts";
+import type { Arrived } from "../base/async/arrived.ts";
+import { awaited } from "../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys, shown } from "../base/options.ts";
+import type { Clock } from "../base/time/clock.ts";
+import {
+  requireBoolean,
+  requireInteger,
+  requireKnownKeys,
+  requireNoOptions,
+  shown,
+} from "../base/values/options.ts";
 import type { TakenTask } from "../broker/consumer.ts";
 import { resolveCancel } from "../broker/moves/cancel.ts";
 import { resolveEdit } from "../broker/moves/edit.ts";
-import type { DeadLetter, DeadLetterListOptions } from "../broker/queues/dead-letters.ts";
+import {
+  type DeadLetter,
+  type DeadLetterListOptions,
+  listDeadLetters,
+} from "../broker/queues/dead-letters.ts";
 import {
   type LostWorkerView,
   listLostWorkers,
   listWorkers,
   type WorkerView,
 } from "../broker/queues/worker-view.ts";
-import type { RetryEndedOptions, RetryManyReport } from "../broker/retry-many.ts";
+import {
+  type ResolveOptions,
+  type ResolveReceipt,
+  resolveTask,
+} from "../broker/resolve/resolve.ts";
+import { type RetryEndedOptions, type RetryManyReport, retryMany } from "../broker/retry-many.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
+import { whyOf } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { removeTask } from "../task/change.ts";
 import type {
   CancelOptions,
   CancelReceipt,
   EditOptions,
   ManualRetryOptions,
   ManualRetryReceipt,
+  RetryPlan,
+  RetryPlanOptions,
 } from "../task/define/control.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
@@ -36,8 +56,8 @@ import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import type { IfRevision } from "../task/if-revision.ts";
-import { requireTaskName } from "../task/keys/names.ts";
-import type { LogLine, LogOptions, LogPage } from "../task/log.ts";
+import { requireId, requireTaskName } from "../task/keys/names.ts";
+import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import {
   actOnMany,
   type ManyOptions,
@@ -45,22 +65,50 @@ import {
   splitManyOptions,
 } from "../task/query/act-on-many.ts";
 import {
+  FILTERS,
   type ListOptions,
+  prefixOf,
   requireFilter,
   selectionOf,
   type TaskFilter,
 } from "../task/query/filter.ts";
+import { pagingOf, queryTasks } from "../task/query/query.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import type { Page } from "../task/read/page.ts";
-import type { TaskView } from "../task/read/view.ts";
+import { inputOf } from "../task/read/task-payloads.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
 import type { App } from "./app.ts";
+import type { TaskServices } from "./task-services.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
 export interface TaskItems extends Page<TaskView> {
   readonly partial?: true;
 }
+
+/** Which changes to follow. */
+export interface BackendWatchOptions {
+  /** Only tasks whose id starts with this. */
+  readonly prefix?: string;
+  /**
+   * Changes after this revision. Default: from the moment when the first change is requested, which
+   * is after the call of `watch`. To miss nothing, pass a revision, such as that of a handle or a
+   * page.
+   */
+  readonly after?: Revision;
+  readonly signal?: AbortSignal;
+}
+
+/** Which lines of a log to follow. */
+export interface FollowLogOptions extends LogOptions {
+  readonly signal?: AbortSignal;
+}
+
+/** The arguments after a signal. The value is optional if its type allows `undefined`. */
+type SignalValue<Value, Options> =
+  [value: NoInfer<Value>, options?: Options | undefined] | (undefined extends Value ? [] : never);
 
 /** The tasks that a bulk operation applies to. */
 interface Doable {
@@ -81,11 +129,14 @@ const WAITING: Doable = {
 /** Operations on all tasks of a store, whichever program enqueued them. */
 export class Tasks {
   readonly #app: App;
-  readonly #clock: Clock;
 
-  constructor(app: App, clock: Clock) {
+  constructor(app: App) {
     this.#app = app;
-    this.#clock = clock;
+  }
+
+  /** Read for each call, because `testApp` replaces the services of an app. */
+  get #services(): TaskServices {
+    return this.#app.services;
   }
 
   /**
@@ -100,13 +151,17 @@ export class Tasks {
   ): Promise<TaskHandle>;
   /** The same with the types of a task, as in `enqueue<typeof shrink>("photo.shrink", input)`. */
   enqueue<Task extends AnyTask>(name: string, ...given: ArgumentsOf<Task>): Promise<HandleOf<Task>>;
-  enqueue(
+  async enqueue(
     name: string,
     input?: unknown,
     options?: DelayOptions,
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
-    return this.#app.enqueue(name, input, options, wait);
+    const { registry, services } = this.#app;
+    const task = registry.find(requireTaskName(name)) ?? name;
+    const made = requestOf(task, input, services.payloadBytesMax, options);
+    const request = made instanceof Promise ? await made : made;
+    return services.handle(await services.producer.enqueue(request, wait));
   }
 
   /**
@@ -119,7 +174,9 @@ export class Tasks {
     name: string,
     items: readonly (DelayOptions & { readonly input?: unknown })[],
     options: DelayOptions = {},
+    ...extra: []
   ): Promise<TaskHandle[]> {
+    requireNoOptions("enqueueMany", extra);
     if (!Array.isArray(items) || !items.every((item) => Object(item) === item)) {
       throw new InvalidOptionsError(`items must be a list of { input }; got ${shown(items)}.`);
     }
@@ -143,13 +200,17 @@ export class Tasks {
   }
 
   /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */
-  handle(id: string): TaskHandle {
-    return this.#app.handle(id);
+  handle(id: string, ...extra: []): TaskHandle {
+    requireNoOptions("handle", extra);
+    return this.#services.handle({ id: requireId(id), revision: 0, created: false });
   }
 
   /** One task with all details, or `undefined` if it does not exist. */
-  get(id: string, options?: AtOption): Promise<TaskView | undefined> {
-    return this.#app.backend.get(id, options);
+  async get(id: string, options: AtOption = {}): Promise<TaskView | undefined> {
+    requireKnownKeys("get", options, ["at"]);
+    const store = storeAsOf(this.#services.store, this.#services.clock, options.at);
+    const task = await readTask(store, requireId(id));
+    return task && viewOf(task);
   }
 
   /**
@@ -157,13 +218,18 @@ export class Tasks {
    * happened to it if it was removed. Returns all reasons that apply, the most important first,
    * with remedies.
    */
-  why(id: string): Promise<TaskWhy> {
-    return this.#app.broker.why(id);
+  async why(id: string, ...extra: []): Promise<TaskWhy> {
+    requireNoOptions("why", extra);
+    return whyOf(this.#services.store, this.#services.clock, requireId(id));
   }
 
   /** A task with all of its steps and their steps, or `undefined` if it does not exist. */
-  tree(id: string, options?: AtOption): Promise<WholeTree | undefined> {
-    return this.#app.backend.tree(id, options);
+  async tree(id: string, options: AtOption = {}): Promise<WholeTree | undefined> {
+    requireKnownKeys("tree", options, ["at"]);
+    return readTree(
+      storeAsOf(this.#services.store, this.#services.clock, options.at),
+      requireId(id),
+    );
   }
 
   /**
@@ -180,9 +246,8 @@ export class Tasks {
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
-  async list(options?: ListOptions): Promise<TaskItems> {
-    const { tasks, ...page } = await this.#app.backend.list(options);
-    return { items: tasks, ...page };
+  async list(options: ListOptions = {}): Promise<TaskItems> {
+    return listTasks(this.#services, options);
   }
 
   /**
@@ -191,23 +256,34 @@ export class Tasks {
    *
    * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
    */
-  watch(options?: BackendWatchOptions): AsyncGenerator<TaskChange, void> {
-    return this.#app.backend.watch(options);
+  async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
+    requireKnownKeys("watch", options, ["prefix", "after", "signal"]);
+    const prefix = prefixOf(options.prefix);
+    const after = await watchStart(this.#services.store, options.after);
+    yield* awaited(watchTasks(this.#services.store, prefix, after, options.signal), options.signal);
   }
 
   /** The log of a task, as far as it is kept. */
   log(id: string, options?: LogOptions): Promise<LogPage> {
-    return this.#app.backend.log(id, options);
+    return readLog(this.#services.store, requireId(id), options);
   }
 
   /** Yields the log of a task, then new lines until the task has ended. */
-  followLog(id: string, options?: FollowLogOptions): AsyncGenerator<LogLine, void> {
-    return this.#app.backend.followLog(id, options);
+  async *followLog(id: string, options: FollowLogOptions = {}): AsyncGenerator<LogLine, void> {
+    requireKnownKeys("followLog", options, ["after", "signal"]);
+    const after = requireInteger("after", options.after ?? -1, -1, Number.MAX_SAFE_INTEGER);
+    const { signal } = options;
+    const lines = followLog(this.#services.store, this.#services.parts.waiters, requireId(id), {
+      after,
+      signal,
+    });
+    yield* awaited(lines, signal);
   }
 
   /** Failed tasks with their reasons, by queue and with the oldest failure first. */
-  async failed(options?: DeadLetterListOptions): Promise<Page<DeadLetter>> {
-    const { letters, ...page } = await this.#app.broker.deadLetters(options);
+  async failed(options: DeadLetterListOptions = {}): Promise<Page<DeadLetter>> {
+    const store = storeAsOf(this.#services.store, this.#services.clock, options?.at);
+    const { letters, ...page } = await listDeadLetters(store, this.#services.clock, options);
     return { items: letters, ...page };
   }
 
@@ -216,21 +292,19 @@ export class Tasks {
    *
    * @throws TaskNotFoundError, TaskEndedError, NotJsonError or PayloadTooLargeError.
    */
-  signal(
+  signal<Value = unknown>(
     id: string,
-    signal: Signal | string,
-    value?: unknown,
-    options?: SendSignalOptions,
+    signal: Signal<Value> | string,
+    ...[value, options]: SignalValue<Value, SendSignalOptions>
   ): Promise<Revision> {
-    return this.#app.broker.signal(id, signal, value, options);
+    return this.#services.editor.signal(id, signal, value, options);
   }
 
   /** Sends a signal, and waits for its answer; see `TaskHandle.ask`. */
-  ask<Answer>(
+  ask<Answer, Value = unknown>(
     id: string,
-    signal: Signal<unknown, Answer> | string,
-    value?: unknown,
-    options?: AskOptions,
+    signal: Signal<Value, Answer> | string,
+    ...[value, options]: SignalValue<Value, AskOptions>
   ): Promise<Arrived<Answer>> {
     return this.handle(id).ask(signal as Signal<unknown, Answer>, value, options);
   }
@@ -244,22 +318,42 @@ export class Tasks {
    * @throws InvalidInputError, NotJsonError or PayloadTooLargeError before anything is written.
    */
   edit(id: string, change: EditOptions): Promise<Revision> {
-    return this.#app.broker.update(id, change);
+    return this.#services.editor.update(id, change, "edit");
   }
 
   /** Cancels a task: immediately if it waits, through its worker if it runs. */
   cancel(id: string, options?: CancelOptions): Promise<CancelReceipt> {
-    return this.#app.broker.cancel(id, options);
+    return this.#services.editor.cancel(id, options);
   }
 
-  /** Retries a task that has ended, as a new generation with the same id. */
-  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt> {
-    return this.#app.broker.retry(id, options);
+  /** Retries a task that has ended, as a new generation with the same id, or plans that. */
+  retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
+  retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
+  retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan> {
+    return this.#services.editor.retry(id, options);
+  }
+
+  /**
+   * Makes a failed task succeed with a result, and records who did it. With `step`, or with the id
+   * of a child task, that step succeeds, its undo is armed, and the workflow resumes as in a retry.
+   *
+   * @throws TaskNotFoundError, TaskNotEndedError or TaskEndedError unless the task has failed.
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the step did not end the workflow, or was
+   *   undone.
+   */
+  resolve(id: string, options: ResolveOptions): Promise<ResolveReceipt> {
+    const { writer, clock, nextSequence, payloadBytesMax: bytesMax } = this.#services;
+    return resolveTask(writer, { clock, sequence: nextSequence(), bytesMax }, id, options);
   }
 
   /** Retries tasks that match a filter: failed ones, unless `state` selects others. */
-  retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
-    return this.#app.broker.retryMany(options);
+  async retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
+    const { store, clock, editor, payloadBytesMax } = this.#services;
+    // An invalid change is refused even if no task matches.
+    const { input } = resolveEdit("retryMany change", options?.change ?? {}, clock.now());
+    if (input) inputOf(input.value, payloadBytesMax);
+    return retryMany({ store, clock }, (...given) => editor.retry(...given), options);
   }
 
   /** Cancels all matching tasks that have not ended. */
@@ -292,7 +386,7 @@ export class Tasks {
     options: ManyOptions = {},
   ): Promise<ManyReport> {
     const { many } = splitManyOptions("editMany", options, []);
-    resolveEdit("editMany", change, this.#clock.now());
+    resolveEdit("editMany", change, this.#services.clock.now());
     return this.#many(filter, WAITING, many, async (id, seen) => {
       try {
         await this.edit(id, { ...change, ...seen });
@@ -311,14 +405,14 @@ export class Tasks {
     options: ManyOptions,
     act: (id: string, seen: IfRevision) => Promise<boolean>,
   ): Promise<ManyReport> {
-    const [{ store }, clock] = [this.#app, this.#clock];
+    const { store, clock } = this.#services;
     const selection = selectionOf({ state, ...requireFilter(filter) }, clock.now());
     return actOnMany({ store, clock, order: "id", ...selection, can, act }, options);
   }
 
   /** Removes a task that waits or has ended. Returns whether it existed. */
   remove(id: string, options?: IfRevision): Promise<boolean> {
-    return this.#app.broker.remove(id, options);
+    return removeTask(this.#services.writer, requireId(id), options);
   }
 
   /**
@@ -328,9 +422,20 @@ export class Tasks {
    * Returns `undefined` if the task does not wait, may not start now, or was taken meanwhile.
    * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
    */
-  take(id: string): Promise<TakenTask | undefined> {
-    return this.#app.broker.dequeue(id);
+  async take(id: string, ...extra: []): Promise<TakenTask | undefined> {
+    requireNoOptions("take", extra);
+    return this.#services.consumer.take(requireId(id));
   }
+}
+
+/** See {@link Tasks.list}. Throws synchronously for invalid options, as `backend.list` must. */
+export function listTasks(services: TaskServices, options: ListOptions = {}): Promise<TaskItems> {
+  const { clock } = services;
+  requireKnownKeys("list", options, [...FILTERS, "latest", "limit", "cursor", "at"]);
+  const order = requireBoolean("latest", options.latest ?? false) ? "latest" : "id";
+  const store = storeAsOf(services.store, clock, options.at);
+  const selection = selectionOf(options, clock.now());
+  return queryTasks({ store, clock, order, ...selection, ...pagingOf(options) });
 }
 
 /** The workers of a store, whichever program runs them. */

@@ -3,8 +3,9 @@
  * given. An app that is open already forwards its members to the test's app. One that opens during
  * the test does so on the test's store and clock, without its schedules, and closes with the test.
  */
-import type { Clock } from "../base/clock.ts";
-import { processWide } from "../base/process-wide.ts";
+
+import { processWide } from "../base/process/process-wide.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { appDefinitionOf } from "../task/define/app-definition.ts";
 import { hostHere } from "../task/define/bindings.ts";

@@ -7,11 +7,11 @@
  * the process alive.
  */
 
-import { backoffMs } from "../base/backoff.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { logEvents } from "../base/event-log.ts";
-import { publish } from "../base/events.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import { logEvents } from "../base/events/event-log.ts";
+import { publish } from "../base/events/events.ts";
+import { backoffMs } from "../base/time/backoff.ts";
 import type { AppPlan } from "./app-options.ts";
 
 const PAUSE_FIRST_MS = 250;

@@ -2,12 +2,13 @@
  * The workers that an app runs in this process, and the Beat that starts with the first of them.
  *
  * When a worker's `run()` ends and no worker is left, that Beat stops too, or it would keep the
- * process alive by itself. A stop signal stops them all; see `base/leave-at-signals.ts`.
+ * process alive by itself. A stop signal stops them all; see `base/process/leave-at-signals.ts`.
  */
-import type { Clock } from "../base/clock.ts";
-import { publish } from "../base/events.ts";
-import { leaveAtSignals } from "../base/leave-at-signals.ts";
-import type { StopSignalName } from "../base/stop-signals.ts";
+
+import { publish } from "../base/events/events.ts";
+import { leaveAtSignals } from "../base/process/leave-at-signals.ts";
+import type { StopSignalName } from "../base/process/stop-signals.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Beat } from "../beat/beat.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
 import { ReadyWrites } from "../broker/ready-writes.ts";
@@ -43,7 +44,7 @@ export class Workforce {
       this.#companion = createBeat();
       this.#companion?.start();
     }
-    this.#heedSignals();
+    this.#handleSignals();
   }
 
   /**
@@ -60,10 +61,10 @@ export class Workforce {
 
   addBeat(beat: Beat): void {
     this.#beats.add(beat);
-    this.#heedSignals();
+    this.#handleSignals();
   }
 
-  /** Forgets a worker that has stopped, and needs the store until `departure` resolves. */
+  /** Forgets a stopped worker. That worker still needs the store until `departure` resolves. */
   remove(worker: Worker, departure: Promise<void> | undefined): void {
     this.#workers.delete(worker);
     if (!departure) return;
@@ -71,7 +72,10 @@ export class Workforce {
     void departure.then(() => this.#departures.delete(departure));
   }
 
-  /** Set while stopped workers keep permits for their handlers; resolves when they are done. */
+  /**
+   * Defined while stopped workers still hold permits for handlers that have not ended. Resolves
+   * when those workers no longer need the store.
+   */
   get departures(): Promise<unknown> | undefined {
     return this.#departures.size > 0 ? Promise.all(this.#departures) : undefined;
   }
@@ -98,14 +102,14 @@ export class Workforce {
     this.#forgetSignals = undefined;
   }
 
-  #heedSignals(): void {
+  #handleSignals(): void {
     this.#forgetSignals ??= leaveAtSignals(this.#clock, async (signal) => {
-      for (const worker of this.#workers) tellStopping(worker, signal);
+      for (const worker of this.#workers) publishStopping(worker, signal);
       await this.stop();
     });
   }
 }
 
-function tellStopping({ id: worker, running }: Worker, signal: StopSignalName): void {
+function publishStopping({ id: worker, running }: Worker, signal: StopSignalName): void {
   if (worker !== undefined) publish("etask:worker:stopping", { worker, signal, running });
 }

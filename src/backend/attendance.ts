@@ -12,11 +12,12 @@
  * such tasks again. Nothing is read for short waits, or while nobody listens. Failed checks are
  * skipped: whoever waits learns of an outage in other ways.
  */
-import type { CancelTimer } from "../base/clock.ts";
-import { isHeard, publish } from "../base/events.ts";
-import { inLanes } from "../base/lanes.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { shellWord } from "../base/shell-word.ts";
+
+import { inLanes } from "../base/async/lanes.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { hasListeners, publish } from "../base/events/events.ts";
+import { shellWord } from "../base/text/shell-word.ts";
+import type { CancelTimer } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
@@ -38,14 +39,14 @@ export interface OwnWorker {
 /** Checks the awaited tasks from time to time. */
 export class Attendance {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #awaited: () => Iterable<string>;
   readonly #workers: () => Iterable<OwnWorker>;
   /** The tasks that were awaited at the last check. */
   #before: ReadonlySet<string> = new Set();
   /** The tasks that occupied all slots of a worker at the last check, by the worker's id. */
   #occupants: ReadonlyMap<string, string> = new Map();
-  #said: ReadonlySet<string> = new Set();
+  #reported: ReadonlySet<string> = new Set();
   /** Tasks that a worker has seen but does not take. */
   readonly #noticed = new Set<string>();
   #cancelCheck: CancelTimer | undefined;
@@ -53,27 +54,27 @@ export class Attendance {
   /** `awaited`: the tasks that somebody waits for now, longest wait first. */
   constructor(
     store: Store,
-    world: LoopWorld,
+    runtime: Runtime,
     awaited: () => Iterable<string>,
     workers: () => Iterable<OwnWorker>,
   ) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#awaited = awaited;
     this.#workers = workers;
   }
 
   /** A worker has seen this task but does not take it. */
   notice(id: string): void {
-    if (this.#noticed.size >= TASKS_MAX || !isHeard(EVENT)) return;
+    if (this.#noticed.size >= TASKS_MAX || !hasListeners(EVENT)) return;
     this.#noticed.add(id);
     this.begin();
   }
 
   /** Somebody has started to wait. */
   begin(): void {
-    if (this.#cancelCheck || !isHeard(EVENT)) return;
-    this.#cancelCheck = this.#world.clock.after(MOMENT_MS, async () => {
+    if (this.#cancelCheck || !hasListeners(EVENT)) return;
+    this.#cancelCheck = this.#runtime.clock.after(MOMENT_MS, async () => {
       const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
       const still = [...awaited].filter((id) => this.#before.has(id));
       for (const id of still) this.#noticed.delete(id);
@@ -93,21 +94,21 @@ export class Attendance {
   }
 
   async #check(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
-    const now = this.#world.clock.now();
+    const now = this.#runtime.clock.now();
     const tasks = await inLanes(ids, (id) => readTask(this.#store, id));
     const waiting = tasks.flatMap((task) => (task && isReady(viewOf(task), now) ? [task] : []));
     const workers = waiting.length === 0 ? [] : await readWorkers(this.#store);
-    const said = new Set<string>();
+    const reported = new Set<string>();
     for (const task of waiting) {
       const { id, name, queue } = viewOf(task);
       const { able, missing } = workersFor(workers, task);
-      const why = missing ? missingText(missing, this.#store.url) : whatBlocks(able, stuck);
+      const why = missing ? missingText(missing, this.#store) : whatBlocks(able, stuck);
       const subject = `${queue}/${name}`;
-      if (why === undefined || said.has(subject)) continue;
-      said.add(subject);
-      if (!this.#said.has(subject)) publish(EVENT, { id, name, queue, why });
+      if (why === undefined || reported.has(subject)) continue;
+      reported.add(subject);
+      if (!this.#reported.has(subject)) publish(EVENT, { id, name, queue, why });
     }
-    this.#said = said;
+    this.#reported = reported;
   }
 }
 
@@ -149,7 +150,8 @@ function whatBlocks(
 }
 
 /** The command names the store, because the first mistake is often a worker on another one. */
-function missingText({ text, remedy }: MissingWorker, url: string | undefined): string {
-  const store = url === undefined ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;
+function missingText({ text, remedy }: MissingWorker, { url, config }: Store): string {
+  // --store would replace the configuration in the app module by a URL without credentials.
+  const store = url === undefined || config ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;
   return `${text}. Start a worker: npx ${remedy}${store}`;
 }

@@ -1,7 +1,7 @@
-import type { Clock } from "../base/clock.ts";
-import { requireKnownKeys } from "../base/options.ts";
-import { awaited, limitWait, waitMs } from "../base/wait-limit.ts";
-import { within } from "../base/within.ts";
+import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
+import { within } from "../base/async/within.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, StoreClosedError } from "../store/store-errors.ts";
 import type {
@@ -9,6 +9,8 @@ import type {
   CancelReceipt,
   ManualRetryOptions,
   Reschedule,
+  RetryPlan,
+  RetryPlanOptions,
   TaskControl,
 } from "../task/define/control.ts";
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
@@ -139,7 +141,8 @@ export class BackendHandle implements TaskHandle {
     }
   }
 
-  async state(): Promise<TaskView> {
+  async state(...extra: []): Promise<TaskView> {
+    requireNoOptions("state", extra);
     const read = ({ store }: HandleParts) => readTask(store, this.id);
     const task = await this.#use(read, (undecided) => undecided);
     if (!task) throw new TaskNotFoundError(this.id);
@@ -208,22 +211,35 @@ export class BackendHandle implements TaskHandle {
     throw new TaskEndedError(`Task ${this.id} has ended without answering the signal ${name}.`);
   }
 
-  reschedule(when: Reschedule): Promise<Revision> {
+  async reschedule(when: Reschedule, ...extra: []): Promise<Revision> {
+    requireNoOptions("reschedule", extra);
     return this.#use(({ control }) => control.reschedule(this.id, when));
   }
 
-  setPriority(priority: number): Promise<Revision> {
+  async setPriority(priority: number, ...extra: []): Promise<Revision> {
+    requireNoOptions("setPriority", extra);
     return this.#use(({ control }) => control.update(this.id, { priority }));
   }
 
-  edit(input: unknown): Promise<Revision> {
+  async edit(input: unknown, ...extra: []): Promise<Revision> {
+    requireNoOptions("edit", extra);
     return this.#use(({ control }) => control.edit(this.id, input));
   }
 
-  async retry(options?: ManualRetryOptions): Promise<BackendHandle> {
-    const { revision } = await this.#use(({ control }) => control.retry(this.id, options));
+  retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  retry(
+    options?: ManualRetryOptions & { dryRun?: false },
+  ): Promise<BackendHandle & Pick<RetryPlan, "warnings">>;
+  retry(
+    options?: RetryPlanOptions,
+  ): Promise<(BackendHandle & Pick<RetryPlan, "warnings">) | RetryPlan>;
+  async retry(options?: RetryPlanOptions): Promise<BackendHandle | RetryPlan> {
+    const answer = await this.#use(({ control }) => control.retry(this.id, options));
+    if ("reruns" in answer) return answer;
+    const { id, revision, warnings } = answer;
     this.#openAt = revision;
-    return new BackendHandle(this.#backend, { id: this.id, revision, created: false }, revision);
+    const next = new BackendHandle(this.#backend, { id, revision, created: false }, revision);
+    return Object.assign(next, { warnings });
   }
 
   /** `meanwhile` answers while the task's transaction is open. To wait could be a deadlock. */

@@ -1,4 +1,4 @@
-import { onAbort } from "../base/aborted.ts";
+import { onAbort } from "../base/async/aborted.ts";
 import type { Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { logRange } from "../task/keys/log-keys.ts";

@@ -1,5 +1,5 @@
 /** What a task was after each of its last changes, as far as the store's history reaches back. */
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { taskRange } from "../task/keys/keyspace.ts";

@@ -6,7 +6,7 @@
  * consists of many tasks, only some are shown, the most interesting ones first. Inputs and results
  * of the others are dropped, because there may be a thousand large ones.
  */
-import { inLanes } from "../base/lanes.ts";
+import { inLanes } from "../base/async/lanes.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -16,7 +16,7 @@ import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
-import { type TaskView, viewOf } from "../task/read/view.ts";
+import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
 import type { StateRecord } from "../task/records/records.ts";
@@ -24,12 +24,12 @@ import { isFinal, type TaskState } from "../task/records/state.ts";
 import {
   CHUNK_STEP,
   type PassedSteps,
-  type Remembered,
   racesIn,
   readJournal,
   readRaces,
   type StepKind,
   type StepRecord,
+  type StoredStep,
 } from "../task/step-record.ts";
 import { undosIn } from "../task/undo.ts";
 
@@ -74,6 +74,8 @@ export interface StepView {
   readonly until: Date | undefined;
   /** Why it has failed; while a function waits for its next try, why the last one did. */
   readonly error: TaskFailure | undefined;
+  /** Set if a person has given its result. */
+  readonly resolved?: ResolvedView;
   /** It is the undo of the step with this name. */
   readonly undoes?: string;
   /** It has lost a race, and was stopped unless it had ended. */
@@ -92,11 +94,11 @@ export interface StepView {
 interface Node {
   readonly stored: StoredTask;
   readonly below: Node[];
-  steps: ReadonlyMap<string, Remembered>;
+  steps: ReadonlyMap<string, StoredStep>;
   passed: PassedSteps["steps"];
   unread: readonly string[];
   /** The records of its races and undos. */
-  marked?: ReadonlyMap<string, Remembered>;
+  marked?: ReadonlyMap<string, StoredStep>;
 }
 
 /** Reads a task with its steps; `undefined` if it does not exist. */
@@ -223,9 +225,9 @@ const CUT_OFF: TaskFailure = {
 };
 
 /** The undos that have something to do, or have had; the next one of them first. */
-function undoViews({ spec }: StoredTask, marked: ReadonlyMap<string, Remembered>): StepView[] {
+function undoViews({ spec }: StoredTask, marked: ReadonlyMap<string, StoredStep>): StepView[] {
   const undos = [...undosIn(marked).values()];
-  const rank = ({ record, revision, created }: Remembered) =>
+  const rank = ({ record, revision, created }: StoredStep) =>
     record.done ? revision : Number.MAX_SAFE_INTEGER - created;
   const lastAt = Math.max(spec.ending?.at ?? 0, ...undos.map(({ record }) => record.at));
   return undos
@@ -243,10 +245,10 @@ function undoViews({ spec }: StoredTask, marked: ReadonlyMap<string, Remembered>
 
 function stepOf(
   name: string,
-  remembered: Remembered | undefined,
+  storedSteps: StoredStep | undefined,
   nodes: readonly Node[],
 ): Omit<StepView, "instead"> {
-  const record: Partial<StepRecord> = remembered?.record ?? {};
+  const record: Partial<StepRecord> = storedSteps?.record ?? {};
   const { kind = nodes.length > 1 ? "tasks" : "task", at, since = at, done } = record;
   const { error, failure, until } = record;
   const counts: Partial<Record<TaskState, number>> = {};
@@ -268,6 +270,7 @@ function stepOf(
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),
     until: until === undefined ? undefined : new Date(until),
     error: over && !succeeded ? (error ?? own?.error) : (error ?? failure),
+    ...resolvedOf(own ?? record),
     counts: nodes.length === 0 ? undefined : counts,
     tasks: nodes
       .toSorted((a, b) => interest(a) - interest(b))

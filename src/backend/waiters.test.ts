@@ -1,7 +1,7 @@
 import { getEventListeners } from "node:events";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { createDeferred } from "../base/deferred.ts";
+import { createDeferred } from "../base/async/deferred.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";

@@ -20,12 +20,12 @@
  * unnoticed, and a new one resumes from its position.
  */
 
-import { onAbort } from "../base/aborted.ts";
-import { type CancelTimer, holdProcess, releaseProcess } from "../base/clock.ts";
-import { createDeferred, type Deferred } from "../base/deferred.ts";
-import { publish } from "../base/events.ts";
-import { copyJson } from "../base/json.ts";
-import { type LoopWorld, runLoop } from "../base/loop.ts";
+import { onAbort } from "../base/async/aborted.ts";
+import { createDeferred, type Deferred } from "../base/async/deferred.ts";
+import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
+import { type CancelTimer, holdProcess, releaseProcess } from "../base/time/clock.ts";
+import { copyJson } from "../base/values/json.ts";
 import { watchLive } from "../coordination/live-watch.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { getSince } from "../store/read-since.ts";
@@ -44,7 +44,7 @@ import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
 import { RecentStates } from "./recent-states.ts";
 
-const LINGER_MS = 10_000;
+const KEEP_IDLE_MS = 10_000;
 const READS_AT_ONCE = 16;
 /**
  * For each waiter that saves a read in this way, the watch may start this many revisions earlier.
@@ -78,17 +78,17 @@ interface SharedWatch {
 /** All waits of a process. */
 export class Waiters {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #waiting = new Map<string, Set<Waiter>>();
   readonly #closing = new AbortController();
   readonly #loops = new Set<Promise<void>>();
   #watch: SharedWatch | undefined;
   #starting: Promise<void> | undefined;
-  #cancelLinger: CancelTimer = () => {};
+  #cancelIdleTimer: CancelTimer = () => {};
 
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, runtime: Runtime) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /** The awaited tasks, longest wait first. */
@@ -129,7 +129,7 @@ export class Waiters {
   /** Ends the watch and fails every wait with `STORE_CLOSED`. */
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#cancelLinger();
+    this.#cancelIdleTimer();
     this.#rejectAll(new StoreClosedError());
     this.#watch?.stop.abort();
     await Promise.all(this.#loops);
@@ -152,7 +152,7 @@ export class Waiters {
   }
 
   #enter(id: string, waiter: Waiter): void {
-    this.#cancelLinger();
+    this.#cancelIdleTimer();
     const waiters = this.#waiting.get(id) ?? new Set();
     waiters.add(waiter);
     this.#waiting.set(id, waiters);
@@ -163,7 +163,7 @@ export class Waiters {
     waiters?.delete(waiter);
     if (waiters?.size === 0) this.#waiting.delete(id);
     if (this.#waiting.size > 0 || this.#closing.signal.aborted) return;
-    this.#cancelLinger = this.#world.clock.after(LINGER_MS, () => {
+    this.#cancelIdleTimer = this.#runtime.clock.after(KEEP_IDLE_MS, () => {
       this.#watch?.stop.abort();
       this.#watch = undefined;
     });
@@ -178,9 +178,9 @@ export class Waiters {
       await this.#starting;
     }
     if (waiter.left) return;
-    if (openAt !== undefined && this.#watch && isTold(this.#watch, id, waiter)) return;
+    if (openAt !== undefined && this.#watch && isNotified(this.#watch, id, waiter)) return;
     waiter.reading = new AbortController();
-    await untilAnswered(() => this.#read(id, [waiter]), this.#world, waiter.reading.signal);
+    await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
 
   /** The read must show everything that the watch has already passed, or nobody would see it. */
@@ -206,7 +206,7 @@ export class Waiters {
    */
   async #start(): Promise<void> {
     const { signal } = this.#closing;
-    const openedAt = await untilAnswered(() => currentRevision(this.#store), this.#world, signal);
+    const openedAt = await untilAnswered(() => currentRevision(this.#store), this.#runtime, signal);
     if (signal.aborted || this.#waiting.size === 0) return;
     const replayed = Math.min(REPLAYED_MAX, REPLAYED_PER_WAITER * this.size);
     const known = Array.from(this.#waiting.values(), knownOpen).flat();
@@ -216,7 +216,7 @@ export class Waiters {
     const recent = new RecentStates(position);
     const watch = { position, openedAt, recent, readAgain: false, stop: new AbortController() };
     this.#watch = watch;
-    const loop = runLoop("waiters", this.#world, watch.stop.signal, (ends) =>
+    const loop = runLoop("waiters", this.#runtime, watch.stop.signal, (ends) =>
       this.#follow(watch, ends),
     ).finally(() => this.#loops.delete(loop));
     this.#loops.add(loop);
@@ -232,7 +232,7 @@ export class Waiters {
       watch.readAgain = false;
     }
     try {
-      const { clock } = this.#world;
+      const { clock } = this.#runtime;
       const options = { after: watch.position, signal, clock, background: this.#isShared };
       for await (const batch of watchLive(this.#store, tasksRange(""), options)) {
         await this.#readEach(this.#apply(watch, batch.events));
@@ -281,7 +281,7 @@ export class Waiters {
  * Whether the watch covers the end of the waiter's task. If it was delivered recently, the waiter
  * gets it here.
  */
-function isTold({ recent, openedAt }: SharedWatch, id: string, waiter: Waiter): boolean {
+function isNotified({ recent, openedAt }: SharedWatch, id: string, waiter: Waiter): boolean {
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;

@@ -11,10 +11,10 @@
  * later data. Only if that revision has already been compacted is the current state read.
  */
 
-import type { Clock } from "../base/clock.ts";
-import { requireInteger } from "../base/options.ts";
-import { remember } from "../base/remember.ts";
-import { limitWait } from "../base/wait-limit.ts";
+import { limitWait } from "../base/async/wait-limit.ts";
+import { remember } from "../base/collections/remember.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { requireInteger } from "../base/values/options.ts";
 import { inRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -32,7 +32,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 4_096;
-/** A page of changes ends with the revision that reaches this many. */
+/** Once a page has this many changes, it ends after the last change of the current revision. */
 const POLLED_MAX = 200;
 
 /** What happened to a task; of several changes at one revision, the first in this list. */
@@ -77,7 +77,7 @@ export async function* watchTasks(
   }
 }
 
-/** Whole revisions of changes. */
+/** A page of changes. The changes of one revision are never split across pages. */
 export interface ChangePage {
   readonly changes: readonly TaskChange[];
   /** Every change up to this revision has been returned. */
@@ -86,8 +86,8 @@ export interface ChangePage {
 
 /**
  * The next changes, or none if `ms` passes first. This watches all tasks, not only the prefix:
- * their changes and the Beat's heartbeat move `after` on, which would otherwise fall behind the
- * history while the prefix is quiet.
+ * their changes and the Beat's heartbeat advance `after`. Otherwise, while no task with the prefix
+ * changes, `after` would become older than the history that the store keeps.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) when `after` is not in the store's history.
  */

@@ -16,7 +16,7 @@ const MANIFEST = "etask/package.json";
 /** Files by which our folder is recognized: this module, as source or as declarations. */
 const OWN = ["base/package-folder.ts", "base/package-folder.d.ts"];
 
-/** etask is part of a bundle that lacks a file which it needs. */
+/** Thrown when etask was bundled and cannot find a file that it needs. */
 export class PackageBundledError extends EtaskError {
   readonly code = "PACKAGE_BUNDLED";
 }
@@ -51,9 +51,8 @@ function thisModule(): string | undefined {
 }
 
 /**
- * The parent of this module's folder: whichever file the module is compiled into, it lies one
- * folder deep. Made from text, because bundlers take `new URL("…", import.meta.url)` for a file to
- * include.
+ * The parent of this module's folder; the module is one level deep in every build. Uses string
+ * matching, because bundlers treat `new URL("…", import.meta.url)` as an asset to include.
  */
 function besideThis(): URL | undefined {
   const [above] = /^file:.*\/(?=[^/]+\/[^/]+$)/.exec(thisModule() ?? "") ?? [];

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { Worker, type WorkerOptions } from "node:worker_threads";
+import { SHARE_ENV, Worker, type WorkerOptions } from "node:worker_threads";
 import { packageFolder, packageRequire } from "./package-folder.ts";
 
 /** An entry module for a thread or process, and the options that Node needs to run it. */
@@ -29,7 +29,12 @@ export function threadEntryOf(name: string): ThreadEntry {
 }
 
 /** Options of a thread besides its data. */
-export interface ThreadOptions extends Pick<WorkerOptions, "resourceLimits"> {
+export interface ThreadOptions extends Pick<WorkerOptions, "resourceLimits" | "transferList"> {
+  /**
+   * Whether the thread sees later changes of `process.env`. Under `node --watch`, its parent then
+   * also gets messages from Node. Default false.
+   */
+  readonly sharesEnv?: boolean;
   /**
    * Flags for Node; `"inherited"`: those of the process. Default: none, because what users load
    * into the main thread (inspectors, loaders, telemetry) does not belong in ours.
@@ -41,7 +46,7 @@ export interface ThreadOptions extends Pick<WorkerOptions, "resourceLimits"> {
 export function startThread(
   name: string,
   workerData: unknown,
-  { flags = [], resourceLimits }: ThreadOptions = {},
+  { flags = [], resourceLimits, transferList = [], sharesEnv = false }: ThreadOptions = {},
 ): Worker {
   const { url, execArgv } = threadEntryOf(name);
   // Node refuses many process flags in an explicit list, but accepts them when inherited.
@@ -51,7 +56,8 @@ export function startThread(
   const { WATCH_REPORT_DEPENDENCIES: _reports, ...env } = process.env;
   return new Worker(url, {
     workerData,
-    env,
+    env: sharesEnv ? SHARE_ENV : env,
+    transferList,
     ...(resourceLimits && { resourceLimits }),
     ...(inherits ? undefined : { execArgv: listed }),
   });

@@ -5,30 +5,31 @@
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
  * possible. Only explanations for people, and the list of nodes with older agents, depend on them.
  */
-import { Wakeup } from "../base/wakeup.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
 import { del, put, type Write } from "../store/part.ts";
+import type { KeyRange } from "../store/range.ts";
 import type { Entry, WatchBatch } from "../store/store.ts";
 import { AGENTS_RANGE, AWAY_RANGE, awayKey, nameOfKey } from "../task/keys/keyspace.ts";
-import { NODES_RANGE } from "../task/keys/node-keys.ts";
+import { FORGOTTEN_NODES_RANGE, NODES_RANGE } from "../task/keys/node-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeAgent, decodeAway } from "../task/records/decode-members.ts";
 import type { AwayRecord } from "../task/records/member-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const KEPT_MS = 30 * 86_400_000;
 /** Agents that use a new name for each start would fill the store. */
 const KEPT_MAX = 10_000;
 
 /** Keeps the records until `signal` aborts; throws what the store throws. */
-export function runAwayAgents(beat: Household, signal: AbortSignal): Promise<void> {
+export function runAwayAgents(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return followAndAct(beat, AGENTS_RANGE, new AwayAgents(beat), signal);
 }
 
 class AwayAgents implements ActingSink {
-  readonly #beat: Household;
+  readonly #beat: BeatDeps;
   /** Host and labels by name of each live agent. */
   readonly #hosts = new Map<string, Omit<AwayRecord, "since">>();
   /** Changes that are not recorded yet: an agent went away, or came back. */
@@ -36,7 +37,7 @@ class AwayAgents implements ActingSink {
   #isNew = true;
   readonly #wakeup = new Wakeup();
 
-  constructor(beat: Household) {
+  constructor(beat: BeatDeps) {
     this.#beat = beat;
   }
 
@@ -45,7 +46,7 @@ class AwayAgents implements ActingSink {
     for (const name of [...this.#hosts.keys()]) if (!seen.has(name)) this.#left(name);
     for (const entry of entries) this.#came(entry);
     this.#isNew = true;
-    this.#wakeup.ring();
+    this.#wakeup.wake();
   }
 
   apply({ events }: WatchBatch): void {
@@ -53,14 +54,19 @@ class AwayAgents implements ActingSink {
       if (event.type === "put") this.#came(event.entry);
       else this.#left(nameOfKey(event.key));
     }
-    if (this.#changes.size > 0) this.#wakeup.ring();
+    if (this.#changes.size > 0) this.#wakeup.wake();
   }
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
       if (signal.aborted) return;
-      if (this.#isNew) await Promise.all([this.#tidy(), this.#tidyNodes()]);
+      if (this.#isNew)
+        await Promise.all([
+          this.#tidy(),
+          this.#tidyNodes(NODES_RANGE),
+          this.#tidyNodes(FORGOTTEN_NODES_RANGE),
+        ]);
       this.#isNew = false;
       const changes = [...this.#changes];
       this.#changes.clear();
@@ -87,24 +93,25 @@ class AwayAgents implements ActingSink {
   /** Removes old and surplus records, and drops changes that are recorded already. */
   async #tidy(): Promise<void> {
     const { entries } = await listAll(this.#beat.store, AWAY_RANGE);
+    const oldest = this.#beat.clock.now() - KEPT_MS;
+    // The age of an unreadable record is unknown, so it goes only if there are too many.
     const known = entries.map((entry) => ({
       name: nameOfKey(entry.key),
-      since: readOr(entry, decodeAway)?.since ?? 0,
+      since: readOr(entry, decodeAway)?.since ?? oldest,
     }));
     const names = new Set(known.map(({ name }) => name));
     for (const [name, away] of this.#changes) {
       if (!away && !names.has(name)) this.#changes.delete(name);
     }
-    const oldest = this.#beat.clock.now() - KEPT_MS;
     const newestFirst = known.toSorted((a, b) => b.since - a.since);
     for (const [index, { name, since }] of newestFirst.entries()) {
       if (since < oldest || index >= KEPT_MAX) await this.#write(del(awayKey(name)));
     }
   }
 
-  /** Forgets the nodes that registered longest ago, if too many are off. */
-  async #tidyNodes(): Promise<void> {
-    const { entries } = await listAll(this.#beat.store, NODES_RANGE);
+  /** Deletes the oldest records of nodes that are off, if there are too many. */
+  async #tidyNodes(range: KeyRange): Promise<void> {
+    const { entries } = await listAll(this.#beat.store, range);
     const off = entries.filter(({ key }) => !this.#hosts.has(nameOfKey(key)));
     const newestFirst = off.toSorted((a, b) => b.modRevision - a.modRevision);
     for (const { key } of newestFirst.slice(KEPT_MAX)) await this.#write(del(key));

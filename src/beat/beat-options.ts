@@ -1,5 +1,5 @@
-import { type Duration, durationMs } from "../base/duration.ts";
-import { requireKnownKeys } from "../base/options.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
 import { LEASE_TTL_MS_MAX } from "../store/limits.ts";
 
 /** Options of a Beat. */
@@ -7,9 +7,9 @@ export interface BeatOptions {
   /** Time until another process takes over after the leader has died, 2 s to 1 h. Default 5 s. */
   readonly leaseTtl?: Duration;
   /**
-   * How much history to keep in a store that does not trim it by itself, etcd or PostgreSQL: older
-   * history is compacted at this interval, on etcd for all namespaces. 1 min to 1 day, default 3
-   * min; `false` leaves compaction to the operator.
+   * How much revision history to keep on etcd or PostgreSQL, and how often to compact the rest. On
+   * etcd, compaction affects all namespaces. 1 min to 1 day, default 3 min; `false` leaves
+   * compaction to the operator.
    */
   readonly compaction?: Duration | false;
 }

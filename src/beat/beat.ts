@@ -1,21 +1,23 @@
 /**
  * The scheduler and housekeeper of the whole system.
  *
- * Each Beat is a candidate; the elected one runs the loops below, one per file. None of them relies
- * on being alone: all writes are compare-and-swap, so two leaders at once, or one that is cut off
- * and continues for a moment, do no harm. All loops use the leader's clock, so a Beat whose clock
- * may be ahead does not lead (`clock-doubt.ts`).
+ * Every Beat takes part in a leader election. The leader runs the loops below, each defined in its
+ * own file. No loop assumes that there is only one leader: all writes are compare-and-swap, so two
+ * leaders at once, or one that is cut off and continues for a moment, do no harm. All loops use the
+ * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`).
  */
 import { hostname } from "node:os";
+import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { type LoopWorld, runLoop } from "../base/loop.ts";
-import { requireKnownKeys } from "../base/options.ts";
-import { stoppedBySignals } from "../base/stop-signals.ts";
+import { publish } from "../base/events/events.ts";
+import { stoppedBySignals } from "../base/process/stop-signals.ts";
+import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import { standForElection } from "../coordination/election.ts";
+import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";
+import type { LayoutMonitor } from "../task/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { runAwayAgents } from "./away-agents.ts";
@@ -64,13 +66,14 @@ const LOOPS: Loops = {
   heartbeat: runHeartbeat,
 };
 
-/** A candidate that runs the loops while it leads. */
+/** Takes part in the leader election, and runs the loops while it is the leader. */
 export class Beat implements AsyncDisposable {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #options: ResolvedBeatOptions;
   readonly #middleware: readonly Middleware[];
   readonly #loops: Loops;
+  readonly #layout: LayoutMonitor | undefined;
   readonly #ending = new AbortController();
   #running: Promise<void> | undefined;
   #leader: string | undefined;
@@ -81,16 +84,18 @@ export class Beat implements AsyncDisposable {
    */
   constructor(
     store: Store,
-    world: LoopWorld,
+    runtime: Runtime,
     options?: BeatOptions,
     middleware: readonly Middleware[] = [],
     moreLoops: Loops = {},
+    layout?: LayoutMonitor,
   ) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#options = resolveBeatOptions(options);
     this.#middleware = middleware;
     this.#loops = { ...LOOPS, ...moreLoops };
+    this.#layout = layout;
   }
 
   /** Whether this Beat leads now, as far as it knows. */
@@ -103,17 +108,17 @@ export class Beat implements AsyncDisposable {
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) after `stop()`.
    */
-  start(): void {
+  start(...extra: []): void {
+    requireNoOptions("beat.start", extra);
     if (this.#ending.signal.aborted) {
       throw new InvalidOptionsError("A stopped Beat cannot be started again; create a new one.");
     }
-    this.#running ??= runLoop("beat", this.#world, this.#ending.signal, (ends) =>
-      this.#stand(ends),
-    );
+    this.#running ??= this.#runUntilStopped();
   }
 
   /** Stops, and lets another Beat lead immediately. Idempotent. */
-  async stop(): Promise<void> {
+  async stop(...extra: []): Promise<void> {
+    requireNoOptions("beat.stop", extra);
     this.#ending.abort();
     await this.#running;
   }
@@ -121,13 +126,16 @@ export class Beat implements AsyncDisposable {
   /**
    * Starts, and stops at SIGTERM, SIGINT or SIGHUP, or when `signal` aborts. Resolves once it has
    * stopped. If the program has its own listener for SIGHUP, that signal does not stop the Beat.
+   *
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("beat.run", options, ["signal"]);
     const stop = () => this.#ending.abort();
-    await stoppedBySignals(this.#world.clock, stop, options.signal, async () => {
+    await stoppedBySignals(this.#runtime.clock, stop, options.signal, async () => {
       if (!this.#ending.signal.aborted) this.start();
       await this.#running;
+      if (this.#layout?.error) throw this.#layout.error;
     });
   }
 
@@ -135,8 +143,15 @@ export class Beat implements AsyncDisposable {
     return this.stop();
   }
 
+  async #runUntilStopped(): Promise<void> {
+    const stopWatching = this.#layout?.onNewer(() => this.#ending.abort());
+    await runLoop("beat", this.#runtime, this.#ending.signal, (ends) => this.#stand(ends));
+    stopWatching?.();
+  }
+
   async #stand(signal: AbortSignal): Promise<void> {
-    const { clock, random } = this.#world;
+    if (this.#layout?.isStale) await this.#layout.refresh();
+    const { clock, random } = this.#runtime;
     let id = "";
     const value = () => {
       id = random.hex(8);
@@ -147,24 +162,36 @@ export class Beat implements AsyncDisposable {
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {
       const doubted = new AbortController();
       const either = AbortSignal.any([signal, doubted.signal]);
-      await standForElection(this.#store, this.#world, election, either, async (_session, ends) => {
-        const rested = clock.monotonic() < restedAt + DOUBT_MS;
-        const aheadMs = await aheadOfOthers(this.#store, this.#world, rested);
-        if (aheadMs > 0) this.#doubt(id, aheadMs, doubted);
-        else await this.#lead(id, ends, doubted);
-      });
-      if (doubted.signal.aborted) await rest(this.#world, signal);
+      await standForElection(
+        this.#store,
+        this.#runtime,
+        election,
+        either,
+        async (session, ends) => {
+          const rested = clock.monotonic() < restedAt + DOUBT_MS;
+          const aheadMs = await aheadOfOthers(this.#store, this.#runtime, rested);
+          if (aheadMs > 0) this.#doubt(id, aheadMs, doubted);
+          else await this.#lead(id, session, ends, doubted);
+        },
+      );
+      if (doubted.signal.aborted) await rest(this.#runtime, signal);
     }
   }
 
-  async #lead(leader: string, signal: AbortSignal, doubted: AbortController): Promise<void> {
+  async #lead(
+    leader: string,
+    session: Session,
+    signal: AbortSignal,
+    doubted: AbortController,
+  ): Promise<void> {
     this.#leader = leader;
     OWN_LEADERS.add(leader);
     publish("etask:beat:elected", { leader });
     const [store, options, middleware] = [this.#store, this.#options, this.#middleware];
-    const clock = steadyClock(this.#world.clock, (ms) => this.#doubt(leader, ms, doubted));
+    const clock = steadyClock(this.#runtime.clock, (ms) => this.#doubt(leader, ms, doubted));
+    const sinceOutageMs = () => session.sinceOutageMs();
     await runLeader(
-      { ...this.#world, clock, store, leader, options, middleware },
+      { ...this.#runtime, clock, store, leader, options, middleware, sinceOutageMs },
       signal,
       this.#loops,
     );
@@ -178,7 +205,7 @@ export class Beat implements AsyncDisposable {
     if (doubted.signal.aborted) return;
     doubted.abort();
     publish("etask:beat:clock-ahead", { leader, aheadMs });
-    // Only for people to look at, and the log has it anyway.
+    // A failure is ignored: this record is only informational, and the log has the same fact.
     noteDoubt(this.#store, aheadMs).catch(() => {});
   }
 }

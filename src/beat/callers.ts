@@ -10,13 +10,15 @@
  * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
  * some worker tries again. If none repeats its report, the record goes, and the others follow.
  *
+ * A drained agent gets only the tasks that name it and have `whileDrained`.
+ *
  * With labels there is no single key to guard. So such a task is also checked after some time, soon
  * at first (`tasks/rpc/put-off.ts`). All others are checked rarely, in case something was lost.
  *
  * Each step is guarded by the entry and the task as they were read, so any number of these loops is
  * harmless. If the process dies, the next leader checks all agents.
  */
-import { Wakeup } from "../base/wakeup.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { listAll } from "../coordination/follower.ts";
@@ -26,14 +28,15 @@ import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { calleeOf, callRange, LABEL_CALLS_RANGE, parseCallKey } from "../task/keys/call-keys.ts";
 import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
 import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
-import { readOr, readRecords } from "../task/read/task-reader.ts";
+import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeCall } from "../task/records/decode.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
 import { formOf } from "../task/records/form.ts";
 import type { AgentRecord } from "../task/records/member-records.ts";
 import { positionOf } from "../task/records/position.ts";
+import { DrainedLine } from "./drained-line.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 /** Pause between two groups of tasks for an agent that still has room. */
 const PACE_MS = 1_000;
@@ -45,13 +48,15 @@ const PROBE_MS = 2_000;
 const REPORTED_MS = 4_500;
 
 /** Releases tasks until `signal` aborts; throws what the store throws. */
-export function runCallers(beat: Household, signal: AbortSignal): Promise<void> {
+export function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return followAndAct(beat, AGENTS_RANGE, new Callers(beat), signal);
 }
 
 interface Seen {
   readonly record: AgentRecord;
   readonly revision: Revision;
+  /** Set if the agent is drained. */
+  readonly drained: DrainedLine | undefined;
 }
 
 interface Report {
@@ -61,7 +66,7 @@ interface Report {
 }
 
 class Callers implements ActingSink {
-  readonly #beat: Household;
+  readonly #beat: BeatDeps;
   readonly #agents = new Map<string, Seen>();
   /** The agents to check, and when, in monotonic time. */
   readonly #due = new Map<string, number>();
@@ -70,7 +75,7 @@ class Callers implements ActingSink {
   #reports = new Map<string, Report>();
   #probeAt = 0;
 
-  constructor(beat: Household) {
+  constructor(beat: BeatDeps) {
     this.#beat = beat;
   }
 
@@ -127,13 +132,15 @@ class Callers implements ActingSink {
   #see(entry: Entry): void {
     const name = nameOfKey(entry.key);
     const record = readOr(entry, decodeAgent);
-    if (!record || record.leaving || record.free === 0) {
+    if (!record || record.leaving || (record.free === 0 && !record.freeWhileDrained)) {
       this.#forget(name);
       return;
     }
-    this.#agents.set(name, { record, revision: entry.modRevision });
+    const drained =
+      record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedLine()) : undefined;
+    this.#agents.set(name, { record, revision: entry.modRevision, drained });
     this.#due.set(name, this.#beat.clock.monotonic());
-    this.#wakeup.ring();
+    this.#wakeup.wake();
   }
 
   #forget(name: string): void {
@@ -147,15 +154,16 @@ class Callers implements ActingSink {
     for (const name of names) {
       const agent = this.#agents.get(name);
       if (!agent) continue;
-      const { record, revision } = agent;
-      const fitting = byLabels.filter(({ labels }) =>
+      const { record, drained } = agent;
+      const fitting = (drained ? [] : byLabels).filter(({ labels }) =>
         Object.entries(labels).every(([label, value]) => record.labels[label] === value),
       );
       const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
-      let left = isUnreachable ? 1 : Math.min(record.free ?? ROOM, ROOM);
+      const free = drained ? record.freeWhileDrained : record.free;
+      let left = isUnreachable ? 1 : Math.min(free ?? ROOM, ROOM);
       for (const callee of [name, ...fitting.map(({ callee }) => callee)]) {
         const range = callRange(callee, record.room?.idle !== false);
-        if (left > 0) left -= await this.#letGoOn(range, left, revision);
+        if (left > 0) left -= await this.#letGoOn(range, left, agent);
       }
       // If the agent has changed meanwhile, it is checked again because of that.
       if (left <= 0 && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
@@ -179,28 +187,40 @@ class Callers implements ActingSink {
   }
 
   /**
-   * Releases up to `most` tasks of a range, first come, first served, as of `since` or later.
+   * Releases up to `most` tasks of a range in their order, as of the agent's key or later.
    * Returns their number; if some had changed meanwhile, `most`, so that others follow.
    */
-  async #letGoOn(range: KeyRange, most: number, since: Revision): Promise<number> {
+  async #letGoOn(range: KeyRange, most: number, agent: Seen): Promise<number> {
+    const { drained, revision: since } = agent;
     const { store, clock } = this.#beat;
-    const { entries, revision } = await store.range(range, { limit: most });
+    const { entries, revision } = drained
+      ? { entries: await drained.firstExempt(store, range, most, since), revision: since }
+      : await store.range(range, { limit: most });
     let changed = revision < since;
+    let skipped = 0;
     for (let index = 0; index < entries.length; index += READS_AT_ONCE) {
       const some = entries.slice(index, index + READS_AT_ONCE);
       const parts = await Promise.all(some.map((entry) => partOf(store, entry, clock.now())));
       const wanted = parts.filter((part) => part !== undefined);
+      skipped += parts.length - wanted.length;
       if ((await commitEach(store, wanted)).includes(false)) changed = true;
     }
-    return changed ? most : entries.length;
+    if (changed) return most;
+    const released = entries.length - skipped;
+    const last = entries[most - 1];
+    if (skipped === 0 || !last || drained) return released;
+    // Entries that stay must not block the tasks behind them.
+    const rest = { start: afterKey(last.key), end: range.end };
+    return released + (await this.#letGoOn(rest, skipped, agent));
   }
 }
 
-/** Releases the task of an entry, or drops an outdated entry. */
+/** Releases the task of an entry, or drops an outdated entry. Skips an unreadable task. */
 async function partOf(store: Store, entry: Entry, now: number): Promise<Part | undefined> {
   const { id, callee } = parseCallKey(entry.key) ?? {};
   if (id === undefined) return undefined;
   const read = await readRecords(store, id);
+  if (mustKeepEntries(read)) return undefined;
   const { task } = read;
   const { state } = task ?? {};
   if (!task || state?.state !== "scheduled" || state.calls === undefined) {

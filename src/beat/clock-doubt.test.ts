@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Clock, realAs, systemClock } from "../base/clock.ts";
+import { type Clock, realAs, systemClock } from "../base/time/clock.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";

@@ -14,9 +14,9 @@
  * A clock that is behind needs no check: the Beat never moves a stored time, so it is only late.
  */
 import { hostname } from "node:os";
-import { CLOCKS_APART_MS, type Clock, isSystemClock, uptimeMs } from "../base/clock.ts";
-import { fieldsIn } from "../base/json.ts";
-import { type LoopWorld, pause } from "../base/loop.ts";
+import { pause, type Runtime } from "../base/async/loop.ts";
+import { CLOCKS_APART_MS, type Clock, isSystemClock, uptimeMs } from "../base/time/clock.ts";
+import { fieldsIn } from "../base/values/json.ts";
 import { readKernelFile } from "../host/meter/read-text.ts";
 import { put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -48,10 +48,10 @@ export function bootTime(clock: Clock): BootTime {
 /** How far the clock seems to be ahead; 0 if it can be trusted. `rested`: it was doubted before. */
 export async function aheadOfOthers(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   rested: boolean,
 ): Promise<number> {
-  const { clock, random } = world;
+  const { clock, random } = runtime;
   const last = await store.get(heartbeatKey("task/"));
   const { at, boot, upMs = 0 }: BootTime & { at?: number } = fieldsIn(last?.value);
   const gapMs = at === undefined ? 0 : clock.now() - at;
@@ -64,14 +64,14 @@ export async function aheadOfOthers(
   }
   const workers = (await readWorkers(store)).map((worker) => ({ worker, rank: random.next() }));
   const some = workers.sort((a, b) => a.rank - b.rank).slice(0, ASKED_MAX);
-  const told = await askAhead(
+  const answers = await askAhead(
     store,
-    world,
+    runtime,
     some.map(({ worker }) => worker),
   );
   // They are cut off or frozen: is it the clock, or was everybody away?
-  if (told.length === 0 && some.length > 0 && !rested) return gapMs;
-  const possible = told.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
+  if (answers.length === 0 && some.length > 0 && !rested) return gapMs;
+  const possible = answers.filter((ms) => ms < gapMs + CLOCKS_APART_MS).sort((a, b) => a - b);
   const middle = possible[Math.floor((possible.length - (rested ? 1 : 0)) / 2)] ?? 0;
   return middle > LEAP_MS ? middle : 0;
 }
@@ -80,11 +80,11 @@ export async function aheadOfOthers(
  * Waits until the Beat may be a candidate again: its clock was set back, or {@link DOUBT_MS} have
  * passed.
  */
-export async function rest(world: LoopWorld, signal: AbortSignal): Promise<void> {
-  const { clock } = world;
+export async function rest(runtime: Runtime, signal: AbortSignal): Promise<void> {
+  const { clock } = runtime;
   const [wall, monotonic] = [clock.now(), clock.monotonic()];
   for (let pastMs = 0; pastMs < DOUBT_MS && !signal.aborted; ) {
-    await pause(world, POLL_MS, signal);
+    await pause(runtime, POLL_MS, signal);
     pastMs = clock.monotonic() - monotonic;
     if (clock.now() - wall < pastMs - LEAP_MS) return;
   }

@@ -18,15 +18,15 @@
  * that is no error: `denied-compaction.ts` checks whether others do.
  */
 
-import { publish } from "../base/events.ts";
-import { pause } from "../base/loop.ts";
+import { pause } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
 import type { Revision } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
 import { type StoreUpkeep, usedShare } from "../store/upkeep.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
 import { noteAllowed, noteDenied } from "./denied-compaction.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const SAMPLE_MS = 10_000;
 const HURRY_MS = 30_000;
@@ -43,7 +43,7 @@ interface Sample {
  * Compacts until `signal` aborts; returns immediately if compaction is turned off or not needed.
  */
 export async function runCompactor(
-  beat: Household & { readonly options: Pick<ResolvedBeatOptions, "compactionMs"> },
+  beat: BeatDeps & { readonly options: Pick<ResolvedBeatOptions, "compactionMs"> },
   signal: AbortSignal,
 ): Promise<void> {
   const { store, clock } = beat;

@@ -18,7 +18,7 @@
  *
  * If the process dies, the next leader continues; without any, entries wait.
  */
-import { inLanes } from "../base/lanes.ts";
+import { inLanes } from "../base/async/lanes.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
 import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
@@ -30,16 +30,24 @@ import { deadlineAgain } from "../task/deadline-entries.ts";
 import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
+import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 import { overKey } from "../task/keys/step-keys.ts";
 import { overWrite } from "../task/over.ts";
-import { readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
+import {
+  mustKeepEntries,
+  readOr,
+  readRecords,
+  type TaskRecords,
+} from "../task/read/task-reader.ts";
 import { decodeClaim } from "../task/records/decode.ts";
+import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 import { runTimedIndex } from "./timed-index.ts";
+import { checkSignals } from "./unread-signals.ts";
 
 /** Checks deadlines until `signal` aborts; throws what the store throws. */
-export function runDeadlines(beat: Household, signal: AbortSignal): Promise<void> {
+export function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const index = {
     name: "deadlines",
     range: deadlineRange,
@@ -53,13 +61,16 @@ export function runDeadlines(beat: Household, signal: AbortSignal): Promise<void
 }
 
 /** Returns whether the entry was handled; false if the task has just changed. */
-async function judge(beat: Household, entry: Entry, now: number): Promise<boolean> {
+async function judge(beat: BeatDeps, entry: Entry, now: number): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
   if (claim) return judgeClaim(store, entry, claim, now);
+  const signalled = idOfSignalCheckKey(entry.key);
+  if (signalled !== undefined) return checkSignals(beat, entry, signalled);
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};
   if (!isId(id)) return true;
   const read = await readRecords(store, id);
+  if (mustKeepEntries(read)) return true;
   const { task } = read;
   const overdue = task && overdueState(task, now);
   // Ending a task may create an entry for the time of its end, which must not be the one deleted
@@ -96,6 +107,7 @@ async function judgeClaim(
 ): Promise<boolean> {
   const found = await store.get(claim);
   const record = found && readOr(found, decodeClaim);
+  if (found && !record && isNewerRecord(found.value)) return true;
   const asRead = [
     keyUnchanged(entry.key, entry.modRevision),
     keyUnchanged(claim, found?.modRevision ?? 0),

@@ -14,8 +14,8 @@
  * message appears once, not once per process. A successful compaction removes it.
  */
 import { RecordMalformedError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { decodeJson } from "../base/json.ts";
+import { publish } from "../base/events/events.ts";
+import { decodeJson } from "../base/values/json.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";

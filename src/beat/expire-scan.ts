@@ -1,4 +1,4 @@
-import { MINUTE_MS } from "../base/minute.ts";
+import { MINUTE_MS } from "../base/time/minute.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";

@@ -1,6 +1,6 @@
 import { type FollowerSink, follow } from "../coordination/follower.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 /** Follows a range and acts on what it sees. */
 export interface ActingSink extends FollowerSink {
@@ -10,7 +10,7 @@ export interface ActingSink extends FollowerSink {
 
 /** Runs both sides of a sink until `signal` aborts or one fails; throws what the store throws. */
 export async function followAndAct(
-  { store, clock }: Household,
+  { store, clock }: BeatDeps,
   range: KeyRange,
   sink: ActingSink,
   signal: AbortSignal,

@@ -11,7 +11,7 @@
  * leader checks its own (`clock-doubt.ts`). While the store is away, or after the leader's death,
  * there are no heartbeats for a while; nobody draws conclusions from that.
  */
-import { pause } from "../base/loop.ts";
+import { pause } from "../base/async/loop.ts";
 import { put } from "../store/part.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";

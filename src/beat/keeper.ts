@@ -19,10 +19,10 @@
  * then a queue may exceed its limit, and nothing else is wrong.
  */
 
-import { aborted } from "../base/aborted.ts";
-import { INSTANT_MS_MAX } from "../base/date.ts";
-import { type LoopWorld, pause } from "../base/loop.ts";
-import { minuteOf } from "../base/minute.ts";
+import { aborted } from "../base/async/aborted.ts";
+import { pause, type Runtime } from "../base/async/loop.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
+import { minuteOf } from "../base/time/minute.ts";
 import { type FollowerSink, follow } from "../coordination/follower.ts";
 import { watchLive } from "../coordination/live-watch.ts";
 import { prefixRange } from "../store/range.ts";
@@ -33,7 +33,7 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeQueue } from "../task/records/queue-record.ts";
 import { scanExpire } from "./expire-scan.ts";
 import { type Keep, KeepLedger } from "./keep-ledger.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 import { Trimmer } from "./trimmer.ts";
 
 const TRIM_MS = 1_000;
@@ -41,7 +41,7 @@ const TRIM_MS = 1_000;
 const RECOUNT_MS = 10_000;
 
 /** Keeps queues within their limits until `signal` aborts; throws what the store throws. */
-export async function runKeeper(beat: Household, signal: AbortSignal): Promise<void> {
+export async function runKeeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store } = beat;
   const limits = new KeptQueues();
   await together(signal, [
@@ -101,24 +101,24 @@ function shape(limits: ReadonlyMap<string, Keep>): string {
 
 async function keepWithin(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   limits: ReadonlyMap<string, Keep>,
   signal: AbortSignal,
 ): Promise<void> {
   const ledger = new KeepLedger(limits);
   const revision = await currentRevision(store);
   await together(signal, [
-    (ends) => listen(store, world, ledger, revision, ends),
+    (ends) => listen(store, runtime, ledger, revision, ends),
     async (ends) => {
-      await count(store, world, ledger, revision, ends);
-      const trimmer = new Trimmer(store, world, ledger);
+      await count(store, runtime, ledger, revision, ends);
+      const trimmer = new Trimmer(store, runtime, ledger);
       while (!ends.aborted) {
-        ledger.passed(minuteOf(world.clock.now()));
+        ledger.passed(minuteOf(runtime.clock.now()));
         let recounted = false;
         for (const queue of limits.keys()) {
           recounted = (await trimmer.trim(queue, ends)) || recounted;
         }
-        await pause(world, recounted ? RECOUNT_MS : TRIM_MS, ends);
+        await pause(runtime, recounted ? RECOUNT_MS : TRIM_MS, ends);
       }
     },
   ]);
@@ -126,7 +126,7 @@ async function keepWithin(
 
 async function listen(
   store: Store,
-  { clock }: LoopWorld,
+  { clock }: Runtime,
   ledger: KeepLedger,
   after: Revision,
   signal: AbortSignal,
@@ -142,7 +142,7 @@ async function listen(
 
 async function count(
   store: Store,
-  { clock }: LoopWorld,
+  { clock }: Runtime,
   ledger: KeepLedger,
   revision: Revision,
   signal: AbortSignal,

@@ -1,20 +1,22 @@
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
 
 /** The store to look after, and what its loops need. */
-export interface Household extends LoopWorld {
+export interface BeatDeps extends Runtime {
   readonly store: Store;
   /** Wraps the enqueues of schedules. */
   readonly middleware?: readonly Middleware[];
 }
 
 /** The context of a leading Beat's loops. */
-export interface Leadership extends Household {
+export interface Leadership extends BeatDeps {
   /** Identifies this period of leadership. */
   readonly leader: string;
   readonly options: ResolvedBeatOptions;
+  /** Time since the last outage of the store during this leadership. Default: there was none. */
+  readonly sinceOutageMs?: () => number;
 }
 
 /** Names the leaderships of this process that go on, as far as it knows. */

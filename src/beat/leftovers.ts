@@ -9,18 +9,18 @@
  * If the process dies, the next leader starts with all existing keys. Every write is guarded by the
  * state of the ended task, so any number of these loops is harmless.
  */
-import { inLanes } from "../base/lanes.ts";
-import { pause } from "../base/loop.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { pause } from "../base/async/loop.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Entry, WatchBatch } from "../store/store.ts";
 import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
 import { decodeOver, overDeletes } from "../task/over.ts";
-import { readOr } from "../task/read/task-reader.ts";
+import { mustKeepEntries, readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const POLL_MS = 1_000;
 /** Most trees that have a turn at once. */
@@ -29,7 +29,7 @@ const TREES_AT_ONCE = 8;
 const PAUSE_MS = 5;
 
 /** Cancels steps until `signal` aborts; throws what the store throws. */
-export function runLeftovers(beat: Household, signal: AbortSignal): Promise<void> {
+export function runLeftovers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return followAndAct(beat, OVER_RANGE, new Leftovers(beat), signal);
 }
 
@@ -45,11 +45,11 @@ interface Tree {
 }
 
 class Leftovers implements ActingSink {
-  readonly #beat: Household;
+  readonly #beat: BeatDeps;
   readonly #trees = new Map<string, Tree>();
   readonly #wakeup = new Wakeup();
 
-  constructor(beat: Household) {
+  constructor(beat: BeatDeps) {
     this.#beat = beat;
   }
 
@@ -82,7 +82,7 @@ class Leftovers implements ActingSink {
 
   #see(entry: Entry): void {
     this.#trees.set(entry.key, { entry, dueAt: this.#beat.clock.monotonic() });
-    this.#wakeup.ring();
+    this.#wakeup.wake();
   }
 
   /** Gives a tree its turn. */
@@ -93,7 +93,7 @@ class Leftovers implements ActingSink {
     // Moves it to the end of the queue.
     if (this.#trees.delete(key)) this.#trees.set(key, tree);
     const ended = await endedBy(store, entry);
-    if (!ended) return this.#forget(tree);
+    if (!ended || mustKeepEntries(ended)) return this.#forget(tree);
     if (tree.left) tree.left = await cancelBelow(store, this.#beat, ended, tree.left);
     else {
       tree.course ??= cancelSteps(store, this.#beat, ended);

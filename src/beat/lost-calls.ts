@@ -2,30 +2,34 @@
  * Takes care of the calls (`task/acceptances.ts`) that no worker follows.
  *
  * Such a call is lost when another life of its agent has registered, when none has for
- * {@link ABSENT_MS}, or when a reboot is late. That frees its permits, and lets a rescuer put its
- * task back. Once the task has ended, its record is deleted; a result moves to the task first.
+ * {@link ABSENT_MS}, or when a reboot is late. That lets a rescuer put its task back. Once the
+ * task has ended, its record is deleted; a result moves to the task first. The record of a late
+ * reboot stays until its node is back or forgotten. Permits that no call needs any more are freed.
  *
  * Each write is guarded by what was read, so any number of these loops is harmless.
  */
-import { inLanes } from "../base/lanes.ts";
-import { pause } from "../base/loop.ts";
-import { del, keyUnchanged, type Part } from "../store/part.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { pause } from "../base/async/loop.ts";
+import { releaseHolds } from "../broker/limits/held-permits.ts";
+import { lateResultPart } from "../broker/moves/late-result.ts";
+import { del, type Part } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
+  isDown,
+  isOfEdition,
   judgeCall,
   listAcceptances,
 } from "../task/acceptances.ts";
 import { taskAsRead } from "../task/change.ts";
 import { acceptanceKey, restartKey } from "../task/keys/call-keys.ts";
-import { taskKey, workerKey } from "../task/keys/keyspace.ts";
-import { progressWrite } from "../task/progress.ts";
+import { workerKey } from "../task/keys/keyspace.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
-import { readRecords, type StoredTask } from "../task/read/task-reader.ts";
+import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
@@ -36,7 +40,7 @@ const ABSENT_MS = 20_000;
 const LATE_MS = 86_400_000;
 
 /** Checks until `signal` aborts; throws what the store throws. */
-export async function runLostCalls(beat: Household, signal: AbortSignal): Promise<void> {
+export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
   /** Since when each life has had no key, by the monotonic clock. */
   let absent = new Map<string, number>();
@@ -57,18 +61,18 @@ export async function runLostCalls(beat: Household, signal: AbortSignal): Promis
       const since = absent.get(incarnation);
       const isReplaced = since !== undefined && lives?.has(call.agent);
       const mayReturn = !isReplaced && clock.now() < at + LATE_MS;
-      if (!end && since !== undefined) await judge(beat, call, now - since >= ABSENT_MS);
+      if (isDown(call)) {
+        if (isReplaced) await judgeCall(store, call, undefined, clock.now());
+      } else if (!end && since !== undefined) await judge(beat, call, now - since >= ABSENT_MS);
       else if (end && !(end.is === "lost" && mayReturn)) await tidy(store, call, clock.now());
     });
+    if (!signal.aborted && (await releaseHolds(store)) > 0) ms = POLL_MS;
   }
 }
 
-async function judge(
-  { store, clock }: Household,
-  call: Acceptance,
-  isGone: boolean,
-): Promise<void> {
-  const { state } = await readRecords(store, call.id);
+async function judge({ store, clock }: BeatDeps, call: Acceptance, isGone: boolean): Promise<void> {
+  const { state, unreadable } = await readRecords(store, call.id);
+  if (unreadable && !state) return;
   // Its worker can ask the agent, and knows better.
   if (state?.state === "running" && (await store.get(workerKey(state.worker as string)))) return;
   await judgeCall(store, call, isGone ? "AGENT_GONE" : undefined, clock.now());
@@ -76,8 +80,9 @@ async function judge(
 
 async function tidy(store: Store, call: Acceptance, now: number): Promise<void> {
   const read = await readRecords(store, call.id);
+  if (mustKeepEntries(read)) return;
   const { task, state } = read;
-  const isIts = task && state && editionOf(task.spec, state) === call.record.edition;
+  const isIts = task && state && isOfEdition(call.record, editionOf(task.spec, state));
   if (isIts && !isFinal(state.state)) return;
   const late = isIts ? lateResult(task, call, now) : undefined;
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
@@ -90,13 +95,8 @@ async function tidy(store: Store, call: Acceptance, now: number): Promise<void> 
   await store.commit([{ guards, writes }]);
 }
 
-/** Keeps a result beside the task's progress, which every version removes with the task. */
 function lateResult(task: StoredTask, { agent, record }: Acceptance, at: number): Part | undefined {
   if (record.end?.is !== "result" || task.state?.state === "succeeded") return undefined;
-  const { id, state, progressRevision } = task;
-  const { progress = { percent: 0, silent: 1, attempt: state?.attempt ?? 0, at } as const } = task;
-  return {
-    guards: [keyUnchanged(taskKey(id, "progress"), progressRevision)],
-    writes: [progressWrite(id, { ...progress, late: { agent, result: record.end.result } })],
-  };
+  const { end, ...call } = record;
+  return lateResultPart(task, { agent, result: end.result }, at, call);
 }

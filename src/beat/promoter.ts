@@ -6,8 +6,9 @@
  * task's spec and the task has no state, no read is needed. Otherwise, and after such a promotion
  * was refused, the task is read. The data of an entry are in its key. Foreign keys are skipped, and
  * entries that contradict their task are dropped. A task that comes due after its latest start
- * expires. A task whose spec is unreadable fails. A task that sleeps between two steps without a
- * time of its own is only checked (`broker/moves/forgotten.ts`).
+ * expires. A task whose spec is damaged fails. A task with a damaged state, or with records of a
+ * newer etask, keeps its entry. A task that sleeps between two steps without a time of its own is
+ * only checked (`broker/moves/forgotten.ts`).
  *
  * If the process dies, another promoter continues; without any, entries wait.
  */
@@ -25,13 +26,13 @@ import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
 import type { SpecRecord, StateRecord } from "../task/records/records.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 import { runTimedIndex } from "./timed-index.ts";
 
 const READS_AT_ONCE = 32;
 
 /** Promotes until `signal` aborts; throws what the store throws. */
-export function runPromoter(beat: Household, signal: AbortSignal): Promise<void> {
+export function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const index = {
     name: "promoter",
     range: dueRange,
@@ -78,10 +79,19 @@ async function promoteRead(store: Store, dues: readonly Entry[], now: number): P
   return done;
 }
 
-/** The part to commit. If the task had to end instead: whether that succeeded. */
+/** The part to commit. If there is none: whether the entry was handled. */
 async function partOf(store: Store, due: Entry, now: number): Promise<Part | boolean> {
   const read = await readRecords(store, idOfDueKey(due.key) as string);
-  const { task, state } = read;
+  const { task, unreadable } = read;
+  if (unreadable === "newer" || unreadable === "damaged-state") return true;
+  // A task without a state has never moved, so its entry says what it waits for.
+  const unmoved = {
+    state: "scheduled",
+    attempt: 0,
+    at: now,
+    dueAt: dueTime(due.key) ?? 0,
+  } as const;
+  const state = read.state ?? (unreadable && unmoved);
   if (!waitsFor(due, task ? currentState(task.spec, task.state) : state)) {
     return dropDuePart(due, read);
   }

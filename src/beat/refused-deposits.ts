@@ -3,24 +3,28 @@
  * was taken; see `broker/enqueue/enqueue-in-transaction.ts`. Each step is guarded by the entry that
  * it settles, so two leaders do no harm.
  */
-import { createIdSource } from "../base/ids.ts";
+import { createIdSource } from "../base/time/ids.ts";
 import { settleDeposit } from "../broker/enqueue/enqueue-in-transaction.ts";
+import { pagesOf } from "../store/range.ts";
 import { REFUSED_RANGE } from "../task/keys/keyspace.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const PAGE = 100;
 
 /** Works until `signal` aborts; returns immediately if the store has no inbox. */
 export async function runRefusedDeposits(
-  { store, clock, random }: Household,
+  { store, clock, random }: BeatDeps,
   signal: AbortSignal,
 ): Promise<void> {
   const nextSequence = createIdSource(clock, random);
   const facts = () => ({ createdAt: clock.now(), sequence: nextSequence() });
   while (store.inbox && !signal.aborted) {
-    const { entries, revision, more } = await store.range(REFUSED_RANGE, { limit: PAGE });
-    await Promise.all(entries.map((entry) => settleDeposit(store, entry, facts())));
-    if (more) continue;
+    let revision = 0;
+    for await (const page of pagesOf(store, REFUSED_RANGE, { limit: PAGE })) {
+      if (signal.aborted) return;
+      revision ||= page.revision;
+      await Promise.all(page.entries.map((entry) => settleDeposit(store, entry, facts())));
+    }
     for await (const { events } of store.watch(REFUSED_RANGE, { after: revision, signal })) {
       if (events.length > 0) break;
     }

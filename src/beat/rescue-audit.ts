@@ -7,7 +7,7 @@
  * workers. Each rescue is guarded by "the worker is gone" and by the task's fence, so it does not
  * matter who else does the same. If the process dies half-way, the next audit continues.
  */
-import { pause } from "../base/loop.ts";
+import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
 import type { Leadership } from "./leadership.ts";
 
@@ -18,12 +18,16 @@ export async function runRescueAudit(
   beat: Omit<Leadership, "options">,
   signal: AbortSignal,
 ): Promise<void> {
+  const electedAt = beat.clock.monotonic();
+  // An outage may be the reason for this election.
+  const sinceOutageMs = () =>
+    Math.min(beat.clock.monotonic() - electedAt, beat.sinceOutageMs?.() ?? Infinity);
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);
     if (signal.aborted) return;
     for await (const worker of workersWithTraces(beat.store)) {
-      await rescueWorker(beat.store, beat, { worker, by: beat.leader }, signal);
+      await rescueWorker(beat.store, beat, { worker, by: beat.leader, sinceOutageMs }, signal);
     }
   }
 }

@@ -22,8 +22,9 @@
  * Without a leader nothing changes, and nothing is swept either. Nothing that somebody wants to
  * keep is removed early to make room: retention and `keep` say what may go.
  */
-import { publish } from "../base/events.ts";
-import { pause } from "../base/loop.ts";
+
+import { pause } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
 import { COMMIT_BYTES_MAX } from "../store/limits.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";

@@ -6,7 +6,7 @@
  * the guard that it must not exist yet also holds with two leaders. Minutes are kept long enough
  * for another leader to do this if one dies.
  */
-import { pause } from "../base/loop.ts";
+import { pause } from "../base/async/loop.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -14,7 +14,7 @@ import { troubleRange } from "../task/keys/keyspace.ts";
 import { hourStatKey, hourStatsBefore, minuteStatRange } from "../task/keys/stat-keys.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const HOUR_MS = 3_600_000;
 const MINUTES_KEPT_MS = 3 * HOUR_MS;
@@ -23,7 +23,7 @@ const HOURS_KEPT_MS = 30 * 24 * HOUR_MS;
 const LATE_MS = 120_000;
 
 /** Sums up until `signal` aborts; throws what the store throws. */
-export async function runStatistician(beat: Household, signal: AbortSignal): Promise<void> {
+export async function runStatistician(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { clock, random } = beat;
   while (!signal.aborted) {
     const now = clock.now();
@@ -40,7 +40,7 @@ export async function runStatistician(beat: Household, signal: AbortSignal): Pro
   }
 }
 
-async function addUp({ store }: Household, hour: number): Promise<void> {
+async function addUp({ store }: BeatDeps, hour: number): Promise<void> {
   const key = hourStatKey(hour);
   if (await store.get(key)) return;
   const { kinds } = await readMinutes(store, hour, hour + HOUR_MS);
@@ -48,7 +48,7 @@ async function addUp({ store }: Household, hour: number): Promise<void> {
   await store.commit([{ guards: [keyAbsent(key)], writes: [put(key, encodeRecord({ kinds }))] }]);
 }
 
-async function clear({ store }: Household, range: KeyRange, signal: AbortSignal): Promise<void> {
+async function clear({ store }: BeatDeps, range: KeyRange, signal: AbortSignal): Promise<void> {
   for (let more = true; more && !signal.aborted; ) {
     const page = await store.range(range, { limit: COMMIT_PARTS_MAX });
     if (page.entries.length === 0) return;

@@ -1,4 +1,4 @@
-import { type Clock, realAs, uptimeMs } from "../base/clock.ts";
+import { type Clock, realAs, uptimeMs } from "../base/time/clock.ts";
 
 /**
  * Smaller leaps are tolerated: acting early by less does little harm, and clocks are often

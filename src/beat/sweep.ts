@@ -1,14 +1,16 @@
-import { inLanes } from "../base/lanes.ts";
-import { type LoopWorld, pause } from "../base/loop.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { pause, type Runtime } from "../base/async/loop.ts";
 import { sweepParts } from "../broker/moves/sweep.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
 import { readBelongings } from "../task/belongings.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
-import { readOr } from "../task/read/task-reader.ts";
+import { startKey } from "../task/keys/signal-keys.ts";
+import { readOr, readRecords } from "../task/read/task-reader.ts";
+import { readStartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { decodeState } from "../task/records/decode.ts";
 import { isFinal } from "../task/records/state.ts";
 import { DELETIONS_MAX, removeSteps } from "../task/remove-steps.ts";
@@ -33,7 +35,7 @@ const READS_AT_ONCE = 4;
  */
 export async function sweepEntries(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   entries: readonly Entry[],
   signal: AbortSignal,
   atOnce = 1,
@@ -46,7 +48,7 @@ export async function sweepEntries(
       if (results[first]?.applied) swept.add(entry);
       first += parts.length;
     }
-    await pause(world, PAUSE_MS, signal);
+    await pause(runtime, PAUSE_MS, signal);
   };
   const each = async <T>(items: Generator<T>, work: (item: T) => Promise<void>) => {
     const lane = async () => {
@@ -64,7 +66,7 @@ export async function sweepEntries(
     const others = group.filter((entry) => !swept.has(entry));
     const freed = await inLanes(
       others,
-      async (entry) => (!signal.aborted && (await isAlone(store, entry)) ? removal(entry) : null),
+      async (entry) => (signal.aborted ? null : removeBelongings(store, entry)),
       SWEEP_WRITES_MAX / DELETIONS_MAX,
     );
     for (const chunk of chunksOf(freed)) await remove(chunk);
@@ -88,6 +90,8 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
   if (!isId(id) || !own) return null;
   const belongings = await readBelongings(store, id, modRevision, PART_OPS_MAX);
   if (!belongings?.ended) return null;
+  // It may have to start again, which `removeBelongings` checks.
+  if (belongings.keys.includes(startKey(id))) return null;
   const writes = [...own.writes, ...belongings.keys.map(del)];
   if (writes.length > PART_OPS_MAX) return null;
   const guards = [...own.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
@@ -95,22 +99,35 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
 }
 
 /**
- * Whether nothing that belongs to the entry's task is left. A process with a version that does not
- * know steps may have retried the task without seeing its entry; such an entry is dropped here.
+ * Removes what belongs to the entry's task, and returns the removal of the task itself, unless it
+ * must stay. A version that does not know steps may retry the task at any time without seeing its
+ * entry. Such an entry is dropped here, and the removal is guarded by the state.
  */
-async function isAlone(store: Store, { key, modRevision }: Entry): Promise<boolean> {
+async function removeBelongings(store: Store, entry: Entry): Promise<Removal | null> {
+  const { key, modRevision } = entry;
   const id = idOfExpireKey(key);
-  if (!isId(id)) return true;
+  if (!isId(id)) return removal(entry);
   const guards = [keyUnchanged(key, modRevision)];
   const stateKey = taskKey(id, "state");
   const found = await getSince(store, stateKey, modRevision);
   const state = found && readOr(found, decodeState);
+  if (found && !state) return null;
   if (state && !isFinal(state.state)) {
     await store.commit([{ guards, writes: [del(key)] }]);
-    return false;
+    return null;
   }
+  if (state?.state === "succeeded" && (await awaitsRestart(store, id, modRevision))) return null;
   guards.push(keyUnchanged(stateKey, found?.modRevision ?? 0));
-  return removeSteps(store, { id, since: modRevision, guards });
+  if (!(await removeSteps(store, { id, since: modRevision, guards }))) return null;
+  return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
+}
+
+/** Whether a task has succeeded over a signal for which `unread-signals.ts` will start it again. */
+async function awaitsRestart(store: Store, id: string, since: Revision): Promise<boolean> {
+  const signals = await readStartSignals(store, id, since);
+  if (signals.unread === 0) return false;
+  const { task, unreadable } = await readRecords(store, id);
+  return task ? startsAgain(task.spec, signals) : unreadable !== undefined;
 }
 
 /**

@@ -24,12 +24,12 @@
  * the next leader's first sweep finds what is left.
  */
 
-import { pause } from "../base/loop.ts";
-import { MINUTE_MS, minuteOf } from "../base/minute.ts";
+import { pause } from "../base/async/loop.ts";
+import { MINUTE_MS, minuteOf } from "../base/time/minute.ts";
 import type { Entry } from "../store/store.ts";
 import { expireTime } from "../task/keys/keyspace.ts";
 import { scanExpire } from "./expire-scan.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 import { sweepEntries } from "./sweep.ts";
 
 const SWEEP_MS = 5_000;
@@ -41,16 +41,16 @@ const CHUNKS_AT_ONCE_MAX = 3;
 const WORKFLOW_CHUNKS_MAX = 2;
 
 /** Sweeps tasks without steps until `signal` aborts; throws what the store throws. */
-export function runSweeper(beat: Household, signal: AbortSignal): Promise<void> {
+export function runSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return sweep(beat, false, signal);
 }
 
 /** Sweeps tasks with steps until `signal` aborts; throws what the store throws. */
-export function runWorkflowSweeper(beat: Household, signal: AbortSignal): Promise<void> {
+export function runWorkflowSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return sweep(beat, true, signal);
 }
 
-async function sweep(beat: Household, withSteps: boolean, signal: AbortSignal): Promise<void> {
+async function sweep(beat: BeatDeps, withSteps: boolean, signal: AbortSignal): Promise<void> {
   const { store, clock, random } = beat;
   const most = withSteps ? WORKFLOW_CHUNKS_MAX : CHUNKS_AT_ONCE_MAX;
   let from: number | undefined;

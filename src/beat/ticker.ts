@@ -28,11 +28,11 @@
  * is unknown here, is reported and left alone until it changes.
  */
 
-import { createDeferred } from "../base/deferred.ts";
-import { publish } from "../base/events.ts";
-import { createIdSource, type IdSource } from "../base/ids.ts";
-import { Wakeup } from "../base/wakeup.ts";
-import { within } from "../base/within.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
+import { within } from "../base/async/within.ts";
+import { publish } from "../base/events/events.ts";
+import { createIdSource, type IdSource } from "../base/time/ids.ts";
 import { cancelTask } from "../broker/moves/cancel.ts";
 import { dropClaimPart, holderOf } from "../broker/moves/claim-holder.ts";
 import { type StoredSchedule, storedOf } from "../schedule/change-schedule.ts";
@@ -58,7 +58,7 @@ import { TaskNotFoundError } from "../task/failure.ts";
 import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
-import type { Household } from "./leadership.ts";
+import type { BeatDeps } from "./leadership.ts";
 
 const SLEEP_MS_MAX = 1_000;
 /** Interval at which runs are checked that others wait for. */
@@ -78,21 +78,21 @@ interface Followed {
 }
 
 /** Runs until `signal` aborts; throws what the store throws. */
-export function runTicker(beat: Household, signal: AbortSignal): Promise<void> {
+export function runTicker(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   return followAndAct(beat, SCHEDULES_RANGE, new Ticker(beat.store, beat), signal);
 }
 
 class Ticker implements ActingSink {
   readonly #store: Store;
-  readonly #world: Household;
+  readonly #deps: BeatDeps;
   readonly #nextSequence: IdSource;
   readonly #wakeup = new Wakeup();
   readonly #schedules = new Map<string, Followed>();
 
-  constructor(store: Store, world: Household) {
+  constructor(store: Store, deps: BeatDeps) {
     this.#store = store;
-    this.#world = world;
-    this.#nextSequence = createIdSource(world.clock, world.random);
+    this.#deps = deps;
+    this.#nextSequence = createIdSource(deps.clock, deps.random);
   }
 
   reset(entries: readonly Entry[]): void {
@@ -101,7 +101,7 @@ class Ticker implements ActingSink {
     for (const [name, { stored }] of this.#schedules) {
       reportAbbreviation(name, stored.record.definition.rhythm);
     }
-    this.#wakeup.ring();
+    this.#wakeup.wake();
   }
 
   apply({ events }: WatchBatch): void {
@@ -109,11 +109,11 @@ class Ticker implements ActingSink {
       if (event.type === "put") this.#see(event.entry);
       else this.#forget(nameOfKey(event.key), event.modRevision);
     }
-    if (events.length > 0) this.#wakeup.ring();
+    if (events.length > 0) this.#wakeup.wake();
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#world;
+    const { clock } = this.#deps;
     while (!signal.aborted) {
       const due = [...this.#schedules.values()].filter((each) => this.#mayStep(each));
       for (let at = 0; at < due.length && !signal.aborted; at += SCHEDULES_AT_ONCE) {
@@ -149,7 +149,7 @@ class Ticker implements ActingSink {
   }
 
   #mayStep({ stored: { record }, pollAt, notBefore }: Followed): boolean {
-    const [now, wall] = [this.#world.clock.monotonic(), this.#world.clock.now()];
+    const [now, wall] = [this.#deps.clock.monotonic(), this.#deps.clock.now()];
     if (now < notBefore || record.paused) return false;
     return isDue(record, wall) || (hasBuffered(record) && now >= pollAt);
   }
@@ -158,7 +158,7 @@ class Ticker implements ActingSink {
    * Time until something may be due, at most {@link SLEEP_MS_MAX}, because the wall clock may jump.
    */
   #sleepMs(): number {
-    const { clock } = this.#world;
+    const { clock } = this.#deps;
     const [wall, now] = [clock.now(), clock.monotonic()];
     let ms = SLEEP_MS_MAX;
     for (const { stored, pollAt, notBefore } of this.#schedules.values()) {
@@ -190,7 +190,7 @@ class Ticker implements ActingSink {
 
   /** Handles one instant; `undefined` if the schedule is gone. */
   async #step({ stored }: Followed, signal: AbortSignal): Promise<Followed | undefined> {
-    const { clock } = this.#world;
+    const { clock } = this.#deps;
     const { name, record } = stored;
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
     const runs = await readRuns(this.#store, record.runs);
@@ -206,7 +206,7 @@ class Ticker implements ActingSink {
         : await this.#commit(advancePart(stored, step.next));
     if (!result) return this.#putOff(stored);
     if (!result.applied) return this.#refused(stored, step, result);
-    this.#tell(name, step);
+    this.#publishStep(name, step);
     return this.#remember({ name, record: step.next, revision: result.revision });
   }
 
@@ -216,7 +216,7 @@ class Ticker implements ActingSink {
     { next, run }: ScheduleStep & { kind: "run" },
     signal: AbortSignal,
   ): Promise<PartResult | undefined> {
-    const { middleware = [], clock } = this.#world;
+    const { middleware = [], clock } = this.#deps;
     const call = callOf(stored);
     const asked = createDeferred<true>();
     let isAsked = false;
@@ -228,8 +228,8 @@ class Ticker implements ActingSink {
       return this.#commit(part);
     };
     try {
-      const told = ({ applied }: PartResult) => ({ id: run.id, count: applied ? 1 : 0 });
-      const enqueued = aroundEnqueue(middleware, call, enqueue, told);
+      const summarize = ({ applied }: PartResult) => ({ id: run.id, count: applied ? 1 : 0 });
+      const enqueued = aroundEnqueue(middleware, call, enqueue, summarize);
       // Other schedules must not wait for a middleware that hangs.
       const bounds = { ms: MIDDLEWARE_MS_MAX, clock, signals: [signal] };
       const begun = await within(Promise.race([asked.promise, enqueued]), bounds);
@@ -244,7 +244,7 @@ class Ticker implements ActingSink {
   }
 
   #putOff(stored: StoredSchedule): Followed | undefined {
-    return this.#remember(stored, { notBefore: this.#world.clock.monotonic() + REFUSED_MS });
+    return this.#remember(stored, { notBefore: this.#deps.clock.monotonic() + REFUSED_MS });
   }
 
   /**
@@ -278,7 +278,7 @@ class Ticker implements ActingSink {
     run: ScheduleStep & { kind: "run" },
     claim: Entry,
   ): Promise<Followed | undefined> {
-    const now = this.#world.clock.now();
+    const now = this.#deps.clock.now();
     const holder = await holderOf(this.#store, claim, now);
     if (!holder) {
       await this.#commit(dropClaimPart(claim));
@@ -294,7 +294,7 @@ class Ticker implements ActingSink {
     };
     const { applied, revision } = await this.#commit(both ?? advance);
     if (!applied) return this.#remember(stored);
-    this.#tell(name, step);
+    this.#publishStep(name, step);
     return this.#remember({ name, record: step.next, revision });
   }
 
@@ -309,7 +309,7 @@ class Ticker implements ActingSink {
     for (const { id } of runs) {
       try {
         const reason = `The next run of the schedule ${name} is due.`;
-        const { outcome } = await cancelTask(this.#store, this.#world, id, { reason, by: "beat" });
+        const { outcome } = await cancelTask(this.#store, this.#deps, id, { reason, by: "beat" });
         gone &&= outcome === "cancelled" || outcome === "ended";
       } catch (error) {
         if (!(error instanceof TaskNotFoundError)) throw error;
@@ -318,10 +318,10 @@ class Ticker implements ActingSink {
     return gone;
   }
 
-  #tell(schedule: string, step: ScheduleStep): void {
+  #publishStep(schedule: string, step: ScheduleStep): void {
     if (step.kind === "run") {
       const { tick, id } = step.run;
-      const lateMs = this.#world.clock.now() - tick;
+      const lateMs = this.#deps.clock.now() - tick;
       publish("etask:schedule:ticked", { schedule, tick, id, lateMs });
       const { task: name, queue } = step.next.definition;
       publish("etask:task:enqueued", { name, queue, how: "created", count: 1 });

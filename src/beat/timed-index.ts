@@ -15,9 +15,9 @@
  * surrounding loop restarts this one with a scan of everything.
  */
 
-import type { Clock } from "../base/clock.ts";
-import { type LoopWorld, runLoop } from "../base/loop.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -53,18 +53,18 @@ export interface TimedIndex {
 /** Handles the index until `signal` aborts; throws what the store throws. */
 export async function runTimedIndex(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   index: TimedIndex,
   signal: AbortSignal,
 ): Promise<void> {
-  const outlook = new Outlook();
+  const outlook = new IndexProgress();
   const ended = new AbortController();
   const ends = AbortSignal.any([signal, ended.signal]);
-  const watching = runLoop(`${index.name} watch`, world, ends, (until) =>
-    watchNear(store, world, index, outlook, until),
+  const watching = runLoop(`${index.name} watch`, runtime, ends, (until) =>
+    watchNear(store, runtime, index, outlook, until),
   );
   try {
-    while (!signal.aborted) await pollOnce(store, world, index, outlook, signal);
+    while (!signal.aborted) await pollOnce(store, runtime, index, outlook, signal);
   } finally {
     ended.abort();
     await watching;
@@ -72,7 +72,7 @@ export async function runTimedIndex(
 }
 
 /** What the loop knows of the index: how far it was handled, and when to check again. */
-class Outlook {
+class IndexProgress {
   readonly wakeup = new Wakeup();
   /** Entries with earlier times were handled; 0 if none were. */
   from = 0;
@@ -84,15 +84,15 @@ class Outlook {
   /** Notes a new entry, or that there may be entries from this time on. */
   note(time: number): void {
     this.from = Math.min(this.from, time);
-    if (time < this.wakeAt) this.wakeup.ring();
+    if (time < this.wakeAt) this.wakeup.wake();
   }
 }
 
 async function pollOnce(
   store: Store,
-  { clock, random }: LoopWorld,
+  { clock, random }: Runtime,
   index: TimedIndex,
-  outlook: Outlook,
+  outlook: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
   const now = clock.now();
@@ -159,9 +159,9 @@ async function nextTime(
 
 async function watchNear(
   store: Store,
-  { clock }: LoopWorld,
+  { clock }: Runtime,
   index: TimedIndex,
-  outlook: Outlook,
+  outlook: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {

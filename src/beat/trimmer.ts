@@ -1,5 +1,5 @@
-import type { LoopWorld } from "../base/loop.ts";
-import { MINUTE_MS } from "../base/minute.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { MINUTE_MS } from "../base/time/minute.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, pagesOf } from "../store/range.ts";
@@ -8,25 +8,23 @@ import { expireBetween } from "../task/keys/keyspace.ts";
 import { type Held, heldBy, type KeepLedger } from "./keep-ledger.ts";
 import { sweepEntries } from "./sweep.ts";
 
-/**
- * Removes what a queue holds beyond its limits according to a ledger, and keeps the ledger correct.
- */
+/** Removes finished tasks that exceed a queue's retention limits, and updates the ledger. */
 export class Trimmer {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #ledger: KeepLedger;
   /** Where the last trim of a queue ended, so that the next one need not step over deleted keys. */
   readonly #cursors = new Map<string, { readonly minute: number; readonly start: string }>();
 
-  constructor(store: Store, world: LoopWorld, ledger: KeepLedger) {
+  constructor(store: Store, runtime: Runtime, ledger: KeepLedger) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#ledger = ledger;
   }
 
   /**
-   * Trims a queue until it is within its limits or `signal` aborts. Doubtful sums are counted again
-   * before anything is removed because of them; returns whether that was necessary.
+   * Trims a queue until it is within its limits or `signal` aborts. Totals that may be wrong are
+   * recounted before anything is removed. Returns whether any total was in doubt.
    */
   async trim(queue: string, signal: AbortSignal): Promise<boolean> {
     const ledger = this.#ledger;
@@ -47,8 +45,8 @@ export class Trimmer {
   }
 
   /**
-   * Removes tasks of one minute until the excess is gone. Returns whether it reached the end of the
-   * minute.
+   * Removes tasks that expire in `minute` until the excess is gone. Returns whether it reached the
+   * end of the minute.
    */
   async #trimMinute(
     queue: string,
@@ -82,7 +80,7 @@ export class Trimmer {
 
   async #sweep(chosen: readonly Entry[], signal: AbortSignal): Promise<void> {
     this.#ledger.sweeping(chosen);
-    const deleted = await sweepEntries(this.#store, this.#world, chosen, signal);
+    const deleted = await sweepEntries(this.#store, this.#runtime, chosen, signal);
     this.#ledger.swept(chosen, deleted);
   }
 

@@ -6,9 +6,9 @@
  * tell which, so this module only reads, and `etask doctor` leaves the decision to a person.
  */
 
-import { CLOCKS_APART_MS, isFromAhead } from "../base/clock.ts";
-import { INSTANT_MS_MAX } from "../base/date.ts";
-import { inLanes } from "../base/lanes.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { CLOCKS_APART_MS, isFromAhead } from "../base/time/clock.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
 import { setBack } from "../schedule/reckoning.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";

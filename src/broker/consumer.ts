@@ -5,12 +5,14 @@
  * return to their queues if this process dies. If the session is lost, so are its tasks
  * (`TakenTask.lost` aborts), and the next take opens a new one.
  */
+
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
+import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { createIdSource, type IdSource } from "../base/ids.ts";
-import { copyJson } from "../base/json.ts";
-import type { LoopWorld } from "../base/loop.ts";
+import { createIdSource, type IdSource } from "../base/time/ids.ts";
+import { copyJson } from "../base/values/json.ts";
+import { requireNoOptions } from "../base/values/options.ts";
 import { commitHeld, commitUntilKnown } from "../coordination/commit-until-known.ts";
 import { openSession, type Session } from "../coordination/session.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
@@ -25,6 +27,7 @@ import { resultOf } from "../task/read/task-payloads.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { decodeReady } from "../task/records/decode.ts";
 import { openLimits, waitingKey } from "../task/records/index-entries.ts";
+import { LAYOUT_MAX } from "../task/records/meta.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { QueueRecord } from "../task/records/queue-record.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
@@ -75,7 +78,7 @@ export interface TakenTask {
 /** Takes tasks and holds them in a session, which it opens at the first take. */
 export class Consumer {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #resultBytesMax: number;
   readonly #nextSequence: IdSource;
   readonly #parents: Parents;
@@ -87,19 +90,19 @@ export class Consumer {
   /** Revision of `hand/{worker}/refused`, by worker; see `moves/refused-takes.ts`. */
   readonly #refusedAt = new Map<string, Revision>();
 
-  constructor(store: Store, world: LoopWorld, resultBytesMax: number) {
+  constructor(store: Store, runtime: Runtime, resultBytesMax: number) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#resultBytesMax = resultBytesMax;
-    this.#nextSequence = createIdSource(world.clock, world.random);
+    this.#nextSequence = createIdSource(runtime.clock, runtime.random);
     this.#parents = new Parents((key) =>
-      untilAnswered(() => store.get(key), world, this.#closing.signal),
+      untilAnswered(() => store.get(key), runtime, this.#closing.signal),
     );
     // Every write that waits for the store adds a listener; by default, Node warns at the eleventh.
     setMaxListeners(0, this.#closing.signal);
   }
 
-  /** Takes one waiting task; see `Broker.dequeue`. */
+  /** Takes one waiting task; see `app.tasks.take`. */
   async take(id: string): Promise<TakenTask | undefined> {
     for (let tries = 0; tries < TAKE_TRIES_MAX; tries += 1) {
       const taken = await this.#take(id);
@@ -118,9 +121,9 @@ export class Consumer {
     if (!record || settings.record.paused) return undefined;
     const { key, modRevision, value } = entry;
     const waiting = { key, modRevision, record, position, bytes: value.byteLength };
-    if (isTooLate(waiting, this.#world.clock.now())) return undefined;
+    if (isTooLate(waiting, this.#runtime.clock.now())) return undefined;
     const limits = openLimits(record, record);
-    const permits = await permitsFor(this.#store, limits, this.#world.clock.now(), START_MS);
+    const permits = await permitsFor(this.#store, limits, this.#runtime.clock.now(), START_MS);
     if (!permits) return undefined;
     const { session, worker } = await this.#open();
     const batch = this.#batches++;
@@ -131,13 +134,13 @@ export class Consumer {
       settingsRevision: () => settings.revision,
       refusedAt: this.#refusedAt.get(worker) ?? 0,
     };
-    const take = takeBatch(facts, batch, [{ ...waiting, ...limited }], this.#world.clock.now());
+    const take = takeBatch(facts, batch, [{ ...waiting, ...limited }], this.#runtime.clock.now());
     // If a take was applied but its answer was lost, the task would stay held until this session
     // ends.
-    const results = await commitUntilKnown(this.#store, take.parts, this.#world, session.lost);
+    const results = await commitUntilKnown(this.#store, take.parts, this.#runtime, session.lost);
     const held = take.heldBack(results).filter(mayPass);
     const refused = { take, held, lost: session.lost };
-    const late = await settleRefused(this.#store, this.#world, facts, refused);
+    const late = await settleRefused(this.#store, this.#runtime, facts, refused);
     this.#refusedAt.set(worker, late.refusedAt);
     const [attempt] = [...take.attempts(results), ...late.attempts];
     if (attempt) return this.#takenTask(attempt, task.spec, settings.record, session.lost);
@@ -159,7 +162,7 @@ export class Consumer {
     const open = await this.#session?.catch(() => undefined);
     this.#session = undefined;
     const late = new AbortController();
-    const cancel = this.#world.clock.after(GIVE_BACK_MS, () => late.abort());
+    const cancel = this.#runtime.clock.after(GIVE_BACK_MS, () => late.abort());
     await Promise.allSettled([...this.#held].map((giveBack) => giveBack(late.signal)));
     cancel();
     await open?.session.close();
@@ -179,18 +182,19 @@ export class Consumer {
   }
 
   async #begin(): Promise<{ session: Session; worker: string }> {
-    const worker = this.#world.random.hex(8);
+    const worker = this.#runtime.random.hex(8);
     const value = encodeRecord({
       host: hostname(),
       pid: process.pid,
       queues: [],
       kinds: [],
       concurrency: 0,
-      startedAt: this.#world.clock.now(),
+      startedAt: this.#runtime.clock.now(),
       version: "consumer",
+      layout: LAYOUT_MAX,
     });
     const key = workerKey(worker);
-    const session = await openSession(this.#store, this.#world, {
+    const session = await openSession(this.#store, this.#runtime, {
       key,
       value,
       ttlMs: SESSION_TTL_MS,
@@ -203,7 +207,7 @@ export class Consumer {
    */
   async #takenTask(attempt: Attempt, ...facts: TakenFacts): Promise<TakenTask | "again"> {
     const task = this.#heldTask(attempt, ...facts);
-    if (!attempt.start || this.#world.clock.now() <= attempt.start.by) return task;
+    if (!attempt.start || this.#runtime.clock.now() <= attempt.start.by) return task;
     await task.release();
     return "again";
   }
@@ -215,12 +219,12 @@ export class Consumer {
     const its = { id, worker: state.worker ?? "", since: fence };
     const free = () => freePermits(this.#store, its, permitsIn(state));
     // After the end of this session, a rescuer frees them.
-    untilAnswered(free, this.#world, this.#closing.signal).catch(() => {});
+    untilAnswered(free, this.#runtime, this.#closing.signal).catch(() => {});
   }
 
   #heldTask(attempt: Attempt, ...[spec, settings, lost]: TakenFacts): TakenTask {
     const facts = (): FinishFacts => ({
-      at: this.#world.clock.now(),
+      at: this.#runtime.clock.now(),
       nextSequence: this.#nextSequence,
       retention: spec.retention ?? settings.retention ?? DEFAULT_RETENTION,
       spec,
@@ -230,7 +234,7 @@ export class Consumer {
     const finish = async (outcome: Outcome, signal = this.#closing.signal) => {
       const commit = async (ending: Ending) => {
         const parts = [withOwnExpiry(ending)];
-        const [result] = await commitUntilKnown(this.#store, parts, this.#world, signal);
+        const [result] = await commitUntilKnown(this.#store, parts, this.#runtime, signal);
         return result as PartResult;
       };
       const ended = await endAttempt(commit, attempt, outcome, facts());
@@ -251,25 +255,33 @@ export class Consumer {
       attempt: attempt.state.attempt,
       fence: attempt.fence,
       lost,
-      progress: async (percent, given) => {
+      progress: async (percent, given, ...extra) => {
+        requireNoOptions("progress", extra);
         const detail = detailOf(given);
         const progress = {
           percent: clampPercent(percent),
           ...(detail === undefined ? undefined : { detail }),
           attempt: attempt.state.attempt,
-          at: this.#world.clock.now(),
+          at: this.#runtime.clock.now(),
         };
         const part = progressPart(attempt, progress);
         const { signal } = this.#closing;
-        const revision = await commitHeld(this.#store, part, this.#world, signal);
+        const revision = await commitHeld(this.#store, part, this.#runtime, signal);
         if (revision === undefined) throw staleError(attempt);
       },
-      succeed: async (given) => {
+      succeed: async (given, ...extra) => {
+        requireNoOptions("succeed", extra);
         const result = resultOf(attempt.id, given, this.#resultBytesMax);
         await finish({ kind: "succeeded", result });
       },
-      fail: (error) => finish({ kind: "failed", error: failureOf(error), reason: "error" }),
-      release: () => finish({ kind: "released" }),
+      fail: async (error, ...extra) => {
+        requireNoOptions("fail", extra);
+        await finish({ kind: "failed", error: failureOf(error), reason: "error" });
+      },
+      release: async (...extra) => {
+        requireNoOptions("release", extra);
+        await finish({ kind: "released" });
+      },
     };
   }
 }

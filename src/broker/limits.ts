@@ -4,10 +4,11 @@
  * The settings of a limit are one record. Every take that needs a permit is guarded by its
  * revision, so a change applies from the returned revision on, even before workers have seen it.
  */
-import { type Duration, durationMs, TEN_YEARS_MS } from "../base/duration.ts";
+
+import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { requireInteger, requireKnownKeys } from "../base/options.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
+import { requireInteger, requireKnownKeys } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
 import type { IfRevision } from "../task/if-revision.ts";
@@ -68,18 +69,18 @@ export interface ResumeLimitOptions extends IfRevision {
 /** Lists, changes, pauses and removes limits. */
 export class Limits {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
 
   /** @internal Use `app.limits`. */
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, runtime: Runtime) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /** Lists the limits that apps have declared, by name; a page has 100, or `limit` up to 1,000. */
   list(options: LimitListOptions = {}): Promise<Page<LimitView>> {
     const { limit = 100, cursor, at } = known("list", options, ["limit", "cursor", "at"]);
-    return viewLimits(storeAsOf(this.#store, this.#world.clock, at), this.#world.clock.now(), {
+    return viewLimits(storeAsOf(this.#store, this.#runtime.clock, at), this.#runtime.clock.now(), {
       limit: requireInteger("limit", limit, 1, 1_000),
       cursor: cursor === undefined ? undefined : requireName(cursor),
     });
@@ -92,8 +93,8 @@ export class Limits {
    */
   async get(limit: string, options: AtOption = {}): Promise<LimitDetail> {
     const { at } = known("get", options, ["at"]);
-    const store = storeAsOf(this.#store, this.#world.clock, at);
-    const found = await viewLimit(store, requireName(limit), this.#world.clock.now());
+    const store = storeAsOf(this.#store, this.#runtime.clock, at);
+    const found = await viewLimit(store, requireName(limit), this.#runtime.clock.now());
     if (!found) throw notFound(limit);
     return found;
   }
@@ -139,7 +140,7 @@ export class Limits {
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (of !== "") requireKeyed(name, of, before);
-      const at = this.#world.clock.now();
+      const at = this.#runtime.clock.now();
       const paused = Object.entries(before.paused ?? {}).filter(
         ([, { until = Number.POSITIVE_INFINITY }]) => until > at,
       );

@@ -4,11 +4,11 @@
  * revision on, even before workers have seen it.
  */
 
-import type { Duration } from "../base/duration.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { requireKnownKeys, shown } from "../base/options.ts";
-import { limitWait, waitMs } from "../base/wait-limit.ts";
+import type { Duration } from "../base/time/duration.ts";
+import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { TaskRunningError } from "../task/failure.ts";
@@ -69,12 +69,12 @@ export interface QueueChange {
 /** Lists, pauses, drains and purges queues, and changes their settings. */
 export class Queues {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
 
   /** @internal Use `app.queues`. */
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, runtime: Runtime) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /**
@@ -82,18 +82,18 @@ export class Queues {
    * display.
    */
   list(options: AtOption = {}): Promise<QueueView[]> {
-    return listQueues(this.#asOf("list", options), this.#world.clock.now());
+    return listQueues(this.#asOf("list", options), this.#runtime.clock.now());
   }
 
   /** Returns one queue, even if it has no tasks, workers or settings. */
   get(queue: string, options: AtOption = {}): Promise<QueueView> {
     const store = this.#asOf("get", options);
-    return viewQueue(store, requireQueue(queue), this.#world.clock.now());
+    return viewQueue(store, requireQueue(queue), this.#runtime.clock.now());
   }
 
   #asOf(what: string, options: AtOption): Store {
     requireKnownKeys(what, options, ["at"]);
-    return storeAsOf(this.#store, this.#world.clock, options.at);
+    return storeAsOf(this.#store, this.#runtime.clock, options.at);
   }
 
   /**
@@ -103,11 +103,11 @@ export class Queues {
    */
   async pause(queue: string, options: PauseOptions = {}): Promise<QueueChange> {
     requireKnownKeys("pause", options, ["reason", "by", "ifRevision"]);
-    const said = whoAndWhy(options);
-    const silent = Object.keys(said).length === 0;
+    const author = whoAndWhy(options);
+    const silent = Object.keys(author).length === 0;
     const change = ({ paused, ...rest }: QueueRecord): QueueRecord => {
-      const at = paused?.at ?? this.#world.clock.now();
-      return { paused: paused && silent ? paused : { at, ...said }, ...rest };
+      const at = paused?.at ?? this.#runtime.clock.now();
+      return { paused: paused && silent ? paused : { at, ...author }, ...rest };
     };
     return this.#change(requireQueue(queue), change, options);
   }
@@ -135,8 +135,8 @@ export class Queues {
     signal?.throwIfAborted();
     const change = await this.pause(queue, pause);
     const late = () => `Queue ${queue} still had running tasks after ${ms} ms; it stays paused.`;
-    using limit = limitWait({ clock: this.#world.clock, ms, signal, late });
-    await untilDrained(this.#store, this.#world, queue, limit.signal);
+    using limit = limitWait({ clock: this.#runtime.clock, ms, signal, late });
+    await untilDrained(this.#store, this.#runtime, queue, limit.signal);
     return change;
   }
 
@@ -169,7 +169,7 @@ export class Queues {
     const includeScheduled = options.includeScheduled === true;
     return purgeQueue(this.#store, queue, {
       ...{ includeScheduled, onProgress, signal },
-      clock: this.#world.clock,
+      clock: this.#runtime.clock,
     });
   }
 

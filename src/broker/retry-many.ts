@@ -7,17 +7,25 @@
  * call. Other tasks are listed by id, so none comes twice.
  */
 
-import type { Clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireBoolean, requireInteger, requireKnownKeys, requireOneOf } from "../base/options.ts";
+import type { Clock } from "../base/time/clock.ts";
+import {
+  requireBoolean,
+  requireInteger,
+  requireKnownKeys,
+  requireOneOf,
+} from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import type { EditOptions } from "../task/define/control.ts";
-import { actOnMany, type ManyProgress } from "../task/query/act-on-many.ts";
+import { actOnMany, type ManyProgress, type ManyWork } from "../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../task/query/filter.ts";
 import { placeIn } from "../task/query/listing.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { readTask } from "../task/read/task-reader.ts";
 import { FINAL_STATES, type FinalState } from "../task/records/state.ts";
 import { isUndoing } from "../task/undo.ts";
+import { resolveEdit } from "./moves/edit.ts";
+import { planRetry } from "./moves/retry-plan.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "./queues/dead-letters.ts";
 
 /** Which failed tasks to retry, and how. */
@@ -28,6 +36,8 @@ export interface RetryManyOptions extends DeadLetterFilter {
   readonly cursor?: string;
   /** Only reports which tasks would be retried. */
   readonly dryRun?: boolean;
+  /** Skips the tasks whose plan has a warning, other than about older workers. Default false. */
+  readonly skipWarnings?: boolean;
   /** Changes to each retried task. */
   readonly change?: EditOptions;
 }
@@ -41,6 +51,8 @@ export interface RetryManyReport {
    * `unique` key belongs to another task, or some of their steps still run.
    */
   readonly skipped: number;
+  /** With `skipWarnings`: the first 1,000 tasks that it has skipped. They count as `skipped`. */
+  readonly warned?: readonly { readonly id: string; readonly warnings: readonly string[] }[];
   /** The ids of the retried tasks, the oldest failure of each queue first. */
   readonly ids: readonly string[];
   /** Whether more tasks may match. */
@@ -58,7 +70,8 @@ export interface RetryEndedOptions extends RetryManyOptions {
   readonly state?: FinalState | readonly FinalState[];
 }
 
-const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "change"];
+const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "skipWarnings", "change"];
+const WARNED_MAX = 1_000;
 
 /**
  * Retries with `retry` the tasks that match.
@@ -71,7 +84,9 @@ export async function retryMany(
   options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);
-  const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...filter } = options;
+  const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...rest } = options;
+  const { skipWarnings = false, ...filter } = rest;
+  requireBoolean("skipWarnings", skipWarnings);
   requireInteger("limit", limit, 1, 10_000);
   requireBoolean("dryRun", dryRun);
   if (change.ifRevision !== undefined) {
@@ -93,16 +108,29 @@ export async function retryMany(
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
   const start = place ? place.id : from;
+  const warned: { id: string; warnings: string[] }[] = [];
+  const edit = resolveEdit("retryMany change", change, clock.now());
+  const act: ManyWork["act"] = async (id, seen) => {
+    const task = skipWarnings ? await readTask(store, id) : undefined;
+    const warnings = task ? (await planRetry(store, task, edit)).warnings : [];
+    if (warnings.length > 0) {
+      if (warned.length < WARNED_MAX) warned.push({ id, warnings });
+      return false;
+    }
+    if (!dryRun) await retry(id, { ...change, ...seen });
+    return true;
+  };
   const { skipped, ...report } = await actOnMany(
     {
       ...{ store, clock, order: isFailed ? "letters" : "id", ...selection },
       can: () => true,
-      act: (id, seen) => retry(id, { ...change, ...seen }).then(() => true),
+      act,
     },
-    { limit, dryRun, onProgress, ...(start && { cursor: start }) },
+    { limit, onProgress, ...(start && { cursor: start }) },
   );
   const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;
-  return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor };
+  const more = cursor !== undefined;
+  return { retried: ids.length, skipped, ids, more, cursor, ...(skipWarnings && { warned }) };
 }
 
 function statesOf({ state = "failed", reason }: RetryEndedOptions): readonly FinalState[] {

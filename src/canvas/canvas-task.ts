@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { hash } from "../base/hash.ts";
+import { hash } from "../base/values/hash.ts";
 import { bindLike } from "../task/define/bindings.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import {

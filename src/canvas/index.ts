@@ -13,7 +13,7 @@
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import { limitsFollowInput } from "../task/define/limit-options.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { isTask } from "../task/define/task-module.ts";
@@ -140,7 +140,7 @@ export function group<const Parts extends Readonly<Record<string, Part>>>(
   });
 }
 
-/** Runs a task for each member of a list; returns the list of results in the same order. */
+/** Runs a task for each item of a list; returns the list of results in the same order. */
 export function each<In, Out>(
   task: BaseTask<In, Out>,
   options: EachOptions = {},

@@ -1,5 +1,5 @@
 /** One task of a canvas: what the plan says of it, and how it becomes a step. */
-import type { Duration } from "../base/duration.ts";
+import type { Duration } from "../base/time/duration.ts";
 import {
   type DelayOptions,
   TASK_OPTIONS,
@@ -21,6 +21,7 @@ export interface TaskPlan {
   readonly when?: "always" | "idle";
   readonly preempt?: boolean;
   readonly atMostOnce?: boolean;
+  readonly whileDrained?: boolean;
   readonly retry?: StoredRetryOptions;
   readonly timeout?: Duration | TimeoutOptions;
   readonly limit?: LimitsOption;
@@ -76,6 +77,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
     ["when", task.when ?? shared.when],
     ["preempt", task.preempt ?? shared.preempt],
     ["atMostOnce", task.atMostOnce || shared.atMostOnce],
+    ["whileDrained", task.whileDrained],
     ["retry", policy("retry")],
     ["timeout", policy("timeout")],
     keyed ? ["keyed", true] : ["limit", limit],
@@ -84,7 +86,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   return plan;
 }
 
-/** The members of a plan that older versions know; the keys of claims depend on them alone. */
+/** The fields of a plan that older versions know; the keys of claims depend on them alone. */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
 
 /** The text by which canvases with the same claim are told apart. */
@@ -103,7 +105,8 @@ export function claimText(plan: unknown): string {
  */
 export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseTask {
   const step: Record<string, unknown> = {
-    ...{ name: plan.task, input: known?.input },
+    ...{ name: plan.task, input: known?.input, agentOf: known?.agentOf },
+    callsAgent: known ? known.callsAgent : plan.whileDrained,
     ...{ run: nowhere, bind: nowhere },
   };
   // Every part of a canvas passes here whenever it is played.

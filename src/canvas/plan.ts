@@ -79,14 +79,6 @@ export function play(
   return playEach(plan, input, ctx, find, at);
 }
 
-/** The step with which a plan ends; `undefined` if it ends with several. */
-function lastStepOf(plan: Plan, at: readonly string[] = []): string | undefined {
-  if ("task" in plan) return nameAt([...at, plan.task]);
-  if (!("chain" in plan)) return undefined;
-  const { length } = plan.chain;
-  return lastStepOf(plan.chain[length - 1] as Plan, [...at, String(length)]);
-}
-
 /** The name of a step, which begins with a letter or digit; the name of a part may not. */
 function nameAt(at: readonly string[]): string {
   return at.join(".").replace(/^_/, "0_");
@@ -175,10 +167,6 @@ class CanvasPlayer extends BaseTask {
   run(given: unknown, ctx: TaskContext): Promise<unknown> {
     const { plan, input } = given as CanvasInput;
     return play(plan, input, ctx, this.#find);
-  }
-
-  lastStep(given: unknown): string | undefined {
-    return lastStepOf((given as CanvasInput).plan);
   }
 }
 

@@ -1,9 +1,9 @@
 import { open, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
-import { expandHome } from "../base/home-path.ts";
-import { shown } from "../base/options.ts";
-import { wholeNumber } from "../base/whole-number.ts";
+import { expandHome } from "../base/process/home-path.ts";
+import { shown } from "../base/values/options.ts";
+import { wholeNumber } from "../base/values/whole-number.ts";
 import { decodeText, parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
@@ -11,7 +11,7 @@ const INPUT_BYTES_MAX = 4 * 1_048_576;
 const LINES_BYTES_MAX = 256 * 1_048_576;
 const HEADER = /^([^=]+)=(.*)$/s;
 
-export { typedDuration as durationArgument } from "../base/duration.ts";
+export { typedDuration as durationArgument } from "../base/time/duration.ts";
 export { wholeNumber };
 
 /** Collects the values of an option that may be repeated. */
@@ -43,7 +43,7 @@ export async function readInput(
 ): Promise<unknown> {
   if (given === undefined) return undefined;
   if (given === "-") return parseBytes("stdin", await readAll("stdin", stdin));
-  if (given.startsWith("@")) return parseBytes(given.slice(1), await readFile(given.slice(1)));
+  if (given.startsWith("@")) return parseBytes(given.slice(1), await readFlagFile(given.slice(1)));
   try {
     return parseJson("The input from --input", given);
   } catch (error) {
@@ -53,33 +53,68 @@ export async function readInput(
   }
 }
 
+/** The inputs of `--each`, numbered from 1 by their lines or their positions in an array. */
+export interface EachInputs {
+  readonly unit: "line" | "item";
+  readonly inputs: readonly { readonly number: number; readonly value: unknown }[];
+}
+
 /**
- * Reads JSON Lines from a file, or from `stdin` for `-`. Empty lines are skipped.
+ * Reads one JSON array or JSON Lines from a file, or from `stdin` for `-`. Skips empty lines.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the line that is not JSON.
  */
-export async function readLines(
+export async function readEach(
   file: string,
   stdin: AsyncIterable<Uint8Array | string>,
-): Promise<{ readonly line: number; readonly value: unknown }[]> {
-  const from = file === "-" ? "stdin" : file;
+): Promise<EachInputs> {
   const bytes = await (file === "-"
-    ? readAll(from, stdin, LINES_BYTES_MAX)
-    : readFile(file, "--each", LINES_BYTES_MAX));
-  return decodeText("The --each input", bytes)
+    ? readAll("stdin", stdin, LINES_BYTES_MAX)
+    : readFlagFile(file, "--each", LINES_BYTES_MAX));
+  const whole = decodeText("The --each input", bytes);
+  const lines = whole
     .split(/\r\n?|\n/)
-    .flatMap((text, index) => {
-      if (text.trim() === "") return [];
-      try {
-        return [{ line: index + 1, value: parseJson(from, text) }];
-      } catch {
-        // Throws again, now with the number of the line in the file.
-        return parseJson(
-          `Line ${index + 1} of the --each input`,
-          "\n".repeat(index) + text,
-        ) as never;
-      }
-    });
+    .map((text, index) => ({ number: index + 1, text }))
+    .filter(({ text }) => text.trim() !== "");
+  const head = lines.slice(0, 10).map(({ text }) => text.trim());
+  const [first = ""] = head;
+  // A complete array with more lines after it is the first input of JSON Lines.
+  if (first.startsWith("[") && (lines.length === 1 || !isJson(first))) {
+    const items = parseJson("The --each input", whole) as unknown[];
+    return { unit: "item", inputs: items.map((value, index) => ({ number: index + 1, value })) };
+  }
+  if (looksLikeCsv(file, head)) {
+    throw new InvalidOptionsError(
+      `The --each input looks like CSV; it begins with ${shown(first)}. Convert it to a JSON ` +
+        "array, or to one JSON value per line.",
+    );
+  }
+  const inputs = lines.map(({ number, text }) => ({ number, value: parseLine(number, text) }));
+  return { unit: "line", inputs };
+}
+
+function parseLine(number: number, text: string): unknown {
+  const what = `Line ${number} of the --each input`;
+  try {
+    return parseJson(what, text);
+  } catch {
+    // Throws again, now with the position in the file.
+    return parseJson(what, "\n".repeat(number - 1) + text);
+  }
+}
+
+function looksLikeCsv(file: string, lines: readonly string[]): boolean {
+  if (lines.some((line) => /^[{[]/.test(line))) return false;
+  return lines.some((line) => !isJson(line) && (/\.[ct]sv$/i.test(file) || /[,;|\t]./.test(line)));
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 function parseBytes(from: string, bytes: Uint8Array): unknown {
@@ -95,10 +130,11 @@ async function adviceFor(given: string): Promise<string | undefined> {
   return "The input has no double quotes: the shell may have removed them. Use --input @FILE to avoid quoting.";
 }
 
-async function readFile(
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when the file is unreadable or too large. */
+export async function readFlagFile(
   path: string,
   flag = "--input",
-  bytesMax = INPUT_BYTES_MAX,
+  bytesMax: number = INPUT_BYTES_MAX,
 ): Promise<Uint8Array> {
   try {
     await using file = await open(resolve(expandHome(path)));

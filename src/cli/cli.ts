@@ -1,13 +1,13 @@
 import { readdirSync } from "node:fs";
 import { type App, createApp } from "../app/app.ts";
-import { otherStoreWarning } from "../app/default-store.ts";
-import type { Clock } from "../base/clock.ts";
+import { fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { logEvents } from "../base/event-log.ts";
-import type { Random } from "../base/random.ts";
+import { logEvents } from "../base/events/event-log.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { Random } from "../base/values/random.ts";
 import type { Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
-import { parseStoreUrl } from "../store/store-url.ts";
+import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
 import {
   type AppFlags,
   type AppModule,
@@ -19,7 +19,7 @@ import type { Output } from "./output.ts";
 
 /** The environment of a command. */
 export interface Cli {
-  readonly stdin: AsyncIterable<Uint8Array | string>;
+  readonly stdin: AsyncIterable<Uint8Array | string> & { readonly isTTY?: boolean };
   readonly output: Output;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
@@ -40,7 +40,9 @@ export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Pro
   if (file === undefined) return given;
   const bare: AppFlags = (options) => ({ ...options, tasks: [], schedules: [] });
   const { store } = (await loadApp(file, given.store, bare, cli.env)).options;
-  return { ...rest, store: typeof store === "object" ? store.url : store } as T;
+  if (typeof store !== "object") return { ...rest, store } as T;
+  const storeConfig = isStoreConfig(store) ? store : store.config;
+  return { ...rest, store: store.url, ...(storeConfig && { storeConfig }) } as T;
 }
 
 /**
@@ -68,6 +70,8 @@ function storeWarningOf(url: string, { store, app }: StoreChoice): string | unde
 export interface StoreUse extends StoreChoice {
   /** The command only reads: a missing store counts as empty and is not created. */
   readonly reads?: boolean;
+  /** The configuration behind `store`, if that is the store of `--app`. */
+  readonly storeConfig?: StoreConfig;
 }
 
 /** Whether the store at a URL does not exist yet. On a server it always exists. */
@@ -92,9 +96,12 @@ export async function withStore<T>(
   const warning = storeWarningOf(url, options);
   if (warning !== undefined) cli.output.note(warning);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
-  const store = await openStore(options.reads && isMissing(url) ? "memory:" : url, {
-    inline: true,
-  });
+  const store = await openStore(
+    options.reads && isMissing(url) ? "memory:" : (options.storeConfig ?? url),
+    {
+      inline: true,
+    },
+  );
   try {
     return await use(store);
   } finally {
@@ -122,6 +129,9 @@ export async function openApp(
   const url = storeUrlOf(cli, { store });
   const warning = storeWarningOf(url, choice);
   if (warning !== undefined) warn(warning);
+  const isUnnamed = choice.store === undefined && url === usualStore(choice, cli.env);
+  const fallback = isUnnamed ? fallbackWarning(url, cli.env) : undefined;
+  if (fallback !== undefined) warn(fallback);
   if (choice.reads && isMissing(url)) return createApp({ ...options, store: "memory:" });
   return exported ?? createApp({ ...options, store: url });
 }

@@ -30,16 +30,17 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   TASK_NOT_FOUND: failed("Run etask tasks list to see the existing tasks."),
   TASK_RUNNING: failed("Wait for the task to finish. Run etask tasks watch to follow it."),
   CHANGED_SINCE: failed("Review the current state, then repeat the command with the new revision."),
-  TASK_ENDED: failed("To run it again: etask tasks retry ID"),
+  TASK_ENDED: failed("To see how to run it again: etask tasks why ID"),
   TASK_NOT_ENDED: failed("Only finished tasks can be retried."),
   TASK_NOT_UNIQUE: failed(
     "Wait for the task that holds the unique key, or cancel it; then try again.",
   ),
+  TASK_CANCELLING: failed("Nothing was enqueued. Run etask tasks why ID to follow the other task."),
   TASK_HAS_PARENT: failed("Use the parent task instead. Run etask tasks tree ID to see its steps."),
   TASK_FAILED: failed("Run etask tasks get ID for details."),
   FINAL_ERROR: failed("The handler marked the error as final, so the task is not retried."),
   STEP_FAILED: failed(
-    "Run etask tasks tree ID to see the steps, and etask tasks retry ID to retry the failed ones.",
+    "Run etask tasks tree ID to see the steps, and etask tasks why ID to see how to recover.",
   ),
   STEP_MISUSED: usage("See docs/guides/workflows.md for the rules for steps."),
   SCOPE_CLOSED: usage("See docs/guides/workflows.md for the rules for steps."),
@@ -52,9 +53,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   WAIT_TIMEOUT: failed("The task continues. Run etask tasks get ID to see its progress."),
   ATTEMPT_STALE: failed("Another worker has taken over the task."),
   ATTEMPT_ABORTED: failed("The task returns to its queue."),
-  OUTCOME_UNKNOWN: failed(
-    "Check whether the task took effect. To run it again: etask tasks retry ID",
-  ),
+  OUTCOME_UNKNOWN: failed("Check whether the task took effect, then run: etask tasks why ID"),
   ATTEMPT_TIMEOUT: failed("The task timed out. Run etask tasks get ID for details."),
   TASK_NOT_LOADABLE: usage("Export the task from the module that defines it."),
   RUNNER_DIED: failed(
@@ -69,7 +68,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   LIMIT_NOT_FOUND: failed("Run etask limits list to see the existing limits."),
   LIMIT_CONFLICT: failed('Rename one of the two limits with its "across" option.'),
   RECORD_MALFORMED: failed("Run etask doctor to list damaged records."),
-  SCHEMA_VERSION: away("Upgrade etask, or use another namespace or directory."),
+  SCHEMA_VERSION: away("See docs/operating/upgrading.md for the order of an upgrade."),
   STORE_UNAVAILABLE: away(
     "Check that the store is running and that --store or ETASK_STORE points to it.",
   ),
@@ -84,7 +83,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   LEASE_LOST: failed("This process's lease in the store expired. Try again."),
   AGENT_GONE: failed("Run etask agents list to see the live agents."),
   AGENT_RESTARTED: failed("The task is retried if its retry policy allows it."),
-  AGENT_NOT_BACK: failed("Check the agent's node. To run the task again: etask tasks retry ID"),
+  AGENT_NOT_BACK: failed("Check the agent's node, then run: etask tasks why ID"),
   AGENT_ABSENT: failed("Run etask agents list to see the live agents and their labels."),
   AGENT_BUSY: failed("The agent has reached its maximum number of calls; try again later."),
   AGENT_METHOD_UNKNOWN: failed("Run etask agents list to see each agent's methods."),

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import { isDay } from "../base/date.ts";
-import { durationMs, durationText, typedDuration } from "../base/duration.ts";
+import { isDay } from "../base/time/date.ts";
+import { durationMs, durationText, typedDuration } from "../base/time/duration.ts";
 
 /** Flags that take a duration. */
 const DURATION = /<duration>$|^--catch-up /;

@@ -8,8 +8,8 @@
 import { isUtf8 } from "node:buffer";
 import { type ParseError, parse, printParseErrorCode } from "jsonc-parser";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { lineAndColumn, requireExactNumbers } from "../base/exact-numbers.ts";
-import { shown } from "../base/options.ts";
+import { lineAndColumn, requireExactNumbers } from "../base/values/exact-numbers.ts";
+import { shown } from "../base/values/options.ts";
 
 const FAULTS: Readonly<Record<string, string>> = {
   InvalidCommentToken: "comments are not allowed",

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-import { systemClock } from "../base/clock.ts";
-import { systemRandom } from "../base/random.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { systemRandom } from "../base/values/random.ts";
 import { Output } from "./output.ts";
 import { runCli } from "./program.ts";
 
@@ -13,8 +13,14 @@ for (const stream of [stdout, stderr]) {
     if (output.needed) process.exit(error.code === "EPIPE" ? 0 : 1);
   });
 }
-const world = { clock: systemClock, random: systemRandom };
-const exitCode = await runCli(process.argv.slice(2), { ...world, stdin, output, env, exitCode: 0 });
+const runtime = { clock: systemClock, random: systemRandom };
+const exitCode = await runCli(process.argv.slice(2), {
+  ...runtime,
+  stdin,
+  output,
+  env,
+  exitCode: 0,
+});
 await output.flushed();
 // Handles that an app module left open must not keep the process alive.
 process.exit(exitCode);

@@ -2,10 +2,10 @@
  * Builds the commands that change tasks by ids or by a filter, from an operation and its `…Many`.
  */
 import type { Command } from "commander";
-import { BULK, eachWith, type InputFields, SEEN } from "../app/operations/fields.ts";
+import { BULK, eachWith, type InputFields, onlyFields, SEEN } from "../app/operations/fields.ts";
 import { fieldsOf, type OperationInput } from "../app/operations/operation.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { momentMs } from "../base/moment.ts";
+import { momentMs } from "../base/time/moment.ts";
 import type { ManyProgress, RetryManyReport } from "../index.ts";
 import { requireId } from "../task/keys/names.ts";
 import { type Cli, storeUrlOf } from "./cli.ts";
@@ -20,6 +20,7 @@ import {
   print,
   runWithApp,
 } from "./operation-commands.ts";
+import { asksFirst, performPlanned } from "./planned-change.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 import { noneText } from "./task-text.ts";
 
@@ -43,7 +44,7 @@ export function changeCommand(
   shown: ChangePresentation,
 ): (group: Command, cli: Cli) => void {
   return (group, cli) => {
-    const { ifRevision: _seen, ...own } = operationOf(name).options ?? {};
+    const { ifRevision: _seen, dryRun: hasPlan, ...own } = operationOf(name).options ?? {};
     const ofMany = fieldsOf(operationOf(`${name}Many`));
     const command = commandFor(group, name, shown);
     command.argument("[ids...]", "task ids; omit to select by filters");
@@ -53,20 +54,24 @@ export function changeCommand(
       shown.filterFlags,
     );
     command.option("--all", "select all tasks that the command applies to");
-    const readBulk = addFlags(command, BULK);
+    const readBulk = addFlags(command, onlyFields(ofMany, [...Object.keys(BULK), "skipWarnings"]));
     const readOwn = addFlags(command, own, shown.flags);
     const readSeen = addFlags(command, SEEN);
+    shown.moreFlags?.(command);
     command.action(async (ids: readonly string[]) => {
       const given = command.optsWithGlobals();
       const [options, seen] = [await readOwn(given, cli), await readSeen(given, cli)];
       const bulk = await readBulk(given, cli);
-      const filter = filterUnlessIds(ids, await readFilter(given, cli), { ...given, ...bulk });
+      const flags = { ...given, ...bulk, ...(hasPlan && { dryRun: false }) };
+      const filter = filterUnlessIds(ids, await readFilter(given, cli), flags);
       shown.check?.(options);
       const input = { filter, ...bulk, ...(ofMany.change ? { change: options } : options) };
       await runWithApp({ cli, given, input }, name, (run) => {
         if (filter) return shown.many?.(run) ?? changeMatching(run, `${name}Many`, shown.done);
         return actOnEach(cli, ids, async (id) => {
-          print(run, await perform(run, name, { id, ...options, ...seen }), shown.say);
+          const one = { id, ...options, ...seen };
+          if (hasPlan) await performPlanned(run, name, { ...one, ...bulk }, shown.render);
+          else print(run, await perform(run, name, one), shown.render);
         });
       });
     });
@@ -87,7 +92,7 @@ function singleValued({ state, ...others }: InputFields): InputFields {
 function filterUnlessIds(
   ids: readonly string[],
   filter: OperationInput,
-  { all, dryRun, limit, cursor, ifRevision }: OperationInput,
+  { all, dryRun, limit, cursor, ifRevision, skipWarnings }: OperationInput,
 ): OperationInput | undefined {
   if (filter.prefix === "") {
     throw new InvalidOptionsError("--prefix is empty; for all tasks, use --all.");
@@ -98,6 +103,9 @@ function filterUnlessIds(
       throw new InvalidOptionsError(
         "Task ids cannot be combined with filters, --all, --limit, --cursor or --dry-run.",
       );
+    }
+    if (skipWarnings) {
+      throw new InvalidOptionsError("--skip-warnings requires a filter or --all. Remove the ids.");
     }
     for (const id of ids) requireId(id);
     return undefined;
@@ -149,10 +157,16 @@ export async function retryMatching(run: CommandRun): Promise<void> {
   const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
   const filter = { ...given, state, ...Object.fromEntries(fixed) };
   const ids: string[] = [];
+  const warned: NonNullable<RetryManyReport["warned"]>[number][] = [];
+  const skipWarnings = input.skipWarnings === true || asksFirst(run);
   let [skipped, cursor] = [0, input.cursor];
   do {
     const page = { ...input, filter, cursor, limit: Math.min(PAGE, limit - ids.length) };
-    const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
+    const report = await perform<RetryManyReport>(run, "tasks.retryMany", {
+      ...page,
+      skipWarnings,
+    });
+    warned.push(...(report.warned ?? []));
     ids.push(...report.ids);
     [skipped, cursor] = [skipped + report.skipped, report.cursor];
     if (!output.json) for (const id of report.ids) output.line(id);
@@ -161,13 +175,25 @@ export async function retryMatching(run: CommandRun): Promise<void> {
   const more = cursor !== undefined;
   if (more && stop.signal.aborted) cli.exitCode = EXIT.failed;
   if (output.json)
-    return output.record({ retried: ids.length, skipped, ids, more, cursor, dryRun });
+    return output.record({
+      retried: ids.length,
+      skipped,
+      ids,
+      more,
+      cursor,
+      dryRun,
+      ...(skipWarnings && { warned }),
+    });
   if (ids.length + skipped === 0 && !more) {
     const what = `${state.join(" or ")} tasks`;
     return output.note(noneText(what, storeUrlOf(cli, run.given), run.given.all ? {} : given));
   }
   const why = "already retried or removed, unique key in use, or steps still running";
-  const rest = skipped > 0 ? `; ${skipped} skipped (${why})` : "";
+  for (const { id, warnings } of warned) output.note(`${id} skipped: ${warnings.join(" ")}`);
+  const rest = [
+    skipped > warned.length ? `; ${skipped - warned.length} skipped (${why})` : "",
+    warned.length > 0 ? `; ${warned.length} skipped because of warnings (retry them by id)` : "",
+  ].join("");
   const others = more ? `; more may match: continue with --cursor ${cursor}` : "";
   output.note(`${ids.length} ${dryRun ? "would be " : ""}retried${rest}${others}.`);
 }

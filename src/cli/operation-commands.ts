@@ -33,7 +33,7 @@ export interface Presentation {
   /** Adds flags that are no fields, and returns what they add to the input. */
   readonly moreFlags?: (command: Command) => FlagReader | undefined;
   /** Prints the result for people. With `--json`, the result is printed, or each of its items. */
-  readonly say?: (cli: Cli, result: never, input: never, run: CommandRun) => void;
+  readonly render?: (cli: Cli, result: never, input: never, run: CommandRun) => void;
   /** Performs the operation and prints, in place of the usual. */
   readonly act?: (run: CommandRun) => Promise<void>;
 }
@@ -97,10 +97,10 @@ export async function runWithApp(
 }
 
 /** Prints a result. */
-export function print(run: CommandRun, result: unknown, say: Presentation["say"]): void {
+export function print(run: CommandRun, result: unknown, render: Presentation["render"]): void {
   const { output } = run.cli;
   const { items, cursor, revision } = result as Partial<Page<unknown>>;
-  if (say && !output.json) say(run.cli, result as never, run.input as never, run);
+  if (render && !output.json) render(run.cli, result as never, run.input as never, run);
   else for (const each of items ?? [result]) output.record(each);
   if (items && cursor !== undefined) {
     output.note(`More results: add --cursor ${cursor}`, { cursor, revision });
@@ -119,13 +119,13 @@ function addOperation(group: Command, cli: Cli, name: string, shown: Presentatio
     for (const read of readers) Object.assign(input, await read?.(given, cli));
     await runWithApp({ cli, given, input }, name, async (run) => {
       if (shown.act) await shown.act(run);
-      else print(run, await perform(run, name, input), shown.say);
+      else print(run, await perform(run, name, input), shown.render);
     });
   });
 }
 
 /** Says that a queue or a limit now is `what`, or was already. */
-export function sayChanged(what: string): NonNullable<Presentation["say"]> {
+export function printChanged(what: string): NonNullable<Presentation["render"]> {
   return ({ output }, change: { changed: boolean; revision: number }, input: OperationInput) => {
     const name = [input.queue ?? input.name, input.key].filter(Boolean).join(" for ");
     if (change.changed) output.line(`${name} ${what} as of revision ${change.revision}`);

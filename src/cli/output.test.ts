@@ -1,27 +1,30 @@
 import { expect, test } from "vitest";
-import { ageText } from "../base/duration.ts";
-import { printable } from "../base/printable.ts";
+import { printable } from "../base/text/printable.ts";
+import { ageText } from "../base/time/duration.ts";
 import { Output } from "./output.ts";
 import { prettyLine } from "./worker-log.ts";
 
 function setup(terminal: boolean, env: Record<string, string> = {}) {
-  const said = { stdout: "", stderr: "" };
+  const suffix = { stdout: "", stderr: "" };
   const stream = (name: "stdout" | "stderr") => ({
     isTTY: terminal,
     write: (text: string) => {
-      said[name] += text;
+      suffix[name] += text;
       return true;
     },
   });
-  return { said, output: new Output({ stdout: stream("stdout"), stderr: stream("stderr"), env }) };
+  return {
+    suffix,
+    output: new Output({ stdout: stream("stdout"), stderr: stream("stderr"), env }),
+  };
 }
 
 test("output: colours appear on a terminal only, and not with NO_COLOR", () => {
   const painted = (terminal: boolean, env?: Record<string, string>) => {
-    const { said, output } = setup(terminal, env);
+    const { suffix, output } = setup(terminal, env);
     output.table(["A"], [["b"]]);
     output.error("no", { code: "STORE_URL", hint: "Look." });
-    return `${said.stdout}${said.stderr}`.includes("\u001b[");
+    return `${suffix.stdout}${suffix.stderr}`.includes("\u001b[");
   };
   expect(painted(true)).toBe(true);
   expect(painted(false)).toBe(false);
@@ -31,7 +34,7 @@ test("output: colours appear on a terminal only, and not with NO_COLOR", () => {
 });
 
 test("output: a table is aligned and has no space at the ends of its lines", () => {
-  const { said, output } = setup(false);
+  const { suffix, output } = setup(false);
   output.table(
     ["ID", "NAME"],
     [
@@ -39,21 +42,21 @@ test("output: a table is aligned and has no space at the ends of its lines", () 
       ["a", ""],
     ],
   );
-  expect(said.stdout).toBe("ID      NAME\nlonger  x\na\n");
+  expect(suffix.stdout).toBe("ID      NAME\nlonger  x\na\n");
 });
 
 test("output: an error has a line for what, and a line for what to do with the code", () => {
-  const { said, output } = setup(false);
+  const { suffix, output } = setup(false);
   output.error("It is\u001b[2J gone.", { code: "TASK_NOT_FOUND", hint: "Look." });
-  expect(said.stderr).toBe("etask: It is\ufffd[2J gone.\nhint: Look. (TASK_NOT_FOUND)\n");
+  expect(suffix.stderr).toBe("etask: It is\ufffd[2J gone.\nhint: Look. (TASK_NOT_FOUND)\n");
 });
 
 test("output: JSON lines hold nothing that a terminal would obey, and mean the same", () => {
-  const { said, output } = setup(true);
+  const { suffix, output } = setup(true);
   const value = { text: "a\u001b[31m\u009b31m\u2028\n" };
   output.record(value);
-  expect(printable(said.stdout.trimEnd())).toBe(said.stdout.trimEnd());
-  expect(JSON.parse(said.stdout)).toEqual(value);
+  expect(printable(suffix.stdout.trimEnd())).toBe(suffix.stdout.trimEnd());
+  expect(JSON.parse(suffix.stdout)).toEqual(value);
 });
 
 test("output: ages have one unit", () => {

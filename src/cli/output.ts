@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { printable, printableJson } from "../base/printable.ts";
+import { printable, printableJson } from "../base/text/printable.ts";
 
 /** The part of a stream that the output needs, such as `process.stdout`. */
 export interface CommandOutputStream {
@@ -8,7 +8,7 @@ export interface CommandOutputStream {
 }
 
 /** The program's output streams and environment variables. */
-export interface OutputWorld {
+export interface OutputDeps {
   readonly stdout: CommandOutputStream;
   readonly stderr: CommandOutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -39,11 +39,11 @@ const STYLES = {
 export class Output {
   /** Whether the program ends when its output can no longer be written. */
   needed = true;
-  readonly #world: OutputWorld;
+  readonly #deps: OutputDeps;
   #json = false;
 
-  constructor(world: OutputWorld) {
-    this.#world = world;
+  constructor(deps: OutputDeps) {
+    this.#deps = deps;
   }
 
   /** Whether all output is JSON. */
@@ -53,7 +53,7 @@ export class Output {
 
   /** Whether stdout is a terminal. */
   get terminal(): boolean {
-    return this.#world.stdout.isTTY === true;
+    return this.#deps.stdout.isTTY === true;
   }
 
   /** Switches all further output to JSON. */
@@ -63,12 +63,12 @@ export class Output {
 
   /** Writes etask's own text as it is, such as help. */
   text(text: string): void {
-    this.#world.stdout.write(text);
+    this.#deps.stdout.write(text);
   }
 
   /** Writes the same to stderr, for help that was not requested. */
   textAside(text: string): void {
-    this.#world.stderr.write(text);
+    this.#deps.stderr.write(text);
   }
 
   /** Writes text as one line. */
@@ -78,12 +78,12 @@ export class Output {
 
   /** Writes a line that has colours. Each part must come from {@link paint} or be `printable`. */
   paintedLine(text: string): void {
-    this.#world.stdout.write(`${text}\n`);
+    this.#deps.stdout.write(`${text}\n`);
   }
 
   /** Writes a value as a line of JSON. */
   record(value: unknown): void {
-    this.#world.stdout.write(`${jsonLine(value)}\n`);
+    this.#deps.stdout.write(`${jsonLine(value)}\n`);
   }
 
   /** Writes labels in a column of `width`, each with its lines of text. */
@@ -124,21 +124,21 @@ export class Output {
       this.#complain(jsonLine({ level: "error", code, message, hint, failure, stack }));
       return;
     }
-    const paint = (colour: Colour, text: string) => paintOn(this.#world, "stderr", colour, text);
+    const paint = (colour: Colour, text: string) => paintOn(this.#deps, "stderr", colour, text);
     this.#complain(`${paint("bad", "etask:")} ${printable(message)}`);
-    const said = [hint, code && `(${code})`].filter((text) => text !== undefined).join(" ");
-    if (said !== "") this.#complain(paint("faint", `hint: ${said}`));
+    const suffix = [hint, code && `(${code})`].filter((text) => text !== undefined).join(" ");
+    if (suffix !== "") this.#complain(paint("faint", `hint: ${suffix}`));
     if (stack !== undefined) this.#complain(stack.split("\n").map(printable).join("\n"));
   }
 
   /** Colours text if stdout shows colours. */
   paint(colour: Colour, text: string): string {
-    return paintOn(this.#world, "stdout", colour, text);
+    return paintOn(this.#deps, "stdout", colour, text);
   }
 
   /** Resolves when all output so far has been passed to the operating system. */
   async flushed(): Promise<void> {
-    const { stdout, stderr } = this.#world;
+    const { stdout, stderr } = this.#deps;
     for (const stream of [stdout, stderr]) {
       await new Promise<void>((resolve) => {
         stream.write("", () => resolve());
@@ -147,7 +147,7 @@ export class Output {
   }
 
   #complain(text: string): void {
-    this.#world.stderr.write(`${text}\n`);
+    this.#deps.stderr.write(`${text}\n`);
   }
 }
 
@@ -162,7 +162,7 @@ export interface ErrorFacts {
 }
 
 function paintOn(
-  { env, ...streams }: OutputWorld,
+  { env, ...streams }: OutputDeps,
   stream: "stdout" | "stderr",
   colour: Colour,
   text: string,

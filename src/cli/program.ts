@@ -2,6 +2,7 @@ import { Command, CommanderError } from "commander";
 import { isEtaskError } from "../base/errors.ts";
 import { VERSION } from "../base/version.ts";
 import type { Cli } from "./cli.ts";
+import { addAgent } from "./commands/agent.ts";
 import { addAgents } from "./commands/agents.ts";
 import { addBeat } from "./commands/beat.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -14,6 +15,7 @@ import { addMetrics } from "./commands/metrics.ts";
 import { addPostgres } from "./commands/postgres.ts";
 import { addQueues } from "./commands/queues.ts";
 import { addSchedules } from "./commands/schedules.ts";
+import { addStore } from "./commands/store.ts";
 import { addTasks } from "./commands/tasks.ts";
 import { addWorker } from "./commands/worker.ts";
 import { addWorkers } from "./commands/workers.ts";
@@ -110,6 +112,7 @@ export function createProgram(cli: Cli): Command {
     addInit,
     addWorker,
     addBeat,
+    addAgent,
     addEnqueue,
     addTasks,
     addSchedules,
@@ -120,6 +123,7 @@ export function createProgram(cli: Cli): Command {
     addDashboard,
     addDoctor,
     addMetrics,
+    addStore,
     addPostgres,
     addCompletion,
   ]) {

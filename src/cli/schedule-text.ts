@@ -1,7 +1,7 @@
 /** Text output for schedules. */
 
-import { byWhom } from "../base/by-whom.ts";
-import { durationText } from "../base/duration.ts";
+import { byWhom } from "../base/text/by-whom.ts";
+import { durationText } from "../base/time/duration.ts";
 import type { ScheduleView } from "../index.ts";
 import type { Cli } from "./cli.ts";
 import type { Facts } from "./output.ts";
@@ -19,7 +19,7 @@ export function timeText(time: Date | undefined): string | undefined {
 }
 
 /** Prints all details of a schedule. */
-export function saySchedule({ output }: Cli, schedule: ScheduleView): void {
+export function printSchedule({ output }: Cli, schedule: ScheduleView): void {
   output.facts(factsOf(schedule), 12);
   for (const { tick, id, state, triggered } of schedule.runs) {
     const how = triggered ? ", triggered" : "";

@@ -17,10 +17,10 @@
  * missing mark.
  */
 
-import type { Clock } from "../base/clock.ts";
+import { within } from "../base/async/within.ts";
 import { messageOf } from "../base/errors.ts";
-import type { Random } from "../base/random.ts";
-import { within } from "../base/within.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { Random } from "../base/values/random.ts";
 import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
 import type { Store } from "../index.ts";
 import {

@@ -1,7 +1,7 @@
 import type { Logger as Pino } from "pino";
 import type { App } from "../app/app.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import type { ProbeAddress } from "../probe/index.ts";
 
 /**

@@ -1,5 +1,5 @@
 import type { Logger as Pino } from "pino";
-import { logEvents } from "../base/event-log.ts";
+import { logEvents } from "../base/events/event-log.ts";
 import type { Output } from "./output.ts";
 import type { WorkerLogLevel } from "./worker-log.ts";
 

@@ -1,5 +1,5 @@
-import type { Clock } from "../base/clock.ts";
-import { onStopSignal, STOP_SIGNALS } from "../base/stop-signals.ts";
+import { onStopSignal, STOP_SIGNALS } from "../base/process/stop-signals.ts";
+import type { Clock } from "../base/time/clock.ts";
 
 /** Until it is disposed of, stop signals do not end the process by themselves. */
 export interface StopSignal extends Disposable {

@@ -7,7 +7,7 @@ import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 const FLAGS: FlagFields = {
   ...onlyFields(DELAY_FIELDS, ["queue", "priority", "totalTimeout", "when"]),
   preempt: field("boolean", "with --when idle: stop and requeue the task when its host gets busy"),
-  ...onlyFields(DELAY_FIELDS, ["atMostOnce"]),
+  ...onlyFields(DELAY_FIELDS, ["atMostOnce", "whileDrained"]),
   timeout: field("duration", "time limit per attempt"),
   attempts: field("integer", "total attempts, including the first (default: 1)"),
   retention: field(

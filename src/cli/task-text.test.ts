@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { TaskView } from "../index.ts";
 import { viewOf } from "../task/read/view.ts";
 import { Output } from "./output.ts";
-import { noneText, sayTask, taskTable } from "./task-text.ts";
+import { noneText, printTask, taskTable } from "./task-text.ts";
 
 const NOW = Date.UTC(2030, 0, 1, 12);
 const ERROR = {
@@ -27,11 +27,11 @@ function taskIn(state: TaskView["state"], more: object = {}): TaskView {
 }
 
 test("task text: a failed task says what and when, then the error with its stack and causes", () => {
-  const said: string[] = [];
-  const stream = { write: (text: string) => said.push(text) > 0 };
+  const messageAt: string[] = [];
+  const stream = { write: (text: string) => messageAt.push(text) > 0 };
   const output = new Output({ stdout: stream, stderr: stream, env: {} });
-  sayTask(output, taskIn("failed", { error: ERROR, reason: "no-retry" }), NOW);
-  expect(said.join("").trimEnd().split("\n")).toEqual([
+  printTask(output, taskIn("failed", { error: ERROR, reason: "no-retry" }), NOW);
+  expect(messageAt.join("").trimEnd().split("\n")).toEqual([
     "id         failed",
     "name       file.copy",
     "state      failed",

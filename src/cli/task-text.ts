@@ -1,8 +1,8 @@
 /** Text output for tasks. */
 
-import { byWhom } from "../base/by-whom.ts";
-import { ageText, durationText } from "../base/duration.ts";
-import { shortened } from "../base/printable.ts";
+import { byWhom } from "../base/text/by-whom.ts";
+import { shortened } from "../base/text/printable.ts";
+import { ageText, durationText } from "../base/time/duration.ts";
 import type { AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
@@ -66,7 +66,7 @@ export function noneText(
 }
 
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */
-export function sayTask(output: Output, task: TaskView, now: number): void {
+export function printTask(output: Output, task: TaskView, now: number): void {
   output.facts(
     { id: task.id, name: task.name, state: task.state, ...timesOf(task, now) },
     LABEL_WIDTH,
@@ -97,9 +97,11 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
     progress: progress && `${progress.percent}%`,
     detail: jsonText(progress?.detail),
     result: jsonText(task.result),
+    resolved: task.resolved && `at ${task.resolved.at.toISOString()}${byWhom(task.resolved)}`,
     late:
       task.lateResult &&
-      `the agent's method returned ${jsonText(task.lateResult.result) ?? "nothing"}`,
+      `the ${task.lateResult.agent ? "agent's method" : "handler"} returned ` +
+        `${jsonText(task.lateResult.result) ?? "nothing"}`,
     worker: task.worker,
     agent: task.agent,
     generation: task.generation === 1 ? undefined : String(task.generation),
@@ -118,6 +120,7 @@ function orderOf(task: TaskView): Facts {
     priority: String(task.priority),
     when: hostText(task),
     runs: task.atMostOnce && "at most once",
+    drain: task.whileDrained && "runs even if its node is drained",
     unique: task.unique,
     throttle: throttle && `${throttle.key}, until ${throttle.until.toISOString()}`,
     debounce: debounce && `${debounce.key}, until ${debounce.latestAt.toISOString()} at most`,
@@ -140,8 +143,8 @@ function failureLines(failure: TaskFailure): string[] {
   const within = (why: string, inner: TaskFailure) =>
     failureLines(inner).map((line, index) => (index ? line : `${why} ${line}`));
   // A stack starts with the name and the message, which may have several lines.
-  const said = stack.indexOf(message);
-  const places = said < 0 ? stack : stack.slice(said + message.length);
+  const messageAt = stack.indexOf(message);
+  const places = messageAt < 0 ? stack : stack.slice(messageAt + message.length);
   return [
     ...failureText(failure).split("\n"),
     ...places
@@ -163,9 +166,9 @@ function attemptText({ attempt, outcome, worker, agent, error, ...times }: Attem
   return `${`#${attempt}`.padEnd(LABEL_WIDTH)}${outcome} ${when} on ${where}${why}`;
 }
 
-function cancelText({ at, forced, ...said }: NonNullable<TaskView["cancel"]>): string {
+function cancelText({ at, forced, ...messageAt }: NonNullable<TaskView["cancel"]>): string {
   const end = forced ? " (forced: the handler did not stop in time)" : "";
-  return `requested at ${at.toISOString()}${byWhom(said)}${end}`;
+  return `requested at ${at.toISOString()}${byWhom(messageAt)}${end}`;
 }
 
 function fromNow(time: Date, now: number): string {

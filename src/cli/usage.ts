@@ -1,6 +1,6 @@
 /** Error messages for wrong arguments, in terms of the command line and with a hint. */
 import { type Command, CommanderError } from "commander";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import { ModuleFailedError } from "./app-module.ts";
 import { remedyOf, type Usage } from "./failure.ts";
 

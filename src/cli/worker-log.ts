@@ -1,8 +1,15 @@
-/** The log of `etask worker` and `etask beat`; `base/event-texts.ts` defines its messages. */
+/**
+ * The log of `etask worker` and `etask beat`; `base/events/event-texts.ts` defines its messages.
+ */
 
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
-import { type LogLevel as Level, type Logger, logText, withoutSaid } from "../base/event-log.ts";
-import { printableJson } from "../base/printable.ts";
+import {
+  type LogLevel as Level,
+  type Logger,
+  logText,
+  withoutRepeatedFields,
+} from "../base/events/event-log.ts";
+import { printableJson } from "../base/text/printable.ts";
 import type { Colour, Output } from "./output.ts";
 
 /** Log levels; `silent` turns the log off. */
@@ -38,10 +45,10 @@ function jsonLines(): DestinationStream {
 /** The logger by which an app writes its events to `log`. */
 export function loggerOf(log: Pino): Logger {
   return {
-    debug: (text, facts) => log.debug(withoutSaid(text, facts), text),
-    info: (text, facts) => log.info(withoutSaid(text, facts), text),
-    warn: (text, facts) => log.warn(withoutSaid(text, facts), text),
-    error: (text, facts) => log.error(withoutSaid(text, facts), text),
+    debug: (text, facts) => log.debug(withoutRepeatedFields(text, facts), text),
+    info: (text, facts) => log.info(withoutRepeatedFields(text, facts), text),
+    warn: (text, facts) => log.warn(withoutRepeatedFields(text, facts), text),
+    error: (text, facts) => log.error(withoutRepeatedFields(text, facts), text),
   };
 }
 

@@ -1,15 +1,16 @@
 /**
  * The JSON exchanged between the dashboard's server and its clients: its page, scripts and other
- * programs. Later versions may add members, but never remove one or change its meaning.
+ * programs. Later versions may add fields, but never remove one or change its meaning.
  *
  * Times are ISO 8601 in UTC. A `revision` identifies the moment that an answer shows. Pass it as
  * `at` to see that moment again: then everything in the answer is as of this revision.
  */
 
-import type { Arrived } from "../base/arrived.ts";
-import type { Right } from "../base/rights.ts";
+import type { Arrived } from "../base/async/arrived.ts";
+import type { Right } from "../base/security/rights.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
-import type { NodeView } from "../broker/nodes.ts";
+import type { NodeDetails } from "../broker/nodes/details.ts";
+import type { NodeView } from "../broker/nodes/list.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
 import type { LogLine } from "../task/log.ts";
@@ -18,7 +19,7 @@ import type { TaskState } from "../task/records/state.ts";
 import type { AgentFacts } from "../tasks/rpc/list-agents.ts";
 import type { LostWorkerRow, WorkerRow } from "./worker-answer.ts";
 
-export { RIGHTS, type Right } from "../base/rights.ts";
+export { RIGHTS, type Right } from "../base/security/rights.ts";
 
 /** The moment that an answer shows. */
 export interface ShownMoment {
@@ -77,6 +78,7 @@ export interface TaskQuery {
   /** One, or any of several. */
   readonly queue?: string | readonly string[] | undefined;
   readonly name?: string | readonly string[] | undefined;
+  readonly agent?: string | readonly string[] | undefined;
   /** Only tasks with this text in their id, input or error; of many, some are looked at. */
   readonly text?: string | undefined;
   readonly state?: TaskState | undefined;
@@ -202,6 +204,11 @@ export interface WorkerList extends ShownMoment {
   readonly nodes?: readonly Arrived<NodeView>[];
 }
 
+/** A node as from `app.agents.get`. */
+export interface NodeAnswer extends ShownMoment {
+  readonly node: Arrived<NodeDetails>;
+}
+
 /** A group of tasks with similar failures. */
 export interface ErrorGroup {
   /** Identifies the group; stable as long as such failures occur. */
@@ -293,13 +300,15 @@ export type TaskAction = "cancel" | "retry" | "remove" | "run" | "edit";
 
 /**
  * An action. Needs the right with the same name. A request is refused if its action does not
- * support one of its members: `reason` is for cancels and pauses, `change` for `edit` and `retry`,
+ * support one of its fields: `reason` is for cancels and pauses, `change` for `edit` and `retry`,
  * and `revision` for neither `purge`, `trigger` nor `removeSchedule`.
  */
 export type Act =
   | {
       readonly action: TaskAction;
       readonly tasks: readonly SeenTask[];
+      /** For a retry: leaves out the tasks whose plans have warnings. */
+      readonly skipWarnings?: boolean | undefined;
       readonly reason?: string | undefined;
       readonly change?: TaskEdit | undefined;
     }
@@ -307,6 +316,8 @@ export type Act =
       /** For all matching tasks; at most 1,000 per request, continue with `cursor`. */
       readonly action: TaskAction;
       readonly filter: Omit<TaskQuery, "group" | "text" | "cursor" | "limit" | "at">;
+      /** For a retry: leaves out the tasks whose plans have warnings. */
+      readonly skipWarnings?: boolean | undefined;
       readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
@@ -315,6 +326,8 @@ export type Act =
   | {
       readonly action: "retryGroup";
       readonly group: string;
+      /** For a retry: leaves out the tasks whose plans have warnings. */
+      readonly skipWarnings?: boolean | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
     }
@@ -378,6 +391,8 @@ export interface Acted {
   readonly done: number;
   /** Items that could not be changed, with the reasons. */
   readonly refused: readonly { readonly id: string; readonly why: string }[];
+  /** With `skipWarnings`: the tasks that were not retried, because their plans have warnings. */
+  readonly warned?: readonly string[];
   /** The first 20 changed items. */
   readonly ids: readonly string[];
   /** Present if more items match. */

@@ -7,6 +7,13 @@ export interface FollowOptions {
   readonly onLost?: (why: Error) => void;
 }
 
+/** Refuses unknown options. The check in `base/` would add its error classes to every page. */
+export function checkClientOptions(what: string, given: object, known: readonly string[]): void {
+  const key = Object.keys(given).find((each) => !known.includes(each));
+  if (key === undefined) return;
+  throw new TypeError(`${what} has no option "${key}"; known options: ${known.join(", ")}.`);
+}
+
 const RETRY_MS_MAX = 10_000;
 const RETRY_MS_FIRST = 500;
 
@@ -22,14 +29,14 @@ export async function* followEvents(
 ): AsyncGenerator<string, void> {
   let pauseMs = RETRY_MS_FIRST;
   while (!signal?.aborted) {
-    let hasSaid = false;
+    let hasYielded = false;
     try {
       for await (const data of eventsIn(await connect())) {
-        hasSaid = true;
+        hasYielded = true;
         pauseMs = RETRY_MS_FIRST;
         yield data;
       }
-      if (!hasSaid) throw new Error("The connection was closed.");
+      if (!hasYielded) throw new Error("The connection was closed.");
     } catch (error) {
       if (signal?.aborted) return;
       if (isFinal(error)) throw error;

@@ -1,6 +1,7 @@
 /** For your own web pages: follows the one task for which a token was made. */
+
 import type { TaskState } from "../task/records/state.ts";
-import type { FollowOptions } from "./events.ts";
+import { checkClientOptions, type FollowOptions } from "./events.ts";
 import { joinStream } from "./task-streams.ts";
 
 /** The state of a task as its owner may see it. */
@@ -41,16 +42,18 @@ export class FollowError extends Error {
 export async function* followTask<Result = unknown, Detail = unknown>(
   url: string,
   token: string,
-  { signal, onLost }: FollowOptions = {},
+  options: FollowOptions = {},
 ): AsyncGenerator<FollowedTask<Result, Detail>, void> {
+  checkClientOptions("followTask", options, ["signal", "onLost"]);
+  const { signal, onLost } = options;
   if (signal?.aborted) return;
-  const heard: FollowedTask[] = [];
+  const updates: FollowedTask[] = [];
   let refusal: FollowError | undefined;
   let wake = () => {};
   const leave = joinStream(url, {
     token,
-    heard: (task) => {
-      heard.push(task);
+    onUpdate: (task) => {
+      updates.push(task);
       wake();
     },
     refused: ({ status, message }) => {
@@ -63,7 +66,7 @@ export async function* followTask<Result = unknown, Detail = unknown>(
   signal?.addEventListener("abort", end);
   try {
     while (!signal?.aborted) {
-      const task = heard.shift();
+      const task = updates.shift();
       if (task) {
         yield task as FollowedTask<Result, Detail>;
         if (task.ended) return;

@@ -9,6 +9,7 @@
  * for await (const { waiting } of etask.follow("overview")) console.log(waiting);
  * ```
  */
+
 import type {
   Act,
   Acted,
@@ -20,6 +21,7 @@ import type {
   LimitAnswer,
   LimitList,
   LogAnswer,
+  NodeAnswer,
   Refused,
   ScheduleAnswer,
   ScheduleList,
@@ -29,7 +31,7 @@ import type {
   TaskQuery,
   WorkerList,
 } from "./contract.ts";
-import { type FollowOptions, followEvents } from "./events.ts";
+import { checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
 
@@ -66,6 +68,7 @@ export interface DashboardAnswers {
   readonly schedules: readonly [query: AtQuery, answer: ScheduleList];
   readonly schedule: readonly [query: AtQuery & { readonly name: string }, answer: ScheduleAnswer];
   readonly workers: readonly [query: AtQuery, answer: WorkerList];
+  readonly node: readonly [query: AtQuery & { readonly name: string }, answer: NodeAnswer];
   readonly kinds: readonly [query: AtQuery, answer: KindList];
   readonly names: readonly [query: AtQuery, answer: NameList];
   readonly stats: readonly [
@@ -126,6 +129,7 @@ export class DashboardClient {
   readonly #options: ClientOptions;
 
   constructor(options: ClientOptions) {
+    checkClientOptions("createClient", options, ["url", "token", "headers"]);
     this.#options = options;
   }
 
@@ -165,6 +169,7 @@ export class DashboardClient {
     looks: readonly (readonly [name: keyof DashboardAnswers, query?: object])[],
     options: FollowOptions = {},
   ): AsyncGenerator<Followed, void> {
+    checkClientOptions("follow", options, ["signal", "onLost"]);
     const { signal } = options;
     const init = { headers: { accept: "text/event-stream" }, ...(signal && { signal }) };
     // Servers end streams routinely. The caller is to notice neither repeated answers nor lines.
@@ -183,14 +188,14 @@ export class DashboardClient {
       ...(signal && { signal }),
       onLost,
     })) {
-      const { refused, ...said } = JSON.parse(data) as Followed & { refused?: Refusal };
-      const { look, answer } = said;
+      const { refused, ...event } = JSON.parse(data) as Followed & { refused?: Refusal };
+      const { look, answer } = event;
       const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);
       if (known.get(look) === content) continue;
       known.set(look, content);
       const last = looks[look]?.[0] === "log" && (answer as LogAnswer | undefined)?.lines.at(-1);
       if (last) queries[look] = { ...queries[look], after: last.line };
-      yield { ...said, ...(refused && { refused: new DashboardError(refused.status, refused) }) };
+      yield { ...event, ...(refused && { refused: new DashboardError(refused.status, refused) }) };
     }
   }
 

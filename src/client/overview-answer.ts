@@ -1,5 +1,5 @@
 /** The answers of `GET api/overview`, `api/failed`, `api/queues` and `api/names`. */
-import type { Arrived } from "../base/arrived.ts";
+import type { Arrived } from "../base/async/arrived.ts";
 import type { QueueView } from "../broker/queues/queue-view.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import type { ShownMoment } from "./contract.ts";

@@ -8,7 +8,7 @@ import type { FollowedTask } from "./follow-task.ts";
 /** Somebody who follows a task. */
 export interface Follower {
   readonly token: string;
-  readonly heard: (task: FollowedTask) => void;
+  readonly onUpdate: (task: FollowedTask) => void;
   /** It cannot be followed, or not any more. */
   readonly refused: (refusal: NotFollowed) => void;
   readonly lost: (why: Error) => void;
@@ -21,7 +21,7 @@ export interface NotFollowed {
 }
 
 /** An event of a stream of several tasks; `of` is the position of the token. */
-interface Said {
+interface FeedEvent {
   readonly of: number;
   readonly task?: FollowedTask;
   readonly refused?: NotFollowed;
@@ -105,8 +105,8 @@ class TaskStreams {
     };
     try {
       for await (const data of followEvents(connect, isFinal, { signal, onLost })) {
-        const said = JSON.parse(data) as FollowedTask | Said;
-        this.#tell(asked, "of" in said ? said : { of: 0, task: said });
+        const event = JSON.parse(data) as FollowedTask | FeedEvent;
+        this.#notify(asked, "of" in event ? event : { of: 0, task: event });
         if (!asked.some((each) => this.#followers.has(each))) return;
       }
     } catch (error) {
@@ -117,17 +117,17 @@ class TaskStreams {
         return;
       }
       const refused = isRefused ? error.refusal : { status: 502, message: String(error) };
-      for (const [of] of asked.entries()) this.#tell(asked, { of, refused });
+      for (const [of] of asked.entries()) this.#notify(asked, { of, refused });
     }
   }
 
-  #tell(asked: readonly Follower[], { of, task, refused }: Said): void {
+  #notify(asked: readonly Follower[], { of, task, refused }: FeedEvent): void {
     const follower = asked[of];
     const text = JSON.stringify(task ?? refused);
     if (!follower || !this.#followers.has(follower) || this.#followers.get(follower) === text)
       return;
     this.#followers.set(follower, text);
-    if (task) follower.heard(task);
+    if (task) follower.onUpdate(task);
     if (refused) follower.refused(refused);
     if (refused || task?.ended) this.leave(follower);
   }

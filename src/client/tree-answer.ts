@@ -1,6 +1,6 @@
 /** The answer of `GET api/tree`. */
 import type { StepView } from "../backend/task-tree.ts";
-import type { Arrived } from "../base/arrived.ts";
+import type { Arrived } from "../base/async/arrived.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
 import type { ShownMoment, TaskRow } from "./contract.ts";
 
@@ -17,7 +17,10 @@ export type TreeTask = Pick<
   | "startedAt"
   | "finishedAt"
   | "error"
->;
+> & {
+  /** A result arrived after the task had ended. */
+  readonly hasLateResult?: true;
+};
 
 /** A task with its steps in the order in which they started. */
 export interface TreeBranch {

@@ -1,5 +1,5 @@
 /** The answer of `GET api/workers`. */
-import type { Arrived } from "../base/arrived.ts";
+import type { Arrived } from "../base/async/arrived.ts";
 import type { LostWorkerView, WorkerView } from "../broker/queues/worker-view.ts";
 import type { TaskState } from "../task/records/state.ts";
 

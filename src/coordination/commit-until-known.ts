@@ -1,6 +1,6 @@
+import type { Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import type { LoopWorld } from "../base/loop.ts";
+import { publish } from "../base/events/events.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import { untilAnswered } from "./until-answered.ts";
@@ -24,10 +24,10 @@ const PASSING: readonly string[] = [
 export function commitUntilKnown(
   store: Store,
   parts: readonly Part[],
-  world: LoopWorld,
+  runtime: Runtime,
   signal: AbortSignal,
 ): Promise<PartResult[]> {
-  return untilAnswered(() => store.commit(parts), world, signal, passes);
+  return untilAnswered(() => store.commit(parts), runtime, signal, passes);
 }
 
 function passes(error: unknown): boolean {
@@ -44,9 +44,9 @@ function passes(error: unknown): boolean {
 export async function commitHeld(
   store: Store,
   part: Part,
-  world: LoopWorld,
+  runtime: Runtime,
   signal: AbortSignal,
 ): Promise<Revision | undefined> {
-  const [result] = await commitUntilKnown(store, [part], world, signal);
+  const [result] = await commitUntilKnown(store, [part], runtime, signal);
   return result?.applied ? result.revision : undefined;
 }

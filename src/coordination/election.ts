@@ -16,7 +16,7 @@
  * While the store is away nobody is elected, and a leader stops after 0.9 of its lease. A process
  * that dies between grant and put leaves a lease without a key.
  */
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import { openSession, type Session } from "./session.ts";
@@ -38,16 +38,16 @@ export interface ElectionOptions {
  */
 export async function standForElection(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   options: ElectionOptions,
   signal: AbortSignal,
   lead: (session: Session, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   while (!signal.aborted) {
     const { key, ttlMs: pollMs } = options;
-    await untilGone(store, world.clock, { key, pollMs }, signal);
+    await untilGone(store, runtime.clock, { key, pollMs }, signal);
     if (signal.aborted) return;
-    const session = await tryToWin(store, world, options);
+    const session = await tryToWin(store, runtime, options);
     if (!session) continue;
     const ends = AbortSignal.any([signal, session.lost]);
     // Closes at once instead of waiting for the leader's last calls.
@@ -62,11 +62,11 @@ export async function standForElection(
 
 async function tryToWin(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   { key, value, ttlMs }: ElectionOptions,
 ): Promise<Session | undefined> {
   try {
-    return await openSession(store, world, { key, value: value(), ttlMs, here: true });
+    return await openSession(store, runtime, { key, value: value(), ttlMs, here: true });
   } catch (error) {
     // Another candidate was faster.
     if (error instanceof StoreRefusedError && (await store.get(key))) return undefined;

@@ -1,5 +1,5 @@
-import type { Clock } from "../base/clock.ts";
-import { publish } from "../base/events.ts";
+import { publish } from "../base/events/events.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";

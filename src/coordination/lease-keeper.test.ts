@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { systemClock } from "../base/clock.ts";
-import { systemRandom } from "../base/random.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { systemRandom } from "../base/values/random.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { startLeaseKeeper } from "./lease-keeper.ts";
 

@@ -3,13 +3,13 @@
  *
  * A handler may block the event loop for longer than the lease lives. That is bad style, but the
  * worker is not dead and must not lose its tasks. So a `worker_thread` renews the lease, with a
- * store of its own opened from the store's URL. The two threads share 8 bytes: the time at which
- * the last successful renewal was *sent*. A store without a URL (the memory driver) exists in one
- * thread only, so its leases are renewed there. So are leases that should end when this very thread
- * is blocked.
+ * store of its own opened from the store's URL. The two threads share two times: when the last
+ * successful renewal was *sent*, and when the last outage ended. A store without a URL (the memory
+ * driver) exists in one thread only, so its leases are renewed there. So are leases that should end
+ * when this very thread is blocked.
  *
- * Renewals are sent every third of the lease's time. While the store is away the thread keeps
- * trying; `lastAnsweredAt` then ages, and the session above decides what that means.
+ * Renewals are sent three times per TTL. During a store outage the thread keeps trying;
+ * `lastAnsweredAt` then ages, and the session decides when to give up.
  *
  * If the process dies, the thread dies with it and the lease expires. If only the thread dies (out
  * of memory, for example), the renewals stop, `lastAnsweredAt` ages, and the session ends itself in
@@ -17,13 +17,23 @@
  */
 
 import type { Worker as Thread } from "node:worker_threads";
-import type { Clock } from "../base/clock.ts";
-import { createDeferred } from "../base/deferred.ts";
-import { publish } from "../base/events.ts";
-import type { LoopWorld } from "../base/loop.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
+import { publish } from "../base/events/events.ts";
 import { startThread } from "../base/thread.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Part } from "../store/part.ts";
+import {
+  readPgDefaults,
+  type SentLocation,
+  sendLocation,
+} from "../store/postgres/thread-credentials.ts";
+import {
+  type ClientSettings,
+  POSTGRES_SCHEME,
+  type PostgresLocation,
+} from "../store/postgres/url.ts";
 import type { Lease, Store } from "../store/store.ts";
 import {
   LeaseLostError,
@@ -31,13 +41,23 @@ import {
   StoreRefusedError,
   StoreUnavailableError,
 } from "../store/store-errors.ts";
+import { isStoreConfig, type StoreConfig, storeLocationOf } from "../store/store-url.ts";
 
+/** Startup timeout of the thread, on top of the store's connection timeout. */
 const READY_MS_MAX = 30_000;
 const STOP_MS_MAX = 5_000;
+/**
+ * A gap between renewals counts as an outage above this fraction of the TTL. Any outage that can
+ * expire another process's lease with the same TTL causes a longer gap.
+ */
+const OUTAGE_GAP = 0.5;
 
 /** The start parameters of the thread. */
 export interface LeaseThreadData {
   readonly url: string;
+  /** Connection settings, if the URL alone is not enough to open the store. */
+  readonly sent: SentLocation | undefined;
+  readonly pgDefaults: ClientSettings | undefined;
   readonly board: SharedArrayBuffer;
 }
 
@@ -56,6 +76,8 @@ export interface LeaseKeeper {
   keep(lease: Lease, grantedAt: number): void;
   /** Monotonic time at which the last successful renewal was sent. */
   lastAnsweredAt(): number;
+  /** Time since the last outage ended: 0 during an outage, `Infinity` if there was none. */
+  sinceOutageMs(lease: Lease): number;
   /** Resolves when the store says that the lease is gone. */
   readonly gone: Promise<void>;
   /**
@@ -67,20 +89,33 @@ export interface LeaseKeeper {
   stop(): Promise<void>;
 }
 
-/** The 8 bytes shared by both threads. */
+/** The times shared by both threads. */
 export class LeaseBoard {
-  readonly #answered: Float64Array;
+  readonly #times: Float64Array;
 
   constructor(shared: SharedArrayBuffer) {
-    this.#answered = new Float64Array(shared);
+    this.#times = new Float64Array(shared);
   }
 
   get answeredAt(): number {
-    return this.#answered[0] as number;
+    return this.#times[0] as number;
   }
 
   set answeredAt(ms: number) {
-    this.#answered[0] = ms;
+    this.#times[0] = ms;
+  }
+
+  get recoveredAt(): number {
+    return this.#times[1] as number;
+  }
+
+  set recoveredAt(ms: number) {
+    this.#times[1] = ms;
+  }
+
+  /** Whether a renewal is overdue. */
+  isInterrupted({ ttlMs }: Lease, now: number): boolean {
+    return now - this.answeredAt > ttlMs * OUTAGE_GAP;
   }
 }
 
@@ -93,22 +128,27 @@ export class LeaseBoard {
  */
 export async function startLeaseKeeper(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   here = false,
 ): Promise<LeaseKeeper> {
-  const shared = new SharedArrayBuffer(8);
+  const shared = new SharedArrayBuffer(2 * Float64Array.BYTES_PER_ELEMENT);
   const board = new LeaseBoard(shared);
   const renewer =
     here || store.url === undefined
-      ? renewHere(store, board, world)
-      : await renewInThread({ url: store.url, board: shared }, world);
+      ? renewHere(store, board, runtime)
+      : await renewInThread(store.config ?? store.url, shared, runtime);
   let stopped: Promise<void> | undefined;
   return {
     keep: (lease, grantedAt) => {
       board.answeredAt = grantedAt;
+      board.recoveredAt = Number.NEGATIVE_INFINITY;
       renewer.keep(lease);
     },
     lastAnsweredAt: () => board.answeredAt,
+    sinceOutageMs: (lease) => {
+      const now = runtime.clock.monotonic();
+      return board.isInterrupted(lease, now) ? 0 : now - board.recoveredAt;
+    },
     gone: renewer.gone,
     writeNow: renewer.writeNow,
     stop: () => {
@@ -120,14 +160,14 @@ export async function startLeaseKeeper(
 
 type Renewer = Pick<LeaseKeeper, "gone" | "writeNow" | "stop"> & { keep(lease: Lease): void };
 
-function renewHere(store: Store, board: LeaseBoard, world: LoopWorld): Renewer {
+function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
   const ending = new AbortController();
   const gone = createDeferred<void>();
   let running: Promise<void> | undefined;
   return {
     gone: gone.promise,
     keep: (lease) => {
-      running = renewLease(store, lease, board, world, ending.signal, gone.resolve);
+      running = renewLease(store, lease, board, runtime, ending.signal, gone.resolve);
     },
     writeNow: () => {},
     stop: async () => {
@@ -137,8 +177,22 @@ function renewHere(store: Store, board: LeaseBoard, world: LoopWorld): Renewer {
   };
 }
 
-async function renewInThread(data: LeaseThreadData, { clock }: LoopWorld): Promise<Renewer> {
-  const thread = startThread("coordination/lease-thread", data);
+async function renewInThread(
+  store: string | StoreConfig,
+  board: SharedArrayBuffer,
+  { clock }: Runtime,
+): Promise<Renewer> {
+  const url = isStoreConfig(store) ? store.url : store;
+  const postgres = POSTGRES_SCHEME.test(url)
+    ? (storeLocationOf(store) as PostgresLocation)
+    : undefined;
+  const sent = isStoreConfig(store) ? sendLocation(store.location, clock) : undefined;
+  const data: LeaseThreadData = { url, sent, pgDefaults: postgres && readPgDefaults(), board };
+  const thread = startThread("coordination/lease-thread", data, {
+    transferList: sent ? [sent.port] : [],
+    // The application may renew PGPASSWORD.
+    sharesEnv: postgres !== undefined,
+  });
   const ready = createDeferred<void>();
   const gone = createDeferred<void>();
   const ended = new Promise<void>((resolve) => thread.once("exit", () => resolve()));
@@ -146,12 +200,12 @@ async function renewInThread(data: LeaseThreadData, { clock }: LoopWorld): Promi
     const message = "The lease thread could not open the store.";
     ready.reject(new StoreUnavailableError(message, "no", cause));
   };
-  const cancel = clock.after(READY_MS_MAX, late);
+  const cancel = clock.after(READY_MS_MAX + (postgres?.connectTimeoutMs ?? 0), late);
   thread.on("message", (answer: LeaseThreadAnswer) => {
     if (answer === "ready") ready.resolve();
-    else gone.resolve();
+    else if (answer === "gone") gone.resolve();
   });
-  // After the start, a failed thread shows by missing renewals, which the session notices.
+  // If the thread fails after startup, the session notices the missing renewals.
   thread.on("error", late);
   void ended.then(() => late());
   try {
@@ -198,15 +252,17 @@ export async function renewLease(
   store: Store,
   lease: Lease,
   board: LeaseBoard,
-  world: LoopWorld,
+  runtime: Runtime,
   signal: AbortSignal,
   onGone: () => void,
 ): Promise<void> {
   while (!signal.aborted) {
-    const sentAt = world.clock.monotonic();
+    const sentAt = runtime.clock.monotonic();
     let pauseMs = lease.ttlMs / 3;
     try {
       await store.keepAlive(lease.id);
+      const now = runtime.clock.monotonic();
+      if (board.isInterrupted(lease, now)) board.recoveredAt = now;
       board.answeredAt = sentAt;
     } catch (error) {
       // A store that refuses us or is closed will not renew the lease either.
@@ -218,6 +274,6 @@ export async function renewLease(
       pauseMs = lease.ttlMs / 20;
       if (!signal.aborted) publish("etask:loop:failed", { loop: "lease", error });
     }
-    await new Wakeup().waitFor(pauseMs, world.clock, signal);
+    await new Wakeup().waitFor(pauseMs, runtime.clock, signal);
   }
 }

@@ -3,11 +3,12 @@
  * renews the given lease, and ends when told to.
  */
 import { parentPort, workerData } from "node:worker_threads";
-import { systemClock } from "../base/clock.ts";
-import { createDeferred } from "../base/deferred.ts";
-import { systemRandom } from "../base/random.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { systemRandom } from "../base/values/random.ts";
 import { openStore } from "../store/open-store.ts";
 import type { Part } from "../store/part.ts";
+import { receiveLocation, setPgDefaults } from "../store/postgres/thread-credentials.ts";
 import type { Lease } from "../store/store.ts";
 import {
   LeaseBoard,
@@ -19,7 +20,7 @@ import {
 
 const port = parentPort;
 if (!port) throw new Error("lease-thread.ts must be run as a worker thread.");
-const { url, board } = workerData as LeaseThreadData;
+const { url, sent, pgDefaults, board } = workerData as LeaseThreadData;
 const ending = new AbortController();
 const given = createDeferred<Lease | undefined>();
 port.on("message", (message: LeaseThreadMessage) => {
@@ -38,15 +39,17 @@ async function write(part: Part, written: Int32Array): Promise<void> {
   Atomics.notify(written, 0);
 }
 
-const say = (answer: LeaseThreadAnswer) => port.postMessage(answer);
+const send = (answer: LeaseThreadAnswer) => port.postMessage(answer);
+if (pgDefaults) setPgDefaults(pgDefaults);
+const config = sent && { url, location: receiveLocation(sent, systemClock) };
 // The main thread has the store open as well, and maintains it.
-const store = await openStore(url, { inline: true, tend: false });
-say("ready");
+const store = await openStore(config ?? url, { inline: true, tend: false });
+send("ready");
 const lease = await given.promise;
-const world = { clock: systemClock, random: systemRandom };
+const runtime = { clock: systemClock, random: systemRandom };
 if (lease) {
-  const gone = () => say("gone");
-  await renewLease(store, lease, new LeaseBoard(board), world, ending.signal, gone);
+  const gone = () => send("gone");
+  await renewLease(store, lease, new LeaseBoard(board), runtime, ending.signal, gone);
 }
 await store.close();
 port.close();

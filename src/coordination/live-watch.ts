@@ -13,8 +13,9 @@
  * While the store is away the read fails, and is repeated after the same time. Consumers of the
  * batches never see the heartbeat itself.
  */
-import type { Clock } from "../base/clock.ts";
-import { publish } from "../base/events.ts";
+
+import { publish } from "../base/events/events.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
 

@@ -18,9 +18,10 @@
  * If the process dies, the lease expires and the key goes. If it dies between grant and put, the
  * lease expires without a key. After `close()` the key is gone immediately.
  */
-import type { CancelTimer } from "../base/clock.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { sharedAbort } from "../base/shared-abort.ts";
+
+import type { Runtime } from "../base/async/loop.ts";
+import { sharedAbort } from "../base/async/shared-abort.ts";
+import type { CancelTimer } from "../base/time/clock.ts";
 import { del, type Guard, keyAbsent, keyCreatedAt, type Part, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
@@ -49,8 +50,10 @@ export class Session implements AsyncDisposable {
   readonly lease: Lease;
   /** The revision at which the key was created. */
   readonly createRevision: Revision;
+  /** Whether closing revokes the lease. Otherwise the key stays until the lease expires. */
+  revokesLease = true;
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #keeper: LeaseKeeper;
   readonly #lost = sharedAbort();
   #cancelCheck: CancelTimer = () => {};
@@ -58,12 +61,12 @@ export class Session implements AsyncDisposable {
 
   constructor(
     store: Store,
-    world: LoopWorld,
+    runtime: Runtime,
     key: string,
     held: { lease: Lease; createRevision: Revision; keeper: LeaseKeeper },
   ) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.key = key;
     this.lease = held.lease;
     this.createRevision = held.createRevision;
@@ -75,6 +78,11 @@ export class Session implements AsyncDisposable {
   /** Aborts when the session has ended, or must be assumed to have. */
   get lost(): AbortSignal {
     return this.#lost.signal;
+  }
+
+  /** See {@link LeaseKeeper.sinceOutageMs}. */
+  sinceOutageMs(): number {
+    return this.#keeper.sinceOutageMs(this.lease);
   }
 
   /** The guard for every write that only a live session may make. */
@@ -128,16 +136,16 @@ export class Session implements AsyncDisposable {
   async #end(): Promise<void> {
     this.#cancelCheck();
     await this.#keeper.stop();
-    await this.#store.revoke(this.lease.id).catch(() => {});
+    if (this.revokesLease) await this.#store.revoke(this.lease.id).catch(() => {});
   }
 
   /** Checks the age of the last successful renewal, and schedules the next check. */
   #check(): void {
-    const silentMs = this.#world.clock.monotonic() - this.#keeper.lastAnsweredAt();
+    const silentMs = this.#runtime.clock.monotonic() - this.#keeper.lastAnsweredAt();
     const leftMs = this.lease.ttlMs * TRUST - silentMs;
     if (leftMs < 0) this.#lose();
     else {
-      this.#cancelCheck = this.#world.clock.after(leftMs + 1, () => {
+      this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
         this.#check();
         this.#checkKey();
       });
@@ -169,19 +177,19 @@ export class Session implements AsyncDisposable {
  */
 export async function openSession(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   { key, value, ttlMs, here }: SessionOptions,
 ): Promise<Session> {
-  const keeper = await startLeaseKeeper(store, world, here);
+  const keeper = await startLeaseKeeper(store, runtime, here);
   try {
-    const askedAt = world.clock.monotonic();
+    const askedAt = runtime.clock.monotonic();
     const lease = await store.grant(ttlMs);
     keeper.keep(lease, askedAt);
     const [result] = await store.commit([
       { guards: [keyAbsent(key)], writes: [put(key, value, lease.id)], witness: key },
     ]);
     if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
-    return new Session(store, world, key, { lease, createRevision: result.revision, keeper });
+    return new Session(store, runtime, key, { lease, createRevision: result.revision, keeper });
   } catch (error) {
     await keeper.stop();
     throw error;

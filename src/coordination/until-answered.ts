@@ -1,5 +1,5 @@
-import { backoffMs } from "../base/backoff.ts";
-import { type LoopWorld, pause } from "../base/loop.ts";
+import { pause, type Runtime } from "../base/async/loop.ts";
+import { backoffMs } from "../base/time/backoff.ts";
 import { isUnavailable } from "../store/store-errors.ts";
 
 const PAUSE_FIRST_MS = 100;
@@ -14,7 +14,7 @@ const PAUSE_MAX_MS = 2_000;
  */
 export async function untilAnswered<T>(
   act: () => Promise<T>,
-  world: LoopWorld,
+  runtime: Runtime,
   signal: AbortSignal,
   passes: (error: unknown) => boolean = isUnavailable,
 ): Promise<T> {
@@ -24,6 +24,6 @@ export async function untilAnswered<T>(
     } catch (error) {
       if (!passes(error) || signal.aborted) throw error;
     }
-    await pause(world, backoffMs(tries, PAUSE_FIRST_MS, PAUSE_MAX_MS, world.random), signal);
+    await pause(runtime, backoffMs(tries, PAUSE_FIRST_MS, PAUSE_MAX_MS, runtime.random), signal);
   }
 }

@@ -1,4 +1,4 @@
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { keyRange } from "../store/range.ts";
 import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { follow } from "./follower.ts";

@@ -1,7 +1,7 @@
 /** Permissions. They are determined for each request and enforced in one place. */
 import type { IncomingMessage } from "node:http";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import { RIGHTS, type Right } from "../client/contract.ts";
 import { Forbidden } from "./refusal.ts";
 

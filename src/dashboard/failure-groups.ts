@@ -5,7 +5,7 @@
  * more.
  */
 import { STATUS_CODES } from "node:http";
-import { inLanes } from "../base/lanes.ts";
+import { inLanes } from "../base/async/lanes.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { redactedLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";

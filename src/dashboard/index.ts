@@ -9,10 +9,10 @@
  * ```
  */
 import type { App } from "../app/app.ts";
-import { systemClock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys, requireText, shown } from "../base/options.ts";
-import { appOnUse } from "../base/require-app.ts";
+import { appOnUse } from "../base/process/require-app.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { requireKnownKeys, requireText, shown } from "../base/values/options.ts";
 import type { Access, Authorize, Granted, OwnRequest } from "./access.ts";
 import {
   hostNamed,

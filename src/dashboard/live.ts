@@ -8,10 +8,10 @@
  * streams are short, and the client reconnects for as long as the server accepts connections.
  */
 
-import type { Clock } from "../base/clock.ts";
-import { publish } from "../base/events.ts";
-import { printableJson } from "../base/printable.ts";
-import { within } from "../base/within.ts";
+import { within } from "../base/async/within.ts";
+import { publish } from "../base/events/events.ts";
+import { printableJson } from "../base/text/printable.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { refusedWith } from "./refusal.ts";
 import type { Viewed } from "./viewer.ts";
 
@@ -37,13 +37,17 @@ export function streamHeaders(isWatched: boolean): Record<string, string> {
 }
 
 /** A source of events, which ends when `signal` aborts. */
-type Say = (signal: AbortSignal) => AsyncIterable<string>;
+type EventSource = (signal: AbortSignal) => AsyncIterable<string>;
 
-/** Sends the results of `say` as events, until the reader disconnects or there are no more. */
-export function eventStream(say: Say, clock: Clock, ended: () => void): ReadableStream<Uint8Array> {
+/** Sends the results of `source` as events, until the reader disconnects or there are no more. */
+export function eventStream(
+  source: EventSource,
+  clock: Clock,
+  ended: () => void,
+): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stop = new AbortController();
-  const said = say(stop.signal)[Symbol.asyncIterator]();
+  const events = source(stop.signal)[Symbol.asyncIterator]();
   let next: Promise<IteratorResult<string>> | undefined;
   let isOver = false;
   const end = () => {
@@ -53,7 +57,7 @@ export function eventStream(say: Say, clock: Clock, ended: () => void): Readable
   return new ReadableStream<Uint8Array>(
     {
       pull: async (controller) => {
-        next ??= said.next();
+        next ??= events.next();
         try {
           const found = await within(next, { ms: SILENCE_MS_MAX, clock, signals: [stop.signal] });
           if (stop.signal.aborted) return;
@@ -80,12 +84,12 @@ export function eventStream(say: Say, clock: Clock, ended: () => void): Readable
 }
 
 /** Ends a source of events {@link SHORT_LIFE_MS} after its first event, by aborting its signal. */
-export function shortLived(say: Say, clock: Clock): Say {
+export function shortLived(source: EventSource, clock: Clock): EventSource {
   return async function* (signal) {
     const over = new AbortController();
     let cancel: (() => void) | undefined;
     try {
-      for await (const event of say(AbortSignal.any([signal, over.signal]))) {
+      for await (const event of source(AbortSignal.any([signal, over.signal]))) {
         cancel ??= clock.after(SHORT_LIFE_MS, () => over.abort());
         yield event;
       }
@@ -115,7 +119,7 @@ export async function* liveAnswers(
       const rest = rests[n] ?? 0;
       rests[n] = rest - 1;
       if (rest > 0) return undefined;
-      return look(signal).then(({ text }): Said => ({ as: "answer", text }), refusalOf);
+      return look(signal).then(({ text }): LiveEvent => ({ as: "answer", text }), refusalOf);
     });
     for (const [look, each] of asked.entries()) {
       if (!each) continue;
@@ -134,7 +138,7 @@ export async function* liveAnswers(
   }
 }
 
-interface Said {
+interface LiveEvent {
   readonly as: "answer" | "refused";
   readonly text: string;
   /** An error for the server's log. */
@@ -144,7 +148,7 @@ interface Said {
 /** The end of each answer; the passing of time alone is no change. */
 const MOMENT = /"revision":\d+,"now":"[^"]+"\}$/;
 
-function refusalOf(error: unknown): Said {
+function refusalOf(error: unknown): LiveEvent {
   const { status, body } = refusedWith(error);
   const text = JSON.stringify({ status, ...body });
   return { as: "refused", text, ...(status === 500 && { fault: error }) };

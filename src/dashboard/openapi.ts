@@ -1,17 +1,23 @@
 /** Describes the table of operations in OpenAPI 3.1. */
 import type { Field, FieldType, InputFields } from "../app/operations/fields.ts";
-import { fieldsOf, type Operation } from "../app/operations/operation.ts";
+import { fieldsOf, type Operation, takesLimits } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
+import { RIGHTS, type Right } from "../base/security/rights.ts";
 import { VERSION } from "../base/version.ts";
+import { ANSWER_SCHEMAS, NAMED_SCHEMAS } from "./generated/answers.ts";
+
+/** Without a format, generators use 32 bits, which is too few for revisions and milliseconds. */
+const INTEGER = { type: "integer", format: "int64" };
+const TEXT_OR_INTEGER = { anyOf: [{ type: "string" }, INTEGER] };
 
 const SCHEMAS: Readonly<Record<FieldType, object>> = {
   text: { type: "string" },
-  integer: { type: "integer" },
+  integer: INTEGER,
   boolean: { type: "boolean" },
-  duration: { type: ["string", "integer"], examples: ["30s"] },
+  duration: { ...TEXT_OR_INTEGER, examples: ["30s"] },
   time: { type: "string", format: "date-time" },
-  age: { type: ["string", "integer"], examples: ["10m"] },
-  moment: { type: ["string", "integer"], examples: ["3m"] },
+  age: { ...TEXT_OR_INTEGER, examples: ["10m"] },
+  moment: { ...TEXT_OR_INTEGER, examples: ["3m"] },
   json: {},
 };
 
@@ -22,8 +28,9 @@ export function openApiDocument(): object {
     { post: routeOf(name, operation) },
   ]);
   const { text } = SCHEMAS;
-  const write = { id: text, applied: { enum: ["no", "unknown"] } };
-  const missing = { type: "array", items: { properties: { index: SCHEMAS.integer, ...write } } };
+  const write = { id: text, applied: { ...text, enum: ["no", "unknown"] } };
+  const item = { type: "object", properties: { index: INTEGER, ...write } };
+  const missing = { type: "array", items: item };
   const properties = { code: text, message: text, ...write, missing };
   const error = contentOf({ type: "object", required: ["code", "message"], properties });
   return {
@@ -33,6 +40,7 @@ export function openApiDocument(): object {
     security: [{ token: [] }],
     paths: Object.fromEntries(paths),
     components: {
+      schemas: NAMED_SCHEMAS,
       securitySchemes: { token: { type: "http", scheme: "bearer" } },
       responses: { Refused: { description: "An error, with one of etask's codes.", ...error } },
     },
@@ -41,18 +49,39 @@ export function openApiDocument(): object {
 
 function routeOf(name: string, operation: Operation): object {
   const { help, right, args = {}, returns } = operation;
+  const rights = [...new Set([right, ...Object.values(args).flatMap((arg) => arg.right ?? [])])];
   const input = { ...objectOf(fieldsOf(operation)), required: Object.keys(args) };
   return {
     operationId: name,
     tags: name.split(".", 1),
     summary: help,
-    description: `Needs the right "${right}".`,
+    description: rightsText(operation, rights),
+    security: [{ token: rights }],
     requestBody: { required: true, ...contentOf(input) },
     responses: {
-      200: { description: returns, ...contentOf({ type: "object" }) },
+      200: { description: returns, ...contentOf(ANSWER_SCHEMAS[name] ?? { type: "object" }) },
       default: { $ref: "#/components/responses/Refused" },
     },
   };
+}
+
+/** Names the rights that every request needs, and then those that depend on its fields. */
+function rightsText(operation: Operation, always: readonly Right[]): string {
+  const names = always.map((right) => `"${right}"`).join(" and ");
+  const sentences = [`Needs the ${always.length === 1 ? "right" : "rights"} ${names}.`];
+  for (const right of RIGHTS.filter((each) => !always.includes(each))) {
+    const paths = pathsNeeding(right, fieldsOf(operation));
+    if (paths.length > 0) sentences.push(`Also needs "${right}" for ${paths.join(", ")}.`);
+  }
+  if (takesLimits(operation)) sentences.push('Also needs "configure" for a new limit.');
+  return sentences.join(" ");
+}
+
+function pathsNeeding(right: Right, fields: InputFields): readonly string[] {
+  return Object.entries(fields).flatMap(([name, field]) => {
+    if (field.right === right) return [name];
+    return pathsNeeding(right, field.fields ?? {}).map((path) => `${name}.${path}`);
+  });
 }
 
 function objectOf(fields: InputFields): object {
@@ -64,9 +93,9 @@ function objectOf(fields: InputFields): object {
   };
 }
 
-function schemaOf({ type, help, choices, list, nullable, fields }: Field): object {
+function schemaOf({ type, help, choices, list, itemsMax, nullable, fields }: Field): object {
   const one = fields ? objectOf(fields) : { ...SCHEMAS[type], ...(choices && { enum: choices }) };
-  const several = { type: "array", items: one };
+  const several = { type: "array", items: one, ...(itemsMax && { maxItems: itemsMax }) };
   if (list) return { description: help, ...(fields ? several : { anyOf: [one, several] }) };
   const mayBeNull = nullable && type !== "json";
   return { description: help, ...(mayBeNull ? { anyOf: [one, { type: "null" }] } : one) };

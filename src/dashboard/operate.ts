@@ -1,17 +1,19 @@
 /** Performs an operation of the table for a user, within that user's rights. */
 import type { App } from "../app/app.ts";
 import type { InputFields } from "../app/operations/fields.ts";
+import { newLimitOf } from "../app/operations/new-limits.ts";
 import {
   fieldsOf,
   knownInput,
   type Operation,
   type OperationInput,
+  takesLimits,
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
-import { systemClock } from "../base/clock.ts";
+import { inLanes } from "../base/async/lanes.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { inLanes } from "../base/lanes.ts";
-import { requireInteger, shown } from "../base/options.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { requireInteger, shown } from "../base/values/options.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
@@ -45,10 +47,14 @@ export async function operate<Result>(
     throw new Forbidden(`${name} cannot hide payloads from you. Use tasks.get or tasks.list.`);
   }
   const fields = fieldsOf(operation);
+  requireBoundedLists(fields, Object(given));
   const input = { ...knownInput(name, operation, given) };
   requireFieldRights(visitor, fields, input);
+  if (takesLimits(operation) && !visitor.rights.has("configure")) {
+    await requireStoredLimits(app, input);
+  }
   if ("by" in fields && visitor.user !== undefined) input.by = authorOf(visitor.user, input);
-  if ("dryRun" in fields) {
+  if ("dryRun" in fields && "limit" in fields) {
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
   }
   const run = (more: OperationInput = {}) =>
@@ -64,10 +70,22 @@ export async function operate<Result>(
   ) as Result;
 }
 
+function requireBoundedLists(fields: InputFields, given: OperationInput): void {
+  for (const [name, { itemsMax }] of Object.entries(fields)) {
+    const list = given[name];
+    if (itemsMax === undefined || !Array.isArray(list) || list.length <= itemsMax) continue;
+    throw new InvalidOptionsError(
+      `${name} must have at most ${itemsMax} entries; got ${list.length}. Send several requests.`,
+    );
+  }
+}
+
 function requireFieldRights(visitor: Visitor, fields: InputFields, input: OperationInput): void {
   for (const name of Object.keys(input)) {
-    const right = fields[name]?.right;
+    const { right, fields: inner } = fields[name] ?? {};
     if (right) requireRight(visitor, right);
+    if (!inner) continue;
+    for (const each of [input[name]].flat()) requireFieldRights(visitor, inner, Object(each));
   }
 }
 
@@ -108,5 +126,16 @@ export function requireQueueKnown({ registry }: App, { name, queue, items }: Ope
   throw new InvalidOptionsError(
     `This server has no definition of the task ${shown(name)}, so it does not know its queue. ` +
       `Check the name, ${start}, or pass queue.`,
+  );
+}
+
+/** A user without the right `configure` may only give a task limits that are stored already. */
+async function requireStoredLimits(app: App, input: OperationInput): Promise<void> {
+  const limit = await newLimitOf(app, input);
+  if (!limit) return;
+  const { kind, name, key } = limit;
+  throw new Forbidden(
+    `There is no "${kind}" limit ${name}${key === undefined ? "" : " with keys"}, and you need ` +
+      'the right "configure" to store one. Declare it in the definition of a task.',
   );
 }

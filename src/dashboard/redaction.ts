@@ -3,8 +3,8 @@
  * including explanations, is based on the result.
  */
 import { isDeepStrictEqual } from "node:util";
-import { copyJson } from "../base/json.ts";
-import { shown } from "../base/options.ts";
+import { copyJson } from "../base/values/json.ts";
+import { shown } from "../base/values/options.ts";
 import type { TaskFailure, TaskView } from "../index.ts";
 import type { Visitor } from "./access.ts";
 
@@ -42,17 +42,17 @@ export function redactionFor({ rights, user }: Visitor, redact: Redact | undefin
 function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskView {
   // Works on a copy, because some functions modify their argument.
   const cutWith = (error: TaskFailure | undefined) =>
-    redact({ ...task, error: error && { ...error } }, user);
+    redact({ ...task, error: error && withoutFields(error) }, user);
   const cut = cutWith(task.error);
   if (typeof cut?.id !== "string" || !Array.isArray(cut.attempts)) {
     throw new TypeError(
       `redact must return the task without the removed parts; got ${shown(cut)}.`,
     );
   }
-  const error = leftOf(task.error, cut.error);
+  const error = leftOf(task.error && withoutFields(task.error), cut.error);
   const attempts = cut.attempts.map((attempt) =>
     attempt.error
-      ? { ...attempt, error: leftOf(attempt.error, cutWith(attempt.error).error) }
+      ? { ...attempt, error: leftOf(withoutFields(attempt.error), cutWith(attempt.error).error) }
       : attempt,
   );
   const late = cut.lateResult && {
@@ -62,6 +62,11 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
     },
   };
   return { ...cut, error, attempts, ...late };
+}
+
+/** A `redact` that cleans messages would miss a secret in the fields of an error. */
+function withoutFields({ fields: _hidden, cause, ...error }: TaskFailure): TaskFailure {
+  return { ...error, ...(cause && { cause: withoutFields(cause) }) };
 }
 
 /**

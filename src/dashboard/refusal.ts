@@ -7,7 +7,7 @@ export class Forbidden extends Error {}
 /** The requested thing does not exist. */
 export class NotFound extends Error {}
 
-/** HTTP statuses of etask's errors; the others are temporary conflicts. */
+/** HTTP statuses by etask error code. Other codes are temporary conflicts, and get 409. */
 const STATUSES: Readonly<Record<string, number>> = {
   INVALID_OPTIONS: 400,
   INVALID_INPUT: 400,
@@ -26,7 +26,7 @@ const STATUSES: Readonly<Record<string, number>> = {
   STORE_FULL: 507,
 };
 
-/** The response to an error. Foreign errors appear only in the log. */
+/** The response to an error. The details of an unexpected error appear only in the log. */
 export function refusedWith(error: unknown): { readonly status: number; readonly body: Refused } {
   const refused = (status: number, code: string, message: string) => ({
     status,

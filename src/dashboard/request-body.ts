@@ -1,8 +1,8 @@
 /** Reads the JSON in a request's body. */
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireExactNumbers } from "../base/exact-numbers.ts";
-import { PayloadTooLargeError } from "../base/payload.ts";
+import { requireExactNumbers } from "../base/values/exact-numbers.ts";
+import { PayloadTooLargeError } from "../base/values/payload.ts";
 
 const BODY_BYTES_MAX = 2 * 1_048_576;
 

@@ -9,9 +9,9 @@
  */
 import type { App } from "../app/app.ts";
 import { fieldsOf, onlyReads } from "../app/operations/operation.ts";
-import { systemClock as clock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
+import { publish } from "../base/events/events.ts";
+import { systemClock as clock } from "../base/time/clock.ts";
 import { VERSION } from "../base/version.ts";
 import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
@@ -94,7 +94,7 @@ export class Responder {
       let past: Viewed | undefined;
       return async (signal: AbortSignal) => {
         if (past) return past;
-        const viewed = await this.#viewer.glance(queryOf(name, given, visitor), signal);
+        const viewed = await this.#viewer.follow(queryOf(name, given, visitor), signal);
         if (given.has("at")) past = viewed;
         if (viewed.after !== undefined) given.set("after", String(viewed.after));
         return viewed;

@@ -10,13 +10,13 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { App } from "../app/app.ts";
 import { undecidedTask } from "../backend/deposited.ts";
-import { bearerOf } from "../base/bearer.ts";
-import { type Clock, systemClock } from "../base/clock.ts";
-import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { requireBoolean, requireKnownKeys, requireText } from "../base/options.ts";
-import { appOnUse } from "../base/require-app.ts";
+import { publish } from "../base/events/events.ts";
+import { appOnUse } from "../base/process/require-app.ts";
+import { bearerOf } from "../base/security/bearer.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys, requireText } from "../base/values/options.ts";
 import type { FollowedTask } from "../client/follow-task.ts";
 import type { TaskView } from "../index.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
@@ -96,14 +96,14 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
     const ended = () => {
       streams -= 1;
     };
-    const say = (signal: AbortSignal) => {
+    const source = (signal: AbortSignal) => {
       const follow = (each: Grant) => changesOf(appOf, each, clock, signal);
       if (grant && others.length === 0) return follow(grant);
       const check = (each: Grant | undefined) => refusalOf(appOf, each, clock);
       const all = [token, ...others].map((each) => grantIn(each, secret));
       return merged(all.map((each, of) => partOf(each, of, follow, check)));
     };
-    const body = eventStream(isWatched ? say : shortLived(say, clock), clock, ended);
+    const body = eventStream(isWatched ? source : shortLived(source, clock), clock, ended);
     return new Response(body, { headers: streamHeaders(isWatched) });
   };
   const answer = (request: Request, _own: unknown, isWatched: boolean) =>

@@ -8,19 +8,21 @@
  * nothing more is read for it.
  */
 import type { App } from "../app/app.ts";
-import { onAbort } from "../base/aborted.ts";
-import type { Clock } from "../base/clock.ts";
+import { onAbort } from "../base/async/aborted.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { whileAvailable } from "../diagnosis/availability.ts";
 import type { Visitor } from "./access.ts";
 import { type Redact, type Redaction, redactionFor } from "./redaction.ts";
 import type { View } from "./views/view.ts";
-import { worldAt } from "./views/view.ts";
+import { viewDepsAt } from "./views/view.ts";
 
 const KEPT_MAX = 100;
 const KEPT_BYTES_MAX = 32 * 1_048_576;
 
 /** All followed answers together may use one part in this many of the time, in equal shares. */
 const COST_FACTOR = 50;
+/** The same for the answers that show progress, which have a share of their own. */
+const PROGRESS_COST_FACTOR = 4;
 const PACE_MS_DEFAULT = 1_000;
 const PACE_MS_MAX = 30_000;
 
@@ -42,6 +44,7 @@ export interface Viewed {
 
 interface Kept {
   readonly answer: Promise<Viewed>;
+  readonly showsProgress: boolean;
   /** How many wait for it, and what ends the reading if none does. */
   waiting: number;
   readonly stop: AbortController;
@@ -76,12 +79,13 @@ export class Viewer {
   }
 
   /** The answer for a follower, who asks again and again. */
-  glance(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
+  follow(look: ViewRequest, signal?: AbortSignal): Promise<Viewed> {
     const { pace = PACE_MS_DEFAULT, fresh = 0 } = look.view;
-    const kept = this.#read(look, ({ tookMs }) => {
+    const kept = this.#read(look, ({ tookMs, showsProgress }) => {
       // The past does not change any more.
       if (look.query.has("at")) return PACE_MS_MAX;
-      const share = COST_FACTOR * this.#kept.size * tookMs;
+      const peers = [...this.#kept.values()].filter((each) => each.showsProgress === showsProgress);
+      const share = (showsProgress ? PROGRESS_COST_FACTOR : COST_FACTOR) * peers.length * tookMs;
       return Math.min(Math.max(pace, fresh, share), PACE_MS_MAX);
     });
     return waitFor(kept, signal);
@@ -112,7 +116,8 @@ export class Viewer {
     const stop = new AbortController();
     const making = this.#make(look, payloads, stop.signal);
     const answer = whileAvailable(this.#app.store, this.#clock, making);
-    const kept: Kept = { answer, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
+    const showsProgress = look.view.showsProgress?.(query) ?? false;
+    const kept: Kept = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
     this.#kept.delete(key);
     this.#kept.set(key, kept);
     answer.then(
@@ -134,8 +139,8 @@ export class Viewer {
     payloads: boolean,
     signal: AbortSignal,
   ): Promise<Viewed> {
-    const world = await worldAt(this.#app, this.#clock, query, signal);
-    const answer = await view.read({ ...world, ...this.redactionFor(visitor), payloads });
+    const deps = await viewDepsAt(this.#app, this.#clock, query, signal);
+    const answer = await view.read({ ...deps, ...this.redactionFor(visitor), payloads });
     return { text: JSON.stringify(answer), after: view.after?.(answer) };
   }
 

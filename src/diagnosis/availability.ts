@@ -1,6 +1,6 @@
-import type { Clock } from "../base/clock.ts";
+import { within } from "../base/async/within.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { within } from "../base/within.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { StoreUnavailableError } from "../store/store-errors.ts";
 import { redactStoreUrl } from "../store/store-url.ts";

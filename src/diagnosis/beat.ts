@@ -1,5 +1,5 @@
-import { ageText } from "../base/duration.ts";
-import { fieldsIn } from "../base/json.ts";
+import { ageText } from "../base/time/duration.ts";
+import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";

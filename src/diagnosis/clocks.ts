@@ -13,7 +13,7 @@
  * A clock that is behind, and small differences, go unnoticed.
  */
 
-import { counted } from "../base/counted.ts";
+import { counted } from "../base/text/counted.ts";
 import type { LiveWorker, RunningList } from "../broker/queues/work-view.ts";
 import { type Finding, ok, warning } from "./finding.ts";
 

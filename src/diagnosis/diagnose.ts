@@ -1,20 +1,24 @@
-/** The one list of findings. The overview, `etask doctor` and the Beat's log all show it. */
-import type { Clock } from "../base/clock.ts";
-import { counted } from "../base/counted.ts";
+/** Collects the findings that the dashboard's overview, `etask doctor` and the Beat's log show. */
+
+import { pause } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { isHeard, publish } from "../base/events.ts";
-import { pause } from "../base/loop.ts";
-import type { Household } from "../beat/leadership.ts";
-import { listNodes } from "../broker/nodes.ts";
+import { hasListeners, publish } from "../base/events/events.ts";
+import { counted } from "../base/text/counted.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { BeatDeps } from "../beat/leadership.ts";
+import { listNodes } from "../broker/nodes/list.ts";
 import type { See } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
 import type { Store } from "../store/store.ts";
+import { checkAbandonedCalls } from "./abandoned-calls.ts";
 import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
 import { clockFindings } from "./clocks.ts";
+import { checkDownNodes } from "./down-nodes.ts";
 import { error, type Finding, firstFindings, ok } from "./finding.ts";
 import { nodeFindings } from "./nodes.ts";
 import { checkSchedules } from "./schedules.ts";
+import { checkUnreadSignals } from "./signals.ts";
 import { checkSpace } from "./space.ts";
 import { checkTasks } from "./tasks.ts";
 import { checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
@@ -31,7 +35,8 @@ export interface DiagnoseOptions {
 
 /**
  * Everything that needs attention, errors first; empty if all is well. A store that does not answer
- * is a finding, too. Only reads, and no more of a large store than of a small one.
+ * is a finding, too. It writes nothing, and the amount that it reads does not grow with the size of
+ * the store.
  */
 export async function diagnose(
   store: Store,
@@ -54,46 +59,53 @@ export async function diagnose(
 /** Leaves out the findings that are ok, puts errors first, and gives each one a key. */
 export function problemsIn(findings: readonly Finding[]): Finding[] {
   const problems = findings.filter(({ level }) => level !== "ok");
-  // Without its numbers, the message of a finding stays the same.
+  // The default key is the message without its durations and sizes, which change between checks.
   const keyOf = ({ key, message }: Finding) => key ?? message.replace(/\d[\d.]* ?[smhdM]\w*/g, "");
   return problems
     .map((finding) => ({ ...finding, key: keyOf(finding) }))
     .toSorted((a, b) => Number(b.level === "error") - Number(a.level === "error"));
 }
 
-/** Checks workers, tasks, agents, schedules and clocks, with a finding for what is fine, too. */
+/**
+ * Checks workers, tasks, agents, schedules and clocks, and also returns findings for the checks
+ * that pass.
+ */
 export async function checkWork(
   store: Store,
   now: () => number,
   { see = (task) => task, work: given }: DiagnoseOptions = {},
 ): Promise<Finding[]> {
   const scene = { store, now: now(), see };
-  // Together, so that a driver can combine their reads.
-  const [work, ofSchedules, lost, nodes, beat] = await Promise.all([
+  // Run concurrently, so that the store's driver can combine their reads.
+  const [work, ofSchedules, lost, nodes, beat, unread] = await Promise.all([
     given ?? viewHeldWork(store, scene.now),
     checkSchedules(scene),
     checkLostWorkers(scene),
     listNodes(store),
     checkBeat(store, now),
+    checkUnreadSignals(scene),
   ]);
   const { workers, running, queues } = work;
   const tasks = firstFindings(problemsIn(await checkTasks(scene, work)), "group");
   const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
   const schedules = firstFindings(ofSchedules, "schedule");
-  const problems = [...tasks, ...firstFindings(pauses, "queue"), ...schedules];
+  const down = nodes.length > 0 ? await checkDownNodes(store) : [];
+  const problems = [...down, ...tasks, ...firstFindings(pauses, "queue"), ...schedules];
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const more = running.complete ? "" : " (more are running)";
   const all = [
     workerFinding(workers),
     ...lost,
+    ...firstFindings(unread, "task type"),
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),
     ...nodeFindings(nodes),
+    ...(await checkAbandonedCalls(store, scene.now)),
     ...beat,
     ok("schedules", "no schedule skips runs, or is left over from older code"),
-    // Other stores are on one machine.
-    ...(/^(etcd|postgres)/.test(store.url ?? "")
+    // Only etcd and PostgreSQL are shared between machines, whose clocks can differ.
+    ...(/^(etcd|postgres|pg:)/i.test(store.url ?? "")
       ? clockFindings(workers, running.tasks, now())
       : []),
   ];
@@ -103,16 +115,16 @@ export async function checkWork(
 }
 
 /** Publishes each finding when it appears and when it is gone, until `signal` aborts. */
-export async function logFindings(beat: Household, signal: AbortSignal): Promise<void> {
+export async function logFindings(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   let known = new Map<string | undefined, Finding>();
   for (await pause(beat, LOG_EVERY_MS, signal); !signal.aborted; ) {
-    if (isHeard("etask:beat:finding")) {
+    if (hasListeners("etask:beat:finding")) {
       const findings = await diagnose(beat.store, beat.clock);
       const found = new Map(findings.map((finding) => [finding.key, finding]));
       // An outage is logged by the store's driver, and says nothing about the other findings.
       if (!found.has("store")) {
-        for (const [key, finding] of found) if (!known.has(key)) tell(finding, false);
-        for (const [key, finding] of known) if (!found.has(key)) tell(finding, true);
+        for (const [key, finding] of found) if (!known.has(key)) publishFinding(finding, false);
+        for (const [key, finding] of known) if (!found.has(key)) publishFinding(finding, true);
         known = found;
       }
     }
@@ -120,6 +132,6 @@ export async function logFindings(beat: Household, signal: AbortSignal): Promise
   }
 }
 
-function tell({ level, check, message, advice }: Finding, resolved: boolean): void {
+function publishFinding({ level, check, message, advice }: Finding, resolved: boolean): void {
   publish("etask:beat:finding", { severity: level, check, finding: message, advice, resolved });
 }

@@ -1,4 +1,4 @@
-import { counted } from "../base/counted.ts";
+import { counted } from "../base/text/counted.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
 import type { Store } from "../store/store.ts";
 

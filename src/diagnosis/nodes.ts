@@ -1,9 +1,9 @@
-import { counted } from "../base/counted.ts";
-import { firstFew } from "../base/first-few.ts";
-import type { NodeView } from "../broker/nodes.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import type { NodeView } from "../broker/nodes/list.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
-/** Reports nodes that get no calls, or do not record them. Nothing if there are no nodes. */
+/** Reports nodes that are unreachable, drained or not recording their calls. */
 export function nodeFindings(nodes: readonly NodeView[]): Finding[] {
   if (nodes.length === 0) return [];
   const namesOf = (fits: (node: NodeView) => unknown) =>

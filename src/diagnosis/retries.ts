@@ -1,8 +1,9 @@
 /** Finds tasks whose attempts fail and will be retried. */
-import { inLanes } from "../base/lanes.ts";
+import { inLanes } from "../base/async/lanes.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
 import { parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
+import { isPaused } from "../task/paused.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -19,19 +20,31 @@ export interface Retrying {
   readonly at: number;
 }
 
+/** The beginning of the index of retries. */
+export interface RetryingPage {
+  readonly tasks: readonly Retrying[];
+  /** Workflows that wait for a fix of their code. */
+  readonly paused: readonly Pick<Retrying, "view" | "since">[];
+  readonly more: boolean;
+}
+
 /** The tasks whose retries are due first, and those among `others` that are being retried. */
 export async function readRetrying(
   store: Store,
   others: readonly string[] = [],
-): Promise<{ readonly tasks: readonly Retrying[]; readonly more: boolean }> {
+): Promise<RetryingPage> {
   const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit: READS_MAX });
   const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
   const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
   const tasks = await inLanes([...ids], (id) => readTask(store, id));
-  return { tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []), more };
+  const paused = tasks.flatMap((task) =>
+    task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
+  );
+  return { tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []), paused, more };
 }
 
 function retryingOf(task: StoredTask): Retrying | undefined {
+  if (isPaused(task.state)) return undefined;
   const view = viewOf(task);
   const { tries, at } = task.state?.asleep?.failing ?? {};
   if (tries !== undefined && at !== undefined) return { view, failures: tries, since: at, at };

@@ -1,8 +1,8 @@
 /** Finds schedules whose runs do not take place, or should not. */
 
-import { byWhom } from "../base/by-whom.ts";
-import { counted } from "../base/counted.ts";
-import { ageText } from "../base/duration.ts";
+import { byWhom } from "../base/text/by-whom.ts";
+import { counted } from "../base/text/counted.ts";
+import { ageText } from "../base/time/duration.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
 import type { ScheduleRecord, SkipReason } from "../schedule/schedule-record.ts";

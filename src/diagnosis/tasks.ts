@@ -3,16 +3,19 @@
  * tasks that it finds. One task of a group is explained as `why` explains it, and the rule of that
  * reason (`broker/why/rules.ts`) decides whether the group is a finding.
  */
-import { INSTANT_MS_MAX } from "../base/date.ts";
-import { digestOf } from "../base/digest.ts";
-import { ageText } from "../base/duration.ts";
-import { firstFew } from "../base/first-few.ts";
-import { groupBy } from "../base/group-by.ts";
-import { inLanes } from "../base/lanes.ts";
+
+import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
+import { ageText } from "../base/time/duration.ts";
+import { digestOf } from "../base/values/digest.ts";
 import { because, type HeldTasks, type WhyReason } from "../broker/why/reason.ts";
 import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
+import { withRetryAdvice } from "../broker/why/why-retry.ts";
+import { whyPaused } from "../broker/why/why-scheduled.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -34,7 +37,7 @@ import { readOr, readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
-import { readRetrying } from "./retries.ts";
+import { type RetryingPage, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
 const GROUPS_MAX = 200;
@@ -119,7 +122,8 @@ async function explained(
   ifRemoved?: WhyReason,
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
-  const reasons = task && (await reasonsOf(store, now, task, see));
+  const unchecked = task ? await reasonsOf(store, now, task, see) : [];
+  const reasons = task && (await withRetryAdvice(store, now, task, unchecked));
   const reason = reasons ? reasons.find(({ code }) => RULES[code]?.check === check) : ifRemoved;
   return reason ? [{ ...group, reason }] : [];
 }
@@ -190,13 +194,31 @@ async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<G
   });
 }
 
-/** Tasks whose attempts fail, by type. A few first failures among many successes are normal. */
-async function retried({ store, now, see }: Scene, { running }: HeldWork): Promise<Group[]> {
+/** Tasks that run again after an error. */
+async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
+  const { store, now } = scene;
   // Tasks that are retried without a pause are never scheduled.
   const again = running.tasks
     .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
     .map(({ id }) => id);
-  const { tasks, more } = await readRetrying(store, again);
+  const page = await readRetrying(store, again);
+  return [...pausedGroups(scene, page), ...(await failingGroups(scene, page))];
+}
+
+/** Workflows that wait for a fix of their code, by type. */
+function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
+  return [...groupBy(paused, ({ view }) => view.name)].map(([name, own]) => {
+    const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
+    const group = { count: own.length, atLeast: more, names: [name], subject: name };
+    return { ...group, first: view.id, since: new Date(since), reason: whyPaused(see(view), now) };
+  });
+}
+
+/** Tasks whose attempts fail, by type. A few first failures among many successes are normal. */
+async function failingGroups(
+  { store, now, see }: Scene,
+  { tasks, more }: RetryingPage,
+): Promise<Group[]> {
   if (tasks.length === 0) return [];
   const { kinds } = await readMinutes(store, now - RECENT_MS, now);
   return [...groupBy(tasks, ({ view }) => view.name)].flatMap(([name, own]) => {

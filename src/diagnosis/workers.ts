@@ -1,6 +1,6 @@
-import { counted } from "../base/counted.ts";
-import { ageText } from "../base/duration.ts";
-import { firstFew } from "../base/first-few.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { ageText } from "../base/time/duration.ts";
 import type { QueueView } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
 import { placeText } from "../task/keys/worker-name.ts";

@@ -1,4 +1,4 @@
-import { firstFew } from "../base/first-few.ts";
+import { firstFew } from "../base/text/first-few.ts";
 import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
 import { mebibytes } from "../diagnosis/space.ts";
 import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster-report.ts";
@@ -81,8 +81,8 @@ function serverFindings(server: Answered): Finding[] {
 
 function quotaText({ bytes, source }: Answered["quota"]): string {
   if (bytes === undefined) return "no quota";
-  const said = { url: " (from the store URL)", server: "", assumed: " (assumed)" }[source];
-  return `quota ${mebibytes(bytes)}${said}`;
+  const origin = { url: " (from the store URL)", server: "", assumed: " (assumed)" }[source];
+  return `quota ${mebibytes(bytes)}${origin}`;
 }
 
 function spaceFindings(server: Answered): Finding[] {

@@ -1,17 +1,19 @@
 import { statfs } from "node:fs/promises";
 import type { App } from "../app/app.ts";
-import type { Clock } from "../base/clock.ts";
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { checkWork, type DiagnoseOptions } from "../diagnosis/diagnose.ts";
 import { error, type Finding, ok } from "../diagnosis/finding.ts";
 import { checkSpace } from "../diagnosis/space.ts";
 import type { Store } from "../index.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
-import { SCHEMA_VERSION } from "../task/records/meta.ts";
+import { META_KEY } from "../task/keys/keyspace.ts";
+import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
 import { checkEtcd } from "./etcd.ts";
 import { checkPostgres } from "./postgres.ts";
 import { probeStore } from "./probe.ts";
 import { listenForRecords, readSomeTasks, recordFindings } from "./records.ts";
+import { checkStranded } from "./stranded.ts";
 import { checkWrittenAhead } from "./written-ahead.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
@@ -25,17 +27,17 @@ const FREE_BYTES_MIN = 256 * 1024 ** 2;
 export async function* examineStore(
   store: Store,
   url: string,
-  world: LoopWorld,
+  runtime: Runtime,
 ): AsyncGenerator<Finding, void> {
   // First, because servers that are out of space say so, while the probe would just fail.
-  yield* await checkDriver(parseStoreUrl(url));
-  yield* await checkSpace(store, world.clock.now());
-  yield await probeStore(store, world);
+  yield* await checkDriver(store.config?.location ?? parseStoreUrl(url));
+  yield* await checkSpace(store, runtime.clock.now());
+  yield await probeStore(store, runtime);
 }
 
 /**
- * The findings of `diagnose`, what it found to be fine, and two checks that read too much to run
- * all the time: for damaged records, and for times that were written by a wrong clock.
+ * The findings of `diagnose`, what it found to be fine, and three checks that read too much to run
+ * all the time: for damaged records, for stranded tasks, and for times from a wrong clock.
  */
 export async function* examineWork(
   app: App,
@@ -44,7 +46,9 @@ export async function* examineWork(
   options?: DiagnoseOptions,
 ): AsyncGenerator<Finding, void> {
   const { store } = app;
-  yield ok("schema", `key layout version ${SCHEMA_VERSION} matches this version of etask`);
+  const meta = await store.get(META_KEY);
+  const layout = meta ? readMeta(meta).schema : 1;
+  yield ok("schema", `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`);
   using records = listenForRecords();
   const tasks = await readSomeTasks(app);
   yield* await checkWork(store, () => clock.now(), options);
@@ -54,6 +58,7 @@ export async function* examineWork(
   if ((driver === "embedded" || driver === "memory") && ahead.length === 0) {
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
+  yield* await checkStranded(store, clock.now());
   yield recordFindings(records, tasks);
 }
 

@@ -1,6 +1,7 @@
 import { error, type Finding, ok, warning } from "../diagnosis/finding.ts";
 import { mebibytes } from "../diagnosis/space.ts";
 import type { PostgresReport } from "../store/postgres/report.ts";
+import { schemaWarnings } from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
 
 const CHECK = "postgres";
@@ -17,8 +18,11 @@ export async function checkPostgres(location: PostgresLocation): Promise<Finding
 function postgresFindings({ schema }: PostgresLocation, report: PostgresReport): Finding[] {
   const { version, bytes, connections, connectionsMax, oldest } = report;
   const used = `${connections} of ${connectionsMax} connections are in use`;
+  const size = bytes === null ? "" : `schema ${schema} has ${mebibytes(bytes)}; `;
   const found = [
-    ok(CHECK, `PostgreSQL ${version}; schema ${schema} has ${mebibytes(bytes)}; ${used}`),
+    ok(CHECK, `PostgreSQL ${version}; ${size}${used}`),
+    ...blockerFindings(report),
+    ...schemaWarnings(schema, report).map(({ problem, advice }) => warning(CHECK, problem, advice)),
   ];
   if (!report.fsync) {
     const message = "fsync is off: a power failure can lose tasks and damage the database";
@@ -48,6 +52,21 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
       `a transaction of ${user} (process ${pid}${application && `, ${application}`}) has been open ` +
       `for ${age}: until it ends, nothing is vacuumed and the tables grow`;
     found.push(warning(CHECK, message, `End it, or run: SELECT pg_terminate_backend(${pid})`));
+  }
+  return found;
+}
+
+/** What keeps a running server from confirming writes. */
+function blockerFindings({ lockedBy, waitsForReplica }: PostgresReport): Finding[] {
+  const found: Finding[] = [];
+  if (lockedBy !== null) {
+    const message = `process ${lockedBy} locks a table of the store: no task can be written`;
+    const advice = `To see what it does, run: SELECT * FROM pg_stat_activity WHERE pid = ${lockedBy}`;
+    found.push(error(CHECK, message, advice));
+  }
+  if (waitsForReplica) {
+    const message = "the synchronous replica does not answer: no write is confirmed";
+    found.push(error(CHECK, message, "Start the replica that synchronous_standby_names names."));
   }
   return found;
 }

@@ -1,5 +1,5 @@
-import type { Clock } from "../base/clock.ts";
-import type { Random } from "../base/random.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { Random } from "../base/values/random.ts";
 import { type Finding, ok, warning } from "../diagnosis/finding.ts";
 import type { Store } from "../index.ts";
 import { keyAbsent, put } from "../store/part.ts";

@@ -1,8 +1,8 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { App } from "../app/app.ts";
-import { counted } from "../base/counted.ts";
-import type { Events } from "../base/events.ts";
-import { firstFew } from "../base/first-few.ts";
+import type { Events } from "../base/events/events.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
 import { type Finding, ok, warning } from "../diagnosis/finding.ts";
 
 const CHANNEL = "etask:record:malformed";
@@ -39,6 +39,7 @@ export function recordFindings({ met }: RecordListener, tasks: number): Finding 
   return warning(
     "records",
     `damaged or not written by etask: ${firstFew([...met.keys()], 3)}${least} (${first})`,
-    "etask ignores these records, and other tasks are not affected. Delete the keys if you do not need them.",
+    "etask ignores these records, and other tasks are not affected. Delete the keys if you " +
+      "do not need them, unless a newer etask wrote them.",
   );
 }

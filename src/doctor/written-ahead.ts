@@ -1,8 +1,8 @@
 /** Names what a clock that was ahead has postponed, each with the command that corrects it. */
 import type { App } from "../app/app.ts";
-import { isFromAhead } from "../base/clock.ts";
-import { ageText, durationText } from "../base/duration.ts";
-import { shellWord } from "../base/shell-word.ts";
+import { shellWord } from "../base/text/shell-word.ts";
+import { isFromAhead } from "../base/time/clock.ts";
+import { ageText, durationText } from "../base/time/duration.ts";
 import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
 import { type Finding, firstFindings, warning } from "../diagnosis/finding.ts";
 

@@ -3,7 +3,7 @@
  * somebody. Each message begins with what to do.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import type { MetricName } from "./names.ts";
 
 /** One alert rule. */

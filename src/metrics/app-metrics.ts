@@ -1,5 +1,5 @@
 import type { App } from "../app/app.ts";
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { DEFAULT_QUEUE } from "../task/keys/names.ts";
 import { type Measured, single } from "./measured.ts";
 import { ProcessMetrics } from "./process-metrics.ts";

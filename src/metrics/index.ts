@@ -11,9 +11,9 @@
  * ```
  */
 import type { App } from "../app/app.ts";
-import { type Clock, systemClock } from "../base/clock.ts";
-import { requireKnownKeys } from "../base/options.ts";
-import { requireApp } from "../base/require-app.ts";
+import { requireApp } from "../base/process/require-app.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
 import { AppMetrics } from "./app-metrics.ts";
 import { METRICS, type MetricName, type MetricSpec } from "./names.ts";
 import { CONTENT_TYPE, metricText } from "./text.ts";

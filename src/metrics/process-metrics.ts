@@ -2,7 +2,7 @@
  * Counts the events that are published in this process anyway. The number of series is bounded:
  * labels are names of queues, tasks and loops, and a few fixed words.
  */
-import { listen } from "../base/events.ts";
+import { listen } from "../base/events/events.ts";
 import {
   type AttemptEnding,
   OTHERS,
@@ -64,35 +64,35 @@ export class ProcessMetrics implements Disposable {
     for (const who of ["worker", "agent"]) {
       this.#counters.get("etask_lease_lost_total")?.add([who], 0);
     }
-    const hear: typeof listen = (name, tell) => {
-      const stop = listen(name, tell);
+    const on: typeof listen = (name, callback) => {
+      const stop = listen(name, callback);
       this.#stops.push(stop);
       return stop;
     };
-    hear("etask:task:finished", (attempt) => {
+    on("etask:task:finished", (attempt) => {
       this.#attempts.note(attempt, attempt.timedOut ? "timeout" : (attempt.state as AttemptEnding));
     });
-    hear("etask:task:enqueued", ({ queue, name, how, count }) => {
+    on("etask:task:enqueued", ({ queue, name, how, count }) => {
       this.#counters.get("etask_tasks_enqueued_total")?.add([queue, name, how], count);
     });
-    hear("etask:task:rescued", ({ state }) => {
+    on("etask:task:rescued", ({ state }) => {
       this.#count("etask_tasks_rescued_total", state);
     });
-    hear("etask:task:stale", ({ what }) => this.#count("etask_stale_writes_total", what));
-    hear("etask:worker:lease-lost", () => this.#count("etask_lease_lost_total", "worker"));
-    hear("etask:agent:lease-lost", () => this.#count("etask_lease_lost_total", "agent"));
-    hear("etask:task:zombie", () => {
+    on("etask:task:stale", ({ what }) => this.#count("etask_stale_writes_total", what));
+    on("etask:worker:lease-lost", () => this.#count("etask_lease_lost_total", "worker"));
+    on("etask:agent:lease-lost", () => this.#count("etask_lease_lost_total", "agent"));
+    on("etask:task:zombie", () => {
       this.#zombies += 1;
     });
     // Anything after the first word may be the id of a task.
-    hear("etask:loop:failed", ({ loop }) => {
+    on("etask:loop:failed", ({ loop }) => {
       this.#count("etask_loop_failures_total", loop.split(" ")[0] as string);
     });
-    hear("etask:schedule:skipped", ({ why }) => {
+    on("etask:schedule:skipped", ({ why }) => {
       this.#count("etask_schedule_skipped_total", why);
     });
-    hear("etask:schedule:ticked", ({ lateMs }) => this.#lateness.note(Math.max(0, lateMs)));
-    hear("etask:store:called", ({ call, ok, ms }) => {
+    on("etask:schedule:ticked", ({ lateMs }) => this.#lateness.note(Math.max(0, lateMs)));
+    on("etask:store:called", ({ call, ok, ms }) => {
       const key = `${call} ${ok}`;
       let times = this.#calls.get(key);
       if (!times) {

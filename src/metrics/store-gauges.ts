@@ -4,10 +4,10 @@
  */
 
 import type { App } from "../app/app.ts";
-import type { Clock } from "../base/clock.ts";
-import { INSTANT_MS_MAX } from "../base/date.ts";
-import { inLanes } from "../base/lanes.ts";
-import { SparingReader } from "../base/sparing-reader.ts";
+import { inLanes } from "../base/async/lanes.ts";
+import { SparingReader } from "../base/async/sparing-reader.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
 import type { LimitView, QueueView, WorkerView } from "../index.ts";
 import { countIn } from "../store/range.ts";
@@ -114,13 +114,13 @@ function seriesOf(
   values: readonly number[],
   name: MetricName,
 ): readonly Series[] {
-  const told = names.map((each, index) => ({ labels: [each], value: values[index] ?? 0 }));
-  if (told.length <= NAMES_MAX) return told;
+  const samples = names.map((each, index) => ({ labels: [each], value: values[index] ?? 0 }));
+  if (samples.length <= NAMES_MAX) return samples;
   const rest = values.slice(NAMES_MAX);
   const value = name.endsWith("_seconds")
     ? rest.reduce((most, each) => Math.max(most, each), 0)
     : rest.reduce((sum, each) => sum + each, 0);
-  return [...told.slice(0, NAMES_MAX), { labels: [OTHERS], value }];
+  return [...samples.slice(0, NAMES_MAX), { labels: [OTHERS], value }];
 }
 
 function secondsSince(time: Date | undefined, now: number): number {

@@ -10,7 +10,7 @@
  */
 import { type MeterProvider, metrics, type TracerProvider, trace } from "@opentelemetry/api";
 import type { Telemetry } from "../app/app.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/options.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/values/options.ts";
 import { observeApp } from "./meter.ts";
 import type { ExceptionLogs } from "./report.ts";
 import { TracingMiddleware } from "./tracing.ts";

@@ -11,8 +11,8 @@ import {
   type Observable,
 } from "@opentelemetry/api";
 import type { App } from "../app/app.ts";
-import { systemClock } from "../base/clock.ts";
-import { listen } from "../base/events.ts";
+import { listen } from "../base/events/events.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { VERSION } from "../base/version.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { type Measured, single } from "../metrics/measured.ts";
@@ -30,7 +30,7 @@ const observed = new WeakMap<MeterProvider, Observed>();
 
 interface Observed {
   readonly apps: App[];
-  readonly told: Gauges;
+  readonly lastValues: Gauges;
   stop: () => void;
 }
 
@@ -44,13 +44,15 @@ export function observeApp(app: App, provider: MeterProvider): Disposable {
   const meter = provider.getMeter("etask", VERSION);
   if (meter.constructor === createNoopMeter().constructor) return { [Symbol.dispose]: () => {} };
   const known = observed.get(provider);
-  const group: Observed = known ?? { apps: [], told: new Map(), stop: () => {} };
+  const group: Observed = known ?? { apps: [], lastValues: new Map(), stop: () => {} };
   observed.set(provider, group);
   group.apps.push(app);
   const observeFirst = () => {
     group.stop();
     const [first] = group.apps;
-    group.stop = first ? feed(meter, first, group.told) : tellGauges(meter, group.told);
+    group.stop = first
+      ? feed(meter, first, group.lastValues)
+      : observeGauges(meter, group.lastValues);
   };
   if (group.apps.length === 1) observeFirst();
   return {
@@ -63,12 +65,12 @@ export function observeApp(app: App, provider: MeterProvider): Disposable {
 }
 
 /** Reports events from now on. Returns a function that stops it. */
-function feed(meter: Meter, app: App, told: Gauges): () => void {
+function feed(meter: Meter, app: App, lastValues: Gauges): () => void {
   const metrics = new AppMetrics(app, systemClock);
   const stops = [
     () => metrics[Symbol.dispose](),
     ...feedTimes(meter),
-    tellGauges(meter, told, () => metrics.read()),
+    observeGauges(meter, lastValues, () => metrics.read()),
   ];
   return () => {
     for (const stop of stops) stop();
@@ -78,12 +80,12 @@ function feed(meter: Meter, app: App, told: Gauges): () => void {
 /**
  * Reports counters and gauges whenever the meter asks. An SDK keeps exporting the last value for
  * ever, also for a queue that is gone, or for a store that another process reports by now. So
- * series that were `told` before but are no longer measured are set to NaN, which no comparison
+ * series that were observed before but are no longer measured are set to NaN, which no comparison
  * matches and a maximum ignores. 0 would be a claim, such as that the store accepts no tasks.
  */
-function tellGauges(
+function observeGauges(
   meter: Meter,
-  told: Gauges,
+  lastValues: Gauges,
   read: () => Promise<readonly Measured[]> = () => Promise.resolve(WITHOUT_APP),
 ): () => void {
   const instruments = new Map<MetricName, Observable>();
@@ -94,8 +96,8 @@ function tellGauges(
     instruments.set(name, meter[make](meterName(name), options));
   }
   const all = [...instruments.values()];
-  const tell: Parameters<Meter["addBatchObservableCallback"]>[0] = async (result) => {
-    const gone = new Map(told);
+  const callback: Parameters<Meter["addBatchObservableCallback"]>[0] = async (result) => {
+    const gone = new Map(lastValues);
     for (const { name, series } of await read()) {
       const instrument = instruments.get(name);
       for (const { labels, value } of instrument ? series : []) {
@@ -104,17 +106,17 @@ function tellGauges(
         result.observe(instrument, value, attributes);
         if (METRICS[name].type !== "gauge") continue;
         const key = [name, ...labels].join(" ");
-        told.set(key, { name, attributes });
+        lastValues.set(key, { name, attributes });
         gone.delete(key);
       }
     }
     for (const [key, { name, attributes }] of gone) {
       result.observe(instruments.get(name) as Observable, Number.NaN, attributes);
-      told.delete(key);
+      lastValues.delete(key);
     }
   };
-  meter.addBatchObservableCallback(tell, all);
-  return () => meter.removeBatchObservableCallback(tell, all);
+  meter.addBatchObservableCallback(callback, all);
+  return () => meter.removeBatchObservableCallback(callback, all);
 }
 
 /** The meter builds histograms itself, and also limits the number of series. */

@@ -6,11 +6,11 @@
  * it longer than the client would.
  */
 import type { App } from "../app/app.ts";
-import type { Clock } from "../base/clock.ts";
+import { SparingReader } from "../base/async/sparing-reader.ts";
+import { within } from "../base/async/within.ts";
+import { remember } from "../base/collections/remember.ts";
 import { isEtaskError, messageOf } from "../base/errors.ts";
-import { remember } from "../base/remember.ts";
-import { SparingReader } from "../base/sparing-reader.ts";
-import { within } from "../base/within.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { CONTENT_TYPE, metricText } from "../metrics/text.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";

@@ -7,10 +7,12 @@
  * await using probe = await serveProbe(app, { port: 9464 });
  * ```
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { App } from "../app/app.ts";
-import { systemClock } from "../base/clock.ts";
-import { requireApp } from "../base/require-app.ts";
+import { requireApp } from "../base/process/require-app.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { requireNoOptions } from "../base/values/options.ts";
 import { Answers } from "./answers.ts";
 import { headersFor, refusal } from "./http.ts";
 
@@ -28,7 +30,8 @@ export interface Probe extends Disposable {
  * Answers within your own server. It cannot answer while a handler blocks this thread; {@link
  * serveProbe} can.
  */
-export function createProbe(app: App): Probe {
+export function createProbe(app: App, ...extra: []): Probe {
+  requireNoOptions("createProbe", extra);
   requireApp("createProbe", app);
   const answers = new Answers(app, systemClock);
   return {

@@ -2,8 +2,8 @@
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
-import { systemClock } from "../base/clock.ts";
-import { durationMs } from "../base/duration.ts";
+import { systemClock } from "../base/time/clock.ts";
+import { durationMs } from "../base/time/duration.ts";
 import { answerText, headersFor, refusal, type WebAnswer } from "./http.ts";
 import type { ProbeAddress, ProbeQuestion, ProbeReply } from "./serve-probe.ts";
 

@@ -1,5 +1,5 @@
 import type { App } from "../app/app.ts";
-import { durationMs, TEN_YEARS_MS } from "../base/duration.ts";
+import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import {
   runningInSlots,
   type Startable,

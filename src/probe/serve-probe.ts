@@ -5,12 +5,12 @@
 
 import type { Worker as Thread } from "node:worker_threads";
 import type { App } from "../app/app.ts";
-import { addressText } from "../base/address-text.ts";
-import { type Clock, systemClock } from "../base/clock.ts";
-import { createDeferred } from "../base/deferred.ts";
+import { createDeferred } from "../base/async/deferred.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireInteger, requireKnownKeys, requireText } from "../base/options.ts";
+import { addressText } from "../base/text/address-text.ts";
 import { startThread } from "../base/thread.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { requireInteger, requireKnownKeys, requireText } from "../base/values/options.ts";
 import { Answers } from "./answers.ts";
 import type { WebAnswer } from "./http.ts";
 

@@ -1,6 +1,6 @@
 /** Reads schedules, and changes them by compare-and-swap. */
 
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { del, keyPresent, keyUnchanged, put } from "../store/part.ts";
@@ -35,7 +35,7 @@ export type ScheduleChange = Omit<ScheduleRecord, "nonce">;
  */
 export async function changeSchedule(
   store: Store,
-  { random }: Pick<LoopWorld, "random">,
+  { random }: Pick<Runtime, "random">,
   name: string,
   change: (stored: StoredSchedule | undefined) => ScheduleChange | undefined,
   seen: IfRevision = {},

@@ -14,7 +14,7 @@
  * A pattern for every hour, or every n hours, follows elapsed time: it has nothing to shift, and
  * runs in both passes.
  */
-import { INSTANT_MS_MAX } from "../base/date.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import type { CronPattern } from "./cron.ts";
 import type { Stretch, Zone } from "./zone.ts";
 

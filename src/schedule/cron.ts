@@ -1,6 +1,6 @@
 /** Cron expressions as patterns of wall-clock time. `cron-ticks.ts` applies time zones. */
 import { Cron, type CronOptions } from "croner";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 
 /**

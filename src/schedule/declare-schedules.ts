@@ -25,9 +25,10 @@
  * stored when the app opens again. A schedule that is no longer declared stays, and is reported
  * (`dropped-schedules.ts`).
  */
-import { digestOf } from "../base/digest.ts";
-import { publish } from "../base/events.ts";
-import type { LoopWorld } from "../base/loop.ts";
+
+import type { Runtime } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
+import { digestOf } from "../base/values/digest.ts";
 import type { Store } from "../store/store.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import {
@@ -67,7 +68,7 @@ interface Declaration {
  */
 export async function declareSchedules(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   app: string,
   schedules: readonly DeclaredSchedule[],
   find: (task: string) => RegisteredTask | undefined = () => undefined,
@@ -80,10 +81,10 @@ export async function declareSchedules(
       if (stored) requireOwn(each, stored);
     }),
   );
-  await Promise.all(declarations.map((each) => declare(store, world, each, isNewest)));
+  await Promise.all(declarations.map((each) => declare(store, runtime, each, isNewest)));
   if (declarations.length === 0) return;
   const names = new Set(declarations.map(({ name }) => name));
-  await noteDropped(store, world.clock.now(), ({ name, record: { declared, definition } }) => {
+  await noteDropped(store, runtime.clock.now(), ({ name, record: { declared, definition } }) => {
     // Apps without a name recognize their own schedules by their tasks.
     const isOurs =
       declared?.app === app && (app !== NAMELESS || find(definition.task) !== undefined);
@@ -104,8 +105,9 @@ async function resolveAll(
     }
     seen.add(name);
     const definition = await resolveSchedule(options, find);
-    // Programs that declare the same schedule agree, whether or not they list its task.
-    const { byName: _unlisted, ...declared } = definition;
+    // Programs that declare the same schedule agree, whether or not they list its task, and also
+    // with 0.3.0, which does not record where the limits came from.
+    const { byName: _unlisted, limitsGiven: _source, ...declared } = definition;
     declarations.push({ app, name, version, hash: digestOf(declared), definition });
   }
   return declarations;
@@ -113,14 +115,14 @@ async function resolveAll(
 
 async function declare(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   declaration: Declaration,
   isNewest: boolean,
 ): Promise<void> {
-  const now = world.clock.now();
+  const now = runtime.clock.now();
   reportAbbreviation(declaration.name, declaration.definition.rhythm);
   let by: DeclaredRecord | undefined;
-  await changeSchedule(store, world, declaration.name, (stored) => {
+  await changeSchedule(store, runtime, declaration.name, (stored) => {
     by = undefined;
     if (!stored) return created(declaration, now);
     const declared = requireOwn(declaration, stored);

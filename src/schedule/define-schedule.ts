@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import { requireScheduleName, SCHEDULE_OPTIONS } from "./resolve-schedule.ts";
 import type { ScheduleOptions } from "./schedule-options.ts";
 
@@ -25,7 +25,7 @@ export type ScheduleDeclaration<In> = ScheduleOptions<In> & {
  * Declares a schedule in code, for `createApp({ schedules: [...] })`. It is stored when the app
  * opens, and again only if its definition has changed.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a member is unknown, or the name or version
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a field is unknown, or the name or version
  *   is not valid; the rest is validated when the app opens.
  */
 export function defineSchedule<In = unknown>(

@@ -8,7 +8,7 @@
  * them. Declaring a schedule again removes the mark. Programs without schedules mark nothing,
  * because they may be another part of the same app, such as a web server.
  */
-import { publish } from "../base/events.ts";
+import { publish } from "../base/events/events.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";

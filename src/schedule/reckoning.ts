@@ -11,7 +11,7 @@
  * Instants that the clock handled early while it was ahead are remembered, and skipped when their
  * time comes. So none of them creates a second task.
  */
-import { CLOCKS_APART_MS } from "../base/clock.ts";
+import { CLOCKS_APART_MS } from "../base/time/clock.ts";
 import { nextTick } from "./rhythm.ts";
 import type { ScheduleRecord } from "./schedule-record.ts";
 
@@ -70,10 +70,12 @@ export function setBack<Some extends Change>(record: Some, now: number): Some | 
   const leapt = reckonedAt > now + CLOCKS_APART_MS;
   const stretches = early.filter(([, to]) => to > now);
   if (leapt && lastTick > reckonedAt) stretches.push([reckonedAt + 1, lastTick]);
+  // A change in the future does not show that the instants before it were handled by a wrong clock.
+  const goesBack = leapt && lastTick > now + CLOCKS_APART_MS;
   const next = {
     ...rest,
     updatedAt: Math.min(updatedAt, now),
-    lastTick: leapt ? now : Math.max(now, lastTick),
+    lastTick: goesBack ? now : Math.max(now, lastTick),
     reckonedAt: now,
     early: stretches.slice(-EARLY_MAX),
   };

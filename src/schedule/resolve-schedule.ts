@@ -1,9 +1,10 @@
 /** Validates the options of a schedule and turns them into the definition that is stored. */
-import { instantMs } from "../base/date.ts";
-import { durationMs, TEN_YEARS_MS } from "../base/duration.ts";
+
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys, requireOneOf, shown } from "../base/options.ts";
-import { payloadOf } from "../base/payload.ts";
+import { instantMs } from "../base/time/date.ts";
+import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
+import { requireKnownKeys, requireOneOf, shown } from "../base/values/options.ts";
+import { payloadOf } from "../base/values/payload.ts";
 import { type ClaimOptions, resolveClaim } from "../task/claim.ts";
 import {
   type DelayOptions,
@@ -42,7 +43,7 @@ const SECOND_MS = 1_000;
 const DAY_MS = 86_400_000;
 const RHYTHM_MEMBERS = ["every", "cron", "at", "timeZone", "dst", "start", "end"];
 
-/** The names of all members of {@link ScheduleOptions}. */
+/** The names of all fields of {@link ScheduleOptions}. */
 export const SCHEDULE_OPTIONS: readonly string[] = [
   ...["task", "input", ...RHYTHM_MEMBERS, "jitter", "overlap", "catchUp"],
   ...SCHEDULED_TASK_OPTIONS,
@@ -72,7 +73,7 @@ export function requireScheduleName(name: unknown): string {
  *
  * @throws InvalidScheduleError (`INVALID_SCHEDULE`) when it could not run as defined.
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError naming the
- *   member that is not allowed.
+ *   field that is not allowed.
  */
 export async function resolveSchedule(
   given: ScheduleOptions<never>,
@@ -104,6 +105,7 @@ export async function resolveSchedule(
     ...resolveTaskOptions(task, given, jitterMs),
     ...claims,
     ...(limits && { limits }),
+    ...(given.limit === undefined ? undefined : { limitsGiven: 1 }),
   };
 }
 

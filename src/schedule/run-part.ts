@@ -1,6 +1,6 @@
 /** A run of a schedule as one part: the schedule advances and the task is created, or neither. */
 
-import { hash } from "../base/hash.ts";
+import { hash } from "../base/values/hash.ts";
 import { enqueuePart } from "../broker/enqueue/enqueue.ts";
 import { encodeSpec, withHeaders } from "../broker/enqueue/spec.ts";
 import type { Holder } from "../broker/moves/claim-holder.ts";

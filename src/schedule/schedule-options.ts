@@ -1,5 +1,5 @@
-import type { Instant } from "../base/date.ts";
-import type { Duration } from "../base/duration.ts";
+import type { Instant } from "../base/time/date.ts";
+import type { Duration } from "../base/time/duration.ts";
 import type { DelayOptions, OptionFor } from "../task/define/enqueue-options.ts";
 import type { BaseTask } from "../task/define/task.ts";
 import type { Overlap } from "./schedule-record.ts";
@@ -7,11 +7,11 @@ import type { Overlap } from "./schedule-record.ts";
 /** How to treat runs when the clock is put forward or back. */
 export interface DstOptions {
   /**
-   * Runs at wall-clock times that are missing: run when they would have come without the change, or
-   * not at all. Default `"shift"`.
+   * What to do with a run whose local time is skipped when the clock goes forward. `"shift"` (the
+   * default) moves it with the clock, for example from 02:30 to 03:30; `"skip"` drops it.
    */
   readonly missing?: "shift" | "skip";
-  /** Runs at wall-clock times that come twice: the first time, or both times. Default `"first"`. */
+  /** Whether a local time that occurs twice runs once (`"first"`, the default) or twice. */
   readonly repeated?: "first" | "both";
 }
 
@@ -31,8 +31,8 @@ export interface ScheduleSettings extends ScheduledTaskOptions {
   /** What to do when the clock of that zone is changed. */
   readonly dst?: DstOptions;
   /**
-   * Most delay of a run after its instant. The delay follows from the instant and the schedule's
-   * name. Default 0, at most 1 day.
+   * Delays each run by up to this duration. The delay is derived from the run's time and the
+   * schedule's name. Default 0, at most 1 day.
    */
   readonly jitter?: Duration;
   /** No run before this time. */
@@ -46,13 +46,14 @@ export interface ScheduleSettings extends ScheduledTaskOptions {
    */
   readonly overlap?: Overlap;
   /**
-   * Which runs are caught up after no Beat ran: none, the last one (the default), or all that were
-   * missed within a duration, from 1 s to 10 years. A run is missed when it is more than 10 s late.
+   * Which missed runs to start after the Beat was down: none, the last one (the default), or all
+   * that were missed within a duration, from 1 s to 10 years. A run is missed when it is more than
+   * 10 s late.
    */
   readonly catchUp?: "none" | "last" | Duration;
 }
 
-/** The task that a schedule runs: one by its name with any input, or a task with its own input. */
+/** The task that a schedule runs: a name with untyped input, or a definition with typed input. */
 export type ScheduledCall<In> =
   | { readonly task: string; readonly input?: unknown }
   | ({ readonly task: BaseTask<In, unknown, unknown> } & (undefined extends In

@@ -1,11 +1,16 @@
+import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { createIdSource, type IdSource } from "../base/ids.ts";
-import type { LoopWorld } from "../base/loop.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { publish } from "../base/events/events.ts";
+import { createIdSource, type IdSource } from "../base/time/ids.ts";
+import {
+  requireInteger,
+  requireKnownKeys,
+  requireNoOptions,
+  shown,
+} from "../base/values/options.ts";
 import { type EnqueueReceipt, receiptOf } from "../broker/enqueue/enqueue.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
-import { dropClaimPart, holderOf } from "../broker/moves/claim-holder.ts";
+import { dropClaimPart, holderOf, requireJoinable } from "../broker/moves/claim-holder.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
@@ -33,6 +38,7 @@ import {
   requireScheduleName,
   resolveRhythm,
   resolveSchedule,
+  SCHEDULE_OPTIONS,
 } from "./resolve-schedule.ts";
 import { nextTick, nextTicks, type RhythmRecord } from "./rhythm.ts";
 import { callOf, joinPart, runPart, withRun } from "./run-part.ts";
@@ -71,16 +77,16 @@ const PREVIEW_MAX = 1_000;
  */
 export class Schedules {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #app: SchedulesApp;
   readonly #nextSequence: IdSource;
 
   /** @internal Use `app.schedules`. */
-  constructor(store: Store, world: LoopWorld, app: SchedulesApp) {
+  constructor(store: Store, runtime: Runtime, app: SchedulesApp) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#app = app;
-    this.#nextSequence = createIdSource(world.clock, world.random);
+    this.#nextSequence = createIdSource(runtime.clock, runtime.random);
   }
 
   /**
@@ -114,7 +120,12 @@ export class Schedules {
    * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when it is declared by an app's code.
    * @throws what {@link Schedules.create} throws for invalid options.
    */
-  async upsert<In = unknown>(name: string, options: ScheduleOptions<In>): Promise<ScheduleView> {
+  async upsert<In = unknown>(
+    name: string,
+    options: ScheduleOptions<In>,
+    ...extra: []
+  ): Promise<ScheduleView> {
+    requireNoOptions("upsert", extra);
     const definition = await this.#resolve(name, options);
     return this.#change(name, (stored) => {
       const { record } = stored ?? {};
@@ -127,7 +138,7 @@ export class Schedules {
           `The schedule ${name} is declared by the app ${record.declared.app}; change it there.`,
         );
       }
-      const now = this.#world.clock.now();
+      const now = this.#runtime.clock.now();
       return withDefinition({ ...record, definition, updatedAt: now }, record.definition, now);
     });
   }
@@ -135,7 +146,7 @@ export class Schedules {
   /** One schedule with the present states of its last runs; `undefined` if there is none. */
   async get(name: string, options: AtOption = {}): Promise<ScheduleView | undefined> {
     requireKnownKeys("get", options, ["at"]);
-    const store = storeAsOf(this.#store, this.#world.clock, options.at);
+    const store = storeAsOf(this.#store, this.#runtime.clock, options.at);
     const stored = await readSchedule(store, requireScheduleName(name));
     return stored && viewed(store, stored);
   }
@@ -148,7 +159,7 @@ export class Schedules {
     const limit = requireInteger("limit", options.limit ?? 100, 1, 1_000);
     const { cursor } = options;
     const start = cursor === undefined ? SCHEDULES_RANGE.start : afterKey(keyOfCursor(cursor));
-    const store = storeAsOf(this.#store, this.#world.clock, options.at);
+    const store = storeAsOf(this.#store, this.#runtime.clock, options.at);
     const reader = new PageReader(store);
     const page = await reader.range({ start, end: SCHEDULES_RANGE.end }, { limit });
     const stored = schedulesIn(page.entries);
@@ -169,7 +180,7 @@ export class Schedules {
     options: IfRevision & { reason?: string; by?: string } = {},
   ): Promise<ScheduleView> {
     requireKnownKeys("pause", options, ["reason", "by", "ifRevision"]);
-    const paused = { at: this.#world.clock.now(), ...whoAndWhy(options) };
+    const paused = { at: this.#runtime.clock.now(), ...whoAndWhy(options) };
     const change = (stored: StoredSchedule | undefined) => {
       if (!stored) throw new ScheduleNotFoundError(name);
       return { ...stored.record, paused, updatedAt: paused.at };
@@ -187,7 +198,7 @@ export class Schedules {
     const change = (stored: StoredSchedule | undefined) => {
       if (!stored?.record.paused) return undefined;
       const { paused: _over, ...record } = stored.record;
-      const now = this.#world.clock.now();
+      const now = this.#runtime.clock.now();
       return withNextTick({ ...record, updatedAt: now }, now);
     };
     return this.#change(requireScheduleName(name), change, options);
@@ -201,16 +212,18 @@ export class Schedules {
    * @throws ScheduleNotFoundError (`SCHEDULE_NOT_FOUND`)
    * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store has no room for new tasks.
    */
-  async trigger(name: string): Promise<TaskHandle> {
+  async trigger(name: string, ...extra: []): Promise<TaskHandle> {
+    requireNoOptions("trigger", extra);
     const stored = await readSchedule(this.#store, requireScheduleName(name));
     if (!stored) throw new ScheduleNotFoundError(name);
     const trigger = (headers: TaskHeaders) => this.#trigger(stored, headers);
-    const told = ({ id }: TaskHandle) => ({ id, count: 1 });
-    return aroundEnqueue(this.#app.middleware, callOf(stored), trigger, told);
+    const summarize = ({ id }: TaskHandle) => ({ id, count: 1 });
+    return aroundEnqueue(this.#app.middleware, callOf(stored), trigger, summarize);
   }
 
   /** Removes a schedule, and returns whether there was one. Its tasks go on. */
-  remove(name: string): Promise<boolean> {
+  async remove(name: string, ...extra: []): Promise<boolean> {
+    requireNoOptions("remove", extra);
     return removeSchedule(this.#store, requireScheduleName(name));
   }
 
@@ -220,19 +233,24 @@ export class Schedules {
    *
    * @throws ScheduleNotFoundError (`SCHEDULE_NOT_FOUND`), InvalidScheduleError (`INVALID_SCHEDULE`)
    */
-  async preview(schedule: string | ScheduleSettings, count = 10): Promise<Date[]> {
+  async preview(schedule: string | ScheduleSettings, count = 10, ...extra: []): Promise<Date[]> {
+    requireNoOptions("preview", extra);
     if (typeof count === "object") {
       throw new InvalidOptionsError(
         `preview takes the count as a number, as in preview(schedule, 4); got ${shown(count)}.`,
       );
     }
     requireInteger("count", count, 1, PREVIEW_MAX);
-    const now = this.#world.clock.now();
+    const now = this.#runtime.clock.now();
     if (typeof schedule !== "string") {
       if (schedule === null || typeof schedule !== "object") {
         throw new InvalidOptionsError(
           `preview takes a schedule's name or its options; got ${shown(schedule)}.`,
         );
+      }
+      // The view of a stored schedule has further fields, which are not options.
+      if (!("revision" in schedule)) {
+        requireKnownKeys("preview", schedule, ["name", "version", ...SCHEDULE_OPTIONS]);
       }
       const rhythm = resolveRhythm(schedule);
       refuseAbbreviation(rhythm);
@@ -248,7 +266,7 @@ export class Schedules {
     const { name } = seen;
     let known: StoredSchedule | undefined = seen;
     const sequence = this.#nextSequence();
-    const now = this.#world.clock.now();
+    const now = this.#runtime.clock.now();
     const run = { tick: now, id: `${name}@trigger-${sequence}`, triggered: true };
     const attempt = async () => {
       const stored = known ?? (await readSchedule(this.#store, name));
@@ -270,6 +288,7 @@ export class Schedules {
         return this.#app.handle(receipt);
       }
       const holder = await holderOf(this.#store, claim, now);
+      if (holder) await requireJoinable(this.#store, holder);
       const join = holder && joinPart(stored.record, holder, now);
       const [joined = result] = join ? await this.#store.commit([join]) : [];
       if (join && !joined.applied) return AGAIN;
@@ -289,7 +308,7 @@ export class Schedules {
   }
 
   #created(definition: DefinitionRecord): ScheduleChange {
-    const now = this.#world.clock.now();
+    const now = this.#runtime.clock.now();
     if (nextTick(definition.rhythm, now) === undefined) {
       throw new InvalidScheduleError(
         "at" in definition.rhythm ? "at" : "end",
@@ -305,7 +324,10 @@ export class Schedules {
     change: (stored: StoredSchedule | undefined) => ScheduleChange | undefined,
     seen: IfRevision = {},
   ): Promise<ScheduleView> {
-    return viewed(this.#store, await changeSchedule(this.#store, this.#world, name, change, seen));
+    return viewed(
+      this.#store,
+      await changeSchedule(this.#store, this.#runtime, name, change, seen),
+    );
   }
 }
 

@@ -2,8 +2,8 @@
  * Ambiguous abbreviations of time zones: `BST` is British Summer Time to some and Bangladesh
  * Standard Time to others. Node accepts them, each for one of the zones that may be meant.
  */
-import { publish } from "../base/events.ts";
-import { shown } from "../base/options.ts";
+import { publish } from "../base/events/events.ts";
+import { shown } from "../base/values/options.ts";
 import type { RhythmRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 

@@ -6,7 +6,7 @@
  * repeated. `Intl` tells only offsets. So the changes are found by comparing the offsets of
  * consecutive days, and by binary search within a day. The results are cached in blocks of 32 days.
  */
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
 
 /** A stretch of time during which a zone's offset from UTC is constant. Milliseconds throughout. */

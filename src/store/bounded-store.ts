@@ -1,9 +1,9 @@
-import type { Clock } from "../base/clock.ts";
-import type { Duration } from "../base/duration.ts";
+import { limitWait, waitMs } from "../base/async/wait-limit.ts";
+import { within } from "../base/async/within.ts";
 import { type Applied, WaitTimeoutError } from "../base/errors.ts";
-import { requireKnownKeys } from "../base/options.ts";
-import { limitWait, waitMs } from "../base/wait-limit.ts";
-import { within } from "../base/within.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { Duration } from "../base/time/duration.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { KeyRange } from "./range.ts";
@@ -61,7 +61,7 @@ export class BoundedStore extends PassingStore {
 /**
  * Runs `act` with a view of the store that ends together with the caller's wait.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member of `wait` that is not allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field of `wait` that is not allowed.
  */
 export async function boundedBy<T>(
   wait: { readonly timeout?: Duration; readonly signal?: AbortSignal } | undefined,

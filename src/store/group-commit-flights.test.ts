@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { systemClock } from "../base/clock.ts";
-import { createDeferred } from "../base/deferred.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
 import { COMMIT_PARTS_MAX } from "./limits.ts";
 import { openMemoryStore } from "./memory/index.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { systemClock } from "../base/clock.ts";
-import { createDeferred, type Deferred } from "../base/deferred.ts";
+import { createDeferred, type Deferred } from "../base/async/deferred.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { createGroupCommitStore, QUEUED_MS_MAX, WAITING_PARTS_MAX } from "./group-commit-store.ts";
 import { COMMIT_PARTS_MAX } from "./limits.ts";
 import { openMemoryStore } from "./memory/index.ts";

@@ -1,7 +1,7 @@
-import type { Clock } from "../base/clock.ts";
-import { createDeferred, type Deferred } from "../base/deferred.ts";
+import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { requireInteger } from "../base/options.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { requireInteger } from "../base/values/options.ts";
 import { Call, Lane, WaitingCalls } from "./commit-queue.ts";
 import { KeyTurns } from "./key-turns.ts";
 import { COMMIT_PARTS_MAX, checkedBytes, markChecked, TOGETHER_BYTES_MAX } from "./limits.ts";

@@ -4,11 +4,17 @@ import type { Entry, Revision } from "./store.ts";
  * Writes that belong to a transaction of the caller's own database: they are made exactly once if
  * it commits, and never if it does not. Only a store that lives in that database has an inbox.
  *
- * The transaction only leaves a deposit, and the store takes it in afterwards. Nobody sees the time
- * in between: a guard on its key, and a read of that key or of the first of `others`, show the
- * outcome if they begin after the commit.
+ * The transaction only inserts a {@link Deposit}, which the store applies later. The delay is not
+ * observable: after the commit, guards on the deposit's key see the applied result, and so do reads
+ * of that key or of the first key in `others`.
  */
 export interface StoreInbox {
+  /**
+   * Reads `keys` in the transaction, and returns the existing or deposited entries that it sees.
+   * Like `put`, it waits for no other connection, and throws the same errors.
+   */
+  read(tx: unknown, keys: readonly string[]): Promise<NewValue[]>;
+
   /**
    * Adds deposits to the transaction. Returns a revision from before all of their writes.
    *
@@ -17,16 +23,17 @@ export interface StoreInbox {
    */
   put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision>;
 
-  /**
-   * The deposit that this process has made for `key`, until its transaction is known to be over.
-   */
+  /** This process's deposit for `key`, if its transaction may still be open. */
   pending(key: string): PendingDeposit | undefined;
 }
 
 /** A new entry, and others that are written with it at one revision. */
 export interface Deposit extends NewValue {
   readonly others: readonly NewValue[];
-  /** If `key` exists by then, only `value` is written, and at this key. No other deposit has it. */
+  /**
+   * Where `value` is written instead if `key` already exists; `others` are then dropped. This key
+   * is unique to the deposit, and determines the order in which deposits are applied.
+   */
   readonly refusedKey: string;
 }
 

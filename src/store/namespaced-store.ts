@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { shown } from "../base/values/options.ts";
 import { checkCommit } from "./limits.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";

@@ -1,16 +1,21 @@
-import { type Clock, systemClock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { type Events, isHeard, publish } from "../base/events.ts";
-import { requireKnownKeys, shown } from "../base/options.ts";
+import { type Events, hasListeners, publish } from "../base/events/events.ts";
 import { unloadable } from "../base/package-folder.ts";
-import { type Random, systemRandom } from "../base/random.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { type Random, systemRandom } from "../base/values/random.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { KeyRange } from "./range.ts";
 import { createResolvingStore } from "./resolving-store.ts";
 import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.ts";
-import { parseStoreUrl, type StoreLocation } from "./store-url.ts";
+import {
+  isStoreConfig,
+  type StoreConfig,
+  type StoreLocation,
+  storeLocationOf,
+} from "./store-url.ts";
 // Imported even if only a thread opens an embedded store: the main thread must know how to exit.
 import "./embedded/exit-gate.ts";
 
@@ -38,23 +43,29 @@ export interface OpenStoreOptions {
  * Opens the store at `url` with everything that queue logic expects: commits of concurrent callers
  * are grouped, lost answers are resolved, and keys are in the URL's namespace.
  *
+ * The result of `postgresStore` may take the place of the URL.
+ *
  * Each driver is loaded only if its URL is used, so a program with an embedded store never loads
  * gRPC.
  *
  * @throws StoreUrlError (`STORE_URL`) for a malformed URL.
  * @throws StoreError when the store cannot be reached, refuses us or must not be used.
  */
-export async function openStore(url: string, options: OpenStoreOptions = {}): Promise<Store> {
+export async function openStore(
+  url: string | StoreConfig,
+  options: OpenStoreOptions = {},
+): Promise<Store> {
   requireKnownKeys("openStore", options, ["clock", "random", "inline", "tend"]);
   const { clock = systemClock, random = systemRandom } = options;
-  const location = parseStoreUrl(url);
-  const driver = await openDriver(location, url, options);
+  const location = storeLocationOf(url);
+  const driver = await openDriver(location, isStoreConfig(url) ? url.url : url, options);
   // Separate variables: webpack 5.114 loses `driver` when it minifies nested calls.
   const resolving = createResolvingStore(driver, { clock, random });
   // Placed here to measure the actual calls, each of which serves many callers.
   const measured = new MeasuredStore(resolving, clock);
+  const configured = isStoreConfig(url) ? new ConfiguredStore(measured, url) : measured;
   const flightsMax = FLIGHTS_MAX[location.driver];
-  return createGroupCommitStore(measured, { clock, flightsMax });
+  return createGroupCommitStore(configured, { clock, flightsMax });
 }
 
 /** Opens the driver for `url` without decorators. */
@@ -63,32 +74,47 @@ async function openDriver(
   url: string,
   options: OpenStoreOptions,
 ): Promise<Store> {
-  const world = { clock: options.clock ?? systemClock, random: options.random ?? systemRandom };
+  const runtime = { clock: options.clock ?? systemClock, random: options.random ?? systemRandom };
   switch (location.driver) {
     case "memory": {
       const { openMemoryStore } = await import("./memory/index.ts");
-      return openMemoryStore({ clock: world.clock });
+      return openMemoryStore({ clock: runtime.clock });
     }
     case "embedded": {
       const { openEmbeddedStore } = await import("./embedded/index.ts").catch(refuse);
       const { directory } = location;
       const { inline = false, tend = true } = options;
-      return openEmbeddedStore({ ...world, directory, url, inline, tend });
+      return openEmbeddedStore({ ...runtime, directory, url, inline, tend });
     }
     case "etcd": {
       const { openEtcdStore } = await import("./etcd/index.ts").catch(refuse);
       const { driver: _, ...address } = location;
-      return openEtcdStore({ ...world, ...address, url });
+      return openEtcdStore({ ...runtime, ...address, url });
     }
     case "postgres": {
       const { openPostgresStore } = await import("./postgres/postgres-store.ts");
-      return openPostgresStore(location, { ...world, url, tend: options.tend ?? true });
+      const { inline = false, tend = true } = options;
+      return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread: inline && !tend });
     }
   }
 }
 
 function refuse(error: unknown): never {
   throw unloadable(error);
+}
+
+/** Remembers the configuration that opened a store, because its URL cannot open it again. */
+class ConfiguredStore extends PassingStore {
+  readonly #config: StoreConfig;
+
+  constructor(below: Store, config: StoreConfig) {
+    super(below);
+    this.#config = config;
+  }
+
+  override get config(): StoreConfig {
+    return this.#config;
+  }
 }
 
 type Called = Events["etask:store:called"]["call"];
@@ -115,23 +141,27 @@ class MeasuredStore extends PassingStore {
   }
 
   #measured<T>(call: Called, answer: Promise<T>): Promise<T> {
-    if (!isHeard("etask:store:called")) return answer;
+    if (!hasListeners("etask:store:called")) return answer;
     const beganAt = this.#clock.monotonic();
-    const tell = (ok: boolean) => {
+    const report = (ok: boolean) => {
       publish("etask:store:called", { call, ms: this.#clock.monotonic() - beganAt, ok });
     };
     answer.then(
-      () => tell(true),
-      () => tell(false),
+      () => report(true),
+      () => report(false),
     );
     return answer;
   }
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a URL or an open store. */
-export function requireStore(store: unknown): string | Store {
-  if (typeof store === "string") return store;
-  if (typeof (store as Partial<Store> | null)?.commit === "function") return store as Store;
+/** Whether `store` is an open store, which its owner closes, and not the description of one. */
+export function isOpenStore(store: unknown): store is Store {
+  return typeof (store as Partial<Store> | null)?.commit === "function";
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a store or describes one. */
+export function requireStore(store: unknown): string | StoreConfig | Store {
+  if (typeof store === "string" || isStoreConfig(store) || isOpenStore(store)) return store;
   throw new InvalidOptionsError(
     `store must be a store URL or an open store (see openStore); got ${shown(store)}.`,
   );

@@ -20,7 +20,7 @@
  * At first nobody knows where the entries of a range begin, so the first page from its start costs
  * the whole range, once per program; then the place is remembered.
  */
-import { remember } from "../base/remember.ts";
+import { remember } from "../base/collections/remember.ts";
 import { RANGE_LIMIT_MAX } from "./limits.ts";
 import { PassingStore } from "./passing-store.ts";
 import { afterKey, type KeyRange, prefixEnd } from "./range.ts";

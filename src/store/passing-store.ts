@@ -12,6 +12,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "./store.ts";
+import type { StoreConfig } from "./store-url.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
 
 /** Passes all calls to the store below. Decorators override the ones that they change. */
@@ -29,6 +30,10 @@ export class PassingStore implements Store {
 
   get url(): string | undefined {
     return this.below.url;
+  }
+
+  get config(): StoreConfig | undefined {
+    return this.below.config;
   }
 
   get upkeep(): StoreUpkeep | undefined {

@@ -3,8 +3,9 @@
  * than what is already known, for instance with etcd 3.4.23, and then proves nothing.
  */
 import type { RangeSource } from "./page-reader.ts";
-import { keyRange } from "./range.ts";
-import type { Entry, Revision, Store } from "./store.ts";
+import { PassingStore } from "./passing-store.ts";
+import { type KeyRange, keyRange } from "./range.ts";
+import type { Entry, RangeOptions, RangePage, Revision, Store } from "./store.ts";
 import { StoreUnavailableError } from "./store-errors.ts";
 
 /**
@@ -32,6 +33,24 @@ export function readingSince(source: RangeSource, since: Revision): RangeSource 
       return page;
     },
   };
+}
+
+/** A store whose reads are as of revision `since` or later; they throw like {@link getSince}. */
+export class StoreSince extends PassingStore {
+  readonly #since: Revision;
+
+  constructor(below: Store, since: Revision) {
+    super(below);
+    this.#since = since;
+  }
+
+  override get(key: string): Promise<Entry | undefined> {
+    return getSince(this.below, key, this.#since);
+  }
+
+  override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    return readingSince(this.below, this.#since).range(range, options);
+  }
 }
 
 /** @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`. */

@@ -1,5 +1,5 @@
 /** Reads the changes of the last minutes from the store's history, in order. */
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { KeyRange } from "./range.ts";
 import type { Revision, Store, WatchEvent } from "./store.ts";
 import { HistoryLostError } from "./store-errors.ts";

@@ -1,9 +1,9 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Clock, systemClock } from "../base/clock.ts";
-import { createDeferred } from "../base/deferred.ts";
-import { systemRandom } from "../base/random.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { systemRandom } from "../base/values/random.ts";
 import { openMemoryStore } from "./memory/index.ts";
 import { del, keyAbsent, keyPresent, keyUnchanged, type Part, put } from "./part.ts";
 import { createResolvingStore } from "./resolving-store.ts";

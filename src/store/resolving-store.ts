@@ -1,30 +1,22 @@
-import { backoffMs } from "../base/backoff.ts";
-import type { Clock } from "../base/clock.ts";
-import type { Applied } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { pause } from "../base/loop.ts";
-import { requireInteger } from "../base/options.ts";
-import type { Random } from "../base/random.ts";
-import { sharedAbort } from "../base/shared-abort.ts";
+import { pause } from "../base/async/loop.ts";
+import { sharedAbort } from "../base/async/shared-abort.ts";
+import { publish } from "../base/events/events.ts";
+import { backoffMs } from "../base/time/backoff.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { requireInteger } from "../base/values/options.ts";
+import type { Random } from "../base/values/random.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { Entry, PartResult, Store } from "./store.ts";
-import {
-  InvalidCommitError,
-  isUnavailable,
-  LeaseLostError,
-  StoreClosedError,
-  StoreError,
-  StoreFullError,
-  StoreUnavailableError,
-} from "./store-errors.ts";
+import { asUnknown, isUnavailable, StoreClosedError, StoreError } from "./store-errors.ts";
 
 /**
  * # Finding out whether a write was applied when its answer was lost
  *
  * A commit that fails with `applied: "unknown"` may have been applied, may still be on its way, or
  * may be lost. Reading back does not help: the first copy may be applied after the read. So the
- * same guarded parts are sent again, and each also reads its witness in case its guards fail:
+ * same guarded parts are sent again. If a part's guards fail, it reads its witness, a key to which
+ * the part writes a value that identifies it:
  *
  * 1. **The guards hold.** This copy is applied. If an earlier one is still in flight, it will find
  *    its guards broken and change nothing.
@@ -32,21 +24,22 @@ import {
  *    so an earlier copy was applied, at the witness's `modRevision`. That is the result.
  * 3. **The guards fail, and the witness has another value or none.** Somebody else was faster:
  *    either no copy was applied, or one was and the key has changed since. The part is reported as
- *    not applied, which is safe, because the key now belongs to somebody else. A witness that
- *    nobody ever overwrites rules out the second case.
+ *    not applied, which is safe, because the key now belongs to somebody else. If nobody ever
+ *    overwrites the witness, then no copy was applied.
  *
- * For an exact result, a part needs a witness and at least one guard that its own writes break for
- * good ("absent" or "unchanged" on a key that it writes; an absent key must stay written for longer
- * than a copy can be in flight). Also, a guard that failed must not hold again within that time, or
- * a late copy is applied after all. A part without guards is applied once by each copy, and a late
- * copy may overwrite later changes. A part without a witness, such as one that only deletes, is
- * reported as not applied in case 2: its effect is there, only the report is wrong. Results of
- * repeated commits are marked `resent`, for callers that have to make late copies void.
+ * For an exact result, a part needs a witness and at least one guard that its own writes make fail
+ * from then on ("absent" or "unchanged" on a key that it writes; an absent key must stay
+ * written for longer than a copy can be in flight). Also, a guard that failed must not hold again
+ * within that time, or a late copy is applied after all. A part without guards is applied once by
+ * each copy, and a late copy may overwrite later changes. A part without a witness, such as one
+ * that only deletes, is reported as not applied in case 2: its effect is there, only the report is
+ * wrong. Results of repeated commits are marked `resent`, for callers that must keep a late copy
+ * from taking effect.
  *
- * **If the store is away** for longer than the budget, the last error is thrown, with `applied`
- * "unknown" if any copy may have been applied. Such parts are remembered by identity: if a caller
- * commits the same `Part` objects again, resolving continues instead of starting over. Therefore
- * nothing above this decorator may rebuild parts.
+ * **If the store is unavailable** for longer than `budgetMs`, the last error is thrown, with
+ * `applied` "unknown" if any copy may have been applied. Such parts are remembered by identity: if
+ * a caller commits the same `Part` objects again, resolving continues instead of starting over.
+ * Therefore nothing above this decorator may rebuild parts.
  *
  * **If a repeated commit is refused** for another reason, such as a lost lease or a denied
  * permission, this says nothing about earlier copies, so the error is thrown with `applied`
@@ -62,19 +55,22 @@ export function createResolvingStore(store: Store, options: ResolvingOptions): S
 /** For how long to repeat commits, and the clock to use. */
 export interface ResolvingOptions {
   readonly clock: Clock;
-  /** Spreads the repetitions of many callers. */
+  /** Adds jitter to the pauses, so that many callers do not retry at the same time. */
   readonly random: Random;
   /** No try starts later than this after the first one, 0 to 600 000. Default 9 000. */
   readonly budgetMs?: number;
 }
 
-/** The etcd driver repeats a try by itself for 9 to 10 s, and must not be asked to start over. */
+/**
+ * The etcd driver itself retries for 9 to 10 s. This budget has run out by then, so the driver is
+ * not called a second time.
+ */
 const BUDGET_MS = 9_000;
 const PAUSE_MS_FIRST = 50;
 const PAUSE_MS_MAX = 1_000;
 
 class ResolvingStore extends PassingStore {
-  readonly #world: { readonly clock: Clock; readonly random: Random };
+  readonly #runtime: { readonly clock: Clock; readonly random: Random };
   readonly #budgetMs: number;
   /** Parts that may have been applied although their caller got an error. */
   readonly #unresolved = new WeakSet<Part>();
@@ -82,23 +78,23 @@ class ResolvingStore extends PassingStore {
 
   constructor(store: Store, options: ResolvingOptions) {
     super(store);
-    this.#world = options;
+    this.#runtime = options;
     this.#budgetMs = requireInteger("budgetMs", options.budgetMs ?? BUDGET_MS, 0, 600_000);
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const { signal } = this.#closed;
-    const deadlineMs = this.#world.clock.monotonic() + this.#budgetMs;
+    const deadlineMs = this.#runtime.clock.monotonic() + this.#budgetMs;
     let unknown = parts.some((part) => this.#unresolved.has(part));
     for (let tries = 1; ; tries += 1) {
       try {
         return await this.#try(parts, unknown);
       } catch (error) {
         unknown ||= mayHaveLanded(error);
-        const pauseMs = backoffMs(tries, PAUSE_MS_FIRST, PAUSE_MS_MAX, this.#world.random);
-        const inTime = this.#world.clock.monotonic() + pauseMs <= deadlineMs;
+        const pauseMs = backoffMs(tries, PAUSE_MS_FIRST, PAUSE_MS_MAX, this.#runtime.random);
+        const inTime = this.#runtime.clock.monotonic() + pauseMs <= deadlineMs;
         const again = isUnavailable(error) && inTime;
-        if (again) await pause(this.#world, pauseMs, signal);
+        if (again) await pause(this.#runtime, pauseMs, signal);
         if (!again || signal.aborted) throw this.#finalError(error, parts, unknown);
         if (unknown) {
           publish("etask:store:resolving", { parts: parts.length, reason: error.message });
@@ -133,25 +129,6 @@ class ResolvingStore extends PassingStore {
 
 function mayHaveLanded(error: unknown): boolean {
   return !(error instanceof StoreError) || error.applied === "unknown";
-}
-
-/** The same error, saying that an earlier copy may have been applied. */
-function asUnknown(error: unknown): unknown {
-  const applied: Applied = "unknown";
-  if (!(error instanceof StoreError) || error.applied === applied) return error;
-  // Before anything was sent it is the caller's mistake; later it concerns only the last copy.
-  if (error instanceof InvalidCommitError) {
-    const { message, cause } = error;
-    return cause === undefined ? error : new InvalidCommitError(message, { applied, cause });
-  }
-  if (error instanceof LeaseLostError) return new LeaseLostError(error.lease, applied);
-  if (error instanceof StoreClosedError) return new StoreClosedError(error.message, applied);
-  if (error instanceof StoreFullError) return new StoreFullError(error.message, applied, error);
-  return new StoreUnavailableError(
-    `An earlier copy of this commit may have been applied; the last one failed: ${error.message}`,
-    applied,
-    error,
-  );
 }
 
 function withWitnessRead(part: Part): Part {

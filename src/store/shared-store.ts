@@ -6,8 +6,9 @@
  * and files.
  */
 import { resolve } from "node:path";
-import { onAbort } from "../base/aborted.ts";
-import { processWide } from "../base/process-wide.ts";
+import { isDeepStrictEqual } from "node:util";
+import { onAbort } from "../base/async/aborted.ts";
+import { processWide } from "../base/process/process-wide.ts";
 import { openStore } from "./open-store.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
@@ -24,14 +25,17 @@ import type {
   WatchOptions,
 } from "./store.ts";
 import { StoreClosedError, StoreRefusedError } from "./store-errors.ts";
-import { parseStoreUrl } from "./store-url.ts";
+import { type StoreConfig, storeLocationOf } from "./store-url.ts";
+
+/** A directory, a URL or a configuration. */
+type Place = string | StoreConfig;
 
 interface Connection {
   readonly opening: Promise<Store>;
   users: number;
 }
 
-const OPEN = processWide("stores", () => new Map<string, Connection>());
+const OPEN = processWide("stores", () => new Map<Place, Connection>());
 
 /** Any key: only whether the store answers counts. */
 const PROBE = "meta";
@@ -43,10 +47,10 @@ const PROBE = "meta";
  *
  * @throws StoreUrlError, StoreError like `openStore`.
  */
-export async function openSharedStore(url: string): Promise<Store> {
-  const location = parseStoreUrl(url);
+export async function openSharedStore(url: string | StoreConfig): Promise<Store> {
+  const location = storeLocationOf(url);
   if (location.driver === "memory") return openStore(url);
-  const place = location.driver === "embedded" ? resolve(location.directory) : url;
+  const place = location.driver === "embedded" ? resolve(location.directory) : placeOf(url);
   const known = OPEN.get(place);
   if (known) {
     const joined = await joinedTo(known, place);
@@ -65,7 +69,15 @@ export async function openSharedStore(url: string): Promise<Store> {
   return joinedTo(connection, place);
 }
 
-async function joinedTo(connection: Connection, place: string): Promise<Store> {
+/** Configurations share a connection only if they also have the same credentials. */
+function placeOf(store: Place): Place {
+  if (typeof store === "string") return store;
+  const isSame = (place: Place) =>
+    typeof place !== "string" && isDeepStrictEqual(place.location, store.location);
+  return [...OPEN.keys()].find(isSame) ?? store;
+}
+
+async function joinedTo(connection: Connection, place: Place): Promise<Store> {
   const forget = () => {
     if (OPEN.get(place) === connection) OPEN.delete(place);
   };

@@ -123,3 +123,22 @@ export function isUnavailable(error: unknown): error is StoreUnavailableError | 
   const code = error instanceof EtaskError ? error.code : undefined;
   return code === "STORE_UNAVAILABLE" || code === "STORE_FULL";
 }
+
+/** The same error, saying that an earlier copy of a commit may have been applied. */
+export function asUnknown(error: unknown): unknown {
+  const applied: Applied = "unknown";
+  if (!(error instanceof StoreError) || error.applied === applied) return error;
+  // Before anything was sent it is the caller's mistake; later it concerns only the last copy.
+  if (error instanceof InvalidCommitError) {
+    const { message, cause } = error;
+    return cause === undefined ? error : new InvalidCommitError(message, { applied, cause });
+  }
+  if (error instanceof LeaseLostError) return new LeaseLostError(error.lease, applied);
+  if (error instanceof StoreClosedError) return new StoreClosedError(error.message, applied);
+  if (error instanceof StoreFullError) return new StoreFullError(error.message, applied, error);
+  return new StoreUnavailableError(
+    `An earlier copy of this commit may have been applied; the last one failed: ${error.message}`,
+    applied,
+    error,
+  );
+}

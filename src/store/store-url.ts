@@ -1,12 +1,17 @@
 import { existsSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { resolve } from "node:path";
-import { byteSize, typedSize } from "../base/byte-size.ts";
 import { EtaskError } from "../base/errors.ts";
-import { expandHome } from "../base/home-path.ts";
-import { shown } from "../base/options.ts";
+import { expandHome } from "../base/process/home-path.ts";
+import { byteSize, typedSize } from "../base/values/byte-size.ts";
+import { shown } from "../base/values/options.ts";
 import { NAMESPACE_LENGTH_MAX } from "./limits.ts";
-import { type PostgresLocation, parsePostgresUrl } from "./postgres/url.ts";
+import {
+  POSTGRES_SCHEME,
+  type PostgresLocation,
+  parsePostgresUrl,
+  redactPostgresUrl,
+} from "./postgres/url.ts";
 
 /** A store URL is malformed. The message shows the allowed forms, and never a password. */
 export class StoreUrlError extends EtaskError {
@@ -20,6 +25,13 @@ export type StoreLocation =
   | EtcdLocation
   | PostgresLocation;
 
+/** A store that a URL alone cannot describe, from `postgresStore`. Accepted in place of a URL. */
+export interface StoreConfig {
+  /** Names the store, without its credentials. */
+  readonly url: string;
+  /** @internal */ readonly location: PostgresLocation;
+}
+
 /** The address of an etcd cluster, and the user. */
 export interface EtcdLocation {
   readonly driver: "etcd";
@@ -28,7 +40,7 @@ export interface EtcdLocation {
   readonly namespace: string;
   readonly username: string | undefined;
   readonly password: string | undefined;
-  /** Present for `etcds:`; its members are paths of files. */
+  /** Present for `etcds:`; its fields are paths of files. */
   readonly tls:
     | {
         readonly ca: string | undefined;
@@ -62,6 +74,11 @@ const PARAMETERS = [...TLS_PARAMETERS, "quota"];
  */
 export function parseStoreUrl(url: string): StoreLocation {
   if (typeof url !== "string") throw malformed(`it must be a string; got ${shown(url)}`);
+  if (POSTGRES_SCHEME.test(url)) {
+    const location = parsePostgresUrl(url);
+    if (typeof location !== "string") return location;
+    throw new StoreUrlError(`The store URL is malformed: ${location}.`);
+  }
   const scheme = /^[A-Za-z][A-Za-z0-9+.-]*:/.exec(url)?.[0];
   const rest = url.slice(scheme?.length);
   switch (scheme) {
@@ -73,17 +90,21 @@ export function parseStoreUrl(url: string): StoreLocation {
     case "etcd:":
     case "etcds:":
       return parseEtcdUrl(scheme, rest);
-    case "postgres:":
-    case "postgresql:": {
-      const location = parsePostgresUrl(url);
-      if (typeof location === "string") throw malformed(location);
-      return location;
-    }
     case undefined:
       throw malformed("it has no known scheme");
     default:
       throw malformed(`${shown(scheme)} is not a known store scheme`);
   }
+}
+
+/** Whether `value` comes from `postgresStore`, of any copy of etask. */
+export function isStoreConfig(value: unknown): value is StoreConfig {
+  return (value as Partial<StoreConfig> | undefined)?.location?.driver === "postgres";
+}
+
+/** @throws StoreUrlError (`STORE_URL`) like {@link parseStoreUrl}. */
+export function storeLocationOf(store: string | StoreConfig): StoreLocation {
+  return isStoreConfig(store) ? store.location : parseStoreUrl(store);
 }
 
 /** Refuses what is ambiguous, because a store in the wrong place would silently be an empty one. */
@@ -120,6 +141,7 @@ function directoryOf(path: string): string {
 
 /** The URL for display and logs: without user and password, also if it is malformed. */
 export function redactStoreUrl(url: string): string {
+  if (POSTGRES_SCHEME.test(url)) return redactPostgresUrl(url);
   let userInfo = /^([^:]*:\/\/)[^@/?#]*@/;
   try {
     parseStoreUrl(url);

@@ -1,6 +1,7 @@
 import type { StoreInbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
+import type { StoreConfig } from "./store-url.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
 
 /**
@@ -35,6 +36,8 @@ export interface Store extends AsyncDisposable {
    * a store that exists only in this thread. May contain credentials: never log it.
    */
   readonly url: string | undefined;
+  /** If it was opened from `postgresStore`: what opens it again, in place of `url`. */
+  readonly config?: StoreConfig | undefined;
 
   /** Maintenance that the store leaves to its clients; absent if it needs none. */
   readonly upkeep?: StoreUpkeep | undefined;

@@ -1,5 +1,5 @@
-import { onAbort } from "../base/aborted.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import { onAbort } from "../base/async/aborted.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import type { KeyRange } from "./range.ts";
 import type { Revision, WatchBatch } from "./store.ts";
 import type { StoreError } from "./store-errors.ts";
@@ -9,6 +9,8 @@ import { WatchFeed } from "./watch-feed.ts";
 export interface SubscriptionOwner {
   /** The buffer was full and has room again. */
   drained(subscription: Subscription): void;
+  /** The consumer has taken everything, and asks for more. */
+  waiting?(subscription: Subscription): void;
   /** The consumer has left. */
   left(subscription: Subscription): void;
 }
@@ -50,15 +52,15 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   }
 
   /** Signals that the feed has something new. */
-  ring(): void {
-    this.#news.ring();
+  wake(): void {
+    this.#news.wake();
   }
 
   /** Ends the watch: the consumer gets the buffered events and then `error`. */
   fail(error: StoreError): void {
     this.#failure ??= error;
     this.#owner.left(this);
-    this.ring();
+    this.wake();
   }
 
   /** Ends the watch: the consumer gets `error` immediately. */
@@ -95,6 +97,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
         this.#leave();
         throw this.#failure;
       }
+      this.#owner.waiting?.(this);
       await this.#news.wait();
     }
     return { done: true, value: undefined };
@@ -103,7 +106,7 @@ export class Subscription implements AsyncIterableIterator<WatchBatch> {
   #leave(): void {
     if (this.#over) return;
     this.#over = true;
-    this.ring();
+    this.wake();
     this.#forget?.();
     this.#owner.left(this);
   }

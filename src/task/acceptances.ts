@@ -11,7 +11,7 @@
  * later result replaces that. `test/protocols` checks this protocol state by state.
  */
 import { createHash } from "node:crypto";
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import { commitUntilKnown } from "../coordination/commit-until-known.ts";
 import { listAll } from "../coordination/follower.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
@@ -57,6 +57,8 @@ export interface Offerer {
   readonly revision: Revision;
   /** The task's place in the line of the agent. */
   readonly order: string;
+  /** The task has `whileDrained`. */
+  readonly whileDrained?: boolean;
 }
 
 /** Tells the calls of one task apart. */
@@ -67,6 +69,16 @@ export function callDigest(method: string, input: Uint8Array): string {
 /** Whether the method may still be running, as far as the store knows. */
 export function isUnderWay({ record }: Acceptance): boolean {
   return record.end === undefined;
+}
+
+/** Whether the call has taken its node down, which is late and has not been forgotten. */
+export function isDown({ record: { end } }: Acceptance): boolean {
+  return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
+}
+
+/** Whether this edition of a task has made the call, or has inherited it by a manual retry. */
+export function isOfEdition(record: AcceptanceRecord, edition: string): boolean {
+  return record.edition === edition || record.retriedAs === edition;
 }
 
 /**
@@ -83,6 +95,7 @@ export function decides(
     readonly call?: string;
   },
 ): boolean {
+  if (record.retriedAs === edition) return record.call === call && record.end?.is === "result";
   if (record.edition !== edition || record.call !== call) return false;
   return record.outcomes === outcomes || record.end?.is === "result";
 }
@@ -124,7 +137,7 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
  */
 export async function acceptCall(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   { agent, id, record }: Omit<Acceptance, "revision">,
   offerer: Offerer,
   giveUp: AbortSignal,
@@ -134,7 +147,7 @@ export async function acceptCall(
     keyUnchanged(taskKey(id, "state"), offerer.revision),
     keyPresent(workerKey(offerer.worker)),
     keyAbsent(taskKey(id, "cancel")),
-    keyAbsent(drainKey(agent)),
+    ...(offerer.whileDrained ? [] : [keyAbsent(drainKey(agent))]),
   ];
   for (let seen = 0; ; ) {
     const guards = [...wanted, keyUnchanged(key, seen)];
@@ -143,7 +156,7 @@ export async function acceptCall(
       del(expectedKey({ callee: agent, order: offerer.order, id })),
     ];
     const part = { guards, writes, otherwise: [key] };
-    const [result] = await commitUntilKnown(store, [{ ...part, witness: key }], world, giveUp);
+    const [result] = await commitUntilKnown(store, [{ ...part, witness: key }], runtime, giveUp);
     const { applied, revision, reads } = result as PartResult;
     if (applied) return { agent, id, record, revision };
     const before = acceptanceIn(reads[0]);
@@ -156,17 +169,17 @@ export async function acceptCall(
 /** Stores how a method has ended, unless its record is gone or is that of another call. */
 export async function storeEnd(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   accepted: Acceptance,
   end: MethodEnd,
   giveUp: AbortSignal,
 ): Promise<void> {
   const read = () => readAcceptance(store, accepted, accepted.revision);
-  let found = await untilAnswered(read, world, giveUp);
+  let found = await untilAnswered(read, runtime, giveUp);
   const { fence, call } = accepted.record;
   while (found?.record.fence === fence && found.record.call === call) {
     if (found.record.end && found.record.end.is !== "lost") return;
-    const [result] = await commitUntilKnown(store, [endPart(found, end)], world, giveUp);
+    const [result] = await commitUntilKnown(store, [callEndPart(found, end)], runtime, giveUp);
     if (result?.applied) return;
     found = acceptanceIn(result?.reads[0]);
   }
@@ -175,7 +188,7 @@ export async function storeEnd(
 /**
  * Ends a call whose agent cannot: it has succeeded if it has ended the agent and the next life is
  * registered, and it is lost if that is late, or if it was not announced. Otherwise it is lost only
- * if the caller has found a `loss`.
+ * if the caller has found a `loss`. A late reboot still succeeds when its node is back.
  *
  * After `"ended"`, read the record again. `"ends agent"`: the method has announced that.
  */
@@ -194,17 +207,45 @@ export async function judgeCall(
   const isReplaced = life !== record.incarnation;
   const endsAgent = restart?.edition === record.edition;
   let end: MethodEnd | undefined;
-  if (endsAgent && isReplaced) end = { is: "result", result: restart.result };
-  else if (endsAgent) end = now > restart.by ? { is: "lost", code: "AGENT_NOT_BACK" } : undefined;
-  else if (isReplaced) end = { is: "lost", code: "AGENT_RESTARTED" };
+  if (isReplaced && (endsAgent || isDown(accepted)))
+    end = { is: "result", result: restart?.result };
+  else if (isDown(accepted)) return "ends agent";
+  else if (endsAgent) {
+    const by = await restartDeadline(store, promised, now);
+    end = now > by ? { is: "lost", code: "AGENT_NOT_BACK" } : undefined;
+  } else if (isReplaced) end = { is: "lost", code: "AGENT_RESTARTED" };
   else if (loss) end = { is: "lost", code: loss };
   if (!end) return endsAgent ? "ends agent" : "open";
   const guards = keys.map((key, index) => keyUnchanged(key, entries[index]?.modRevision ?? 0));
-  await store.commit([endPart(accepted, end, guards)]);
+  await store.commit([callEndPart(accepted, end, guards)]);
   return "ended";
 }
 
-function endPart(accepted: Acceptance, end: MethodEnd, guards: readonly Guard[] = []): Part {
+/**
+ * When an agent must be back, given its entry under `restart/`. The first reader stores that time
+ * by its own clock, because that of a node may be far off.
+ */
+export async function restartDeadline(
+  store: Store,
+  entry: Entry | undefined,
+  now: number,
+): Promise<number> {
+  const restart = entry && readOr(entry, decodeRestart);
+  if (!restart) return Number.POSITIVE_INFINITY;
+  const { withinMs, ...rest } = restart;
+  if (withinMs === undefined) return restart.by;
+  const by = now + withinMs;
+  const writes = [put(entry.key, encodeRecord({ ...rest, by }))];
+  await store.commit([{ guards: [keyUnchanged(entry.key, entry.modRevision)], writes }]);
+  return by;
+}
+
+/** Records the end of a call, if its record is as it was read. */
+export function callEndPart(
+  accepted: Acceptance,
+  end: MethodEnd,
+  guards: readonly Guard[] = [],
+): Part {
   const key = acceptanceKey(accepted.agent, accepted.id);
   return {
     guards: [acceptanceAsRead(accepted), ...guards],

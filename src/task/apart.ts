@@ -14,7 +14,7 @@
 import { hasFamily } from "./records/current.ts";
 import type { Counts, ReadyRecord } from "./records/records.ts";
 
-/** The members of a task that determine its level. */
+/** The fields of a task that determine its level. */
 export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce" | "round">;
 
 /** Features that some versions of etask know and older ones do not. */

@@ -46,7 +46,7 @@ export interface LentPermit {
   readonly revision: Revision;
 }
 
-/** Members that a task's state has from its first step on. */
+/** Fields that a task's state has from its first step on. */
 export function withSteps({ state, trace }: Attempt): Pick<StateRecord, "steps" | "trace"> {
   const first = state.trace ?? trace;
   return { steps: 1, ...(first === undefined ? undefined : { trace: first }) };

@@ -47,10 +47,10 @@ export async function readBelongings(
   const owners = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
   const tasks = [...amongThese(read, owners)];
-  const remembered = [...steps.entries, ...mail.entries].map(({ key }) => key);
+  const storedSteps = [...steps.entries, ...mail.entries].map(({ key }) => key);
   const keys = [
     ...tasks.flatMap(keysOf),
-    ...remembered.filter((key) => owners.has(ownerInKey(key))),
+    ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
     ...[...owners].flatMap((owner) => [bellKey(owner), overKey(owner)]),
   ];
   if (keys.length > most) return undefined;

@@ -1,7 +1,7 @@
 /**
  * Changes to a task from outside its attempts: read it, decide, and commit if it is still as read.
  */
-import { requireKnownKeys } from "../base/options.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
@@ -16,6 +16,7 @@ import { type IfRevision, requireUnchanged } from "./if-revision.ts";
 import { attemptKeys, taskKey } from "./keys/keyspace.ts";
 import { logKeys } from "./keys/log-keys.ts";
 import { removingKey } from "./keys/step-keys.ts";
+import { LoopHold } from "./loop-hold.ts";
 import { readTask, type StoredTask, type TaskRecords } from "./read/task-reader.ts";
 import { currentState } from "./records/current.ts";
 import { entriesOf } from "./records/index-entries.ts";
@@ -67,6 +68,7 @@ export async function changeTask<T>(
   decide: (task: StoredTask) => Decision<T> | Promise<Decision<T>>,
   seen: IfRevision = {},
 ): Promise<Decided<T>> {
+  await using hold = new LoopHold(store, id);
   const change = async () => {
     const task = await readTask(store, id);
     if (!task) throw new TaskNotFoundError(id);
@@ -76,10 +78,12 @@ export async function changeTask<T>(
     const { part, answer } = await decide(task);
     if (!part) return { answer, revision: task.readRevision };
     const [result] = await store.commit([part]);
-    return result?.applied ? { answer, revision: result.revision } : AGAIN;
+    if (result?.applied) return { answer, revision: result.revision };
+    await hold.lost(task.spec);
+    return AGAIN;
   };
   const busy = `Task ${id} kept changing during the operation. Try again later.`;
-  return untilHeld(change, () => new TaskRunningError(busy));
+  return await untilHeld(change, () => new TaskRunningError(busy));
 }
 
 /**

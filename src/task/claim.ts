@@ -9,9 +9,10 @@
  * only if no other task holds it: of any number of callers, one creates a task.
  * `broker/moves/claim-part.ts` describes how claims end.
  */
-import { type Duration, durationMs } from "../base/duration.ts";
+
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/options.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/values/options.ts";
 import { del, type Write } from "../store/part.ts";
 import { CLAIM_KINDS, type ClaimKind, claimKey } from "./keys/claim-keys.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "./keys/key-text.ts";

@@ -2,7 +2,7 @@ import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { WaitTimeoutError } from "../base/errors.ts";
-import { NotJsonError } from "../base/payload.ts";
+import { NotJsonError } from "../base/values/payload.ts";
 import {
   AttemptAbortedError,
   failureOf,

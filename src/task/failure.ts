@@ -1,14 +1,20 @@
 import { types } from "node:util";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
-import { shortened } from "../base/printable.ts";
+import { publish } from "../base/events/events.ts";
+import { shortened } from "../base/text/printable.ts";
+import { parseDuration, typedDuration } from "../base/time/duration.ts";
+import { copyJson } from "../base/values/json.ts";
+import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
 
-/** An error of a handler as the store keeps it. All members are bounded in size. */
+/** An error of a handler as the store keeps it. All fields are bounded in size. */
 export interface TaskFailure {
   readonly name: string;
   readonly message: string;
   /** The error's `code`, if it had one; a number becomes text. */
   readonly code?: string;
   readonly stack?: string;
+  /** For the error of a step: its own JSON fields, such as `status`, up to 4 KiB. */
+  readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: TaskFailure;
   /** The first 8 errors of an `AggregateError`, shortened. */
   readonly errors?: readonly TaskFailure[];
@@ -28,13 +34,18 @@ export function failureText({ name, message, cause, code = cause?.code }: TaskFa
 }
 
 /** Converts whatever a handler threw; never throws itself, even for hostile values. */
-export function failureOf(thrown: unknown, depth = 0): TaskFailure {
+export function failureOf(
+  thrown: unknown,
+  depth = 0,
+  fieldsOf?: (error: Error) => TaskFailure["fields"],
+): TaskFailure {
   if (!isError(thrown))
     return { name: "Error", message: shortened(textOf(thrown), MESSAGE_LENGTH_MAX) };
   const code = memberOf(thrown, "code");
   const stack = memberOf(thrown, "stack");
   const cause = memberOf(thrown, "cause");
   const errors = depth < CAUSE_DEPTH_MAX ? errorsOf(thrown) : [];
+  const fields = fieldsOf?.(thrown);
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
     message: shortened(textOf(memberOf(thrown, "message") ?? ""), MESSAGE_LENGTH_MAX),
@@ -43,8 +54,15 @@ export function failureOf(thrown: unknown, depth = 0): TaskFailure {
       : undefined),
     ...(typeof stack === "string" ? { stack: shortened(stack, STACK_LENGTH_MAX) } : undefined),
     ...(cause !== undefined && depth < CAUSE_DEPTH_MAX
-      ? { cause: failureOf(depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause, depth + 1) }
+      ? {
+          cause: failureOf(
+            depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause,
+            depth + 1,
+            fieldsOf,
+          ),
+        }
       : undefined),
+    ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
   };
 }
@@ -78,12 +96,12 @@ function errorsOf(thrown: Error): TaskFailure[] {
 }
 
 /**
- * Rebuilds an error from a failure, with its name, message, code, stack and cause, but not its
- * class, and adds hints.
+ * Rebuilds an error from a failure, with its name, message, code, stack, fields and cause, but not
+ * its class, and adds hints.
  */
 export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Error {
   const { name, message, code, stack, cause, errors } = failure;
-  const error = new Error(message);
+  const error = Object.assign(new Error(message), copyJson(failure.fields));
   const members = {
     name,
     stack,
@@ -117,7 +135,7 @@ export function briefFailure({ name, code, message, cause }: TaskFailure): TaskF
 
 /**
  * Whether a value is an error, also of another realm, as in Jest and `node:vm`. There a
- * DOMException, such as that of an aborted `fetch`, is recognised by its members only. A proxy may
+ * DOMException, such as that of an aborted `fetch`, is recognised by its fields only. A proxy may
  * throw when read.
  */
 export function isError(thrown: unknown): thrown is Error {
@@ -140,6 +158,7 @@ function memberOf(of: object, member: string | number): unknown {
 
 function textOf(value: unknown): string {
   try {
+    if (isDirective(value)) return thrownDirectiveText(value);
     return (typeof value === "object" && JSON.stringify(value)) || String(value);
   } catch {
     return "a value that cannot be shown";
@@ -259,11 +278,11 @@ export const ABORT_TEXTS: Readonly<Record<AbortReason, string>> = {
   preempted: "The host no longer has capacity for idle tasks; the task goes back to its queue.",
 };
 
-/** Members by which an error that a handler throws, of any class, controls further attempts. */
+/** Fields by which an error that a handler throws, of any class, controls further attempts. */
 export interface FailureHints {
   /** There is no further attempt; the task fails with the reason `no-retry`. */
   readonly final?: boolean;
-  /** Shortest pause before the next attempt, in milliseconds; at most 30 days. */
+  /** Shortest pause before the next attempt, at most 30 days. Text such as `"30s"` is read too. */
   readonly retryAfterMs?: number;
   /** During that pause no other task under the same limit starts either. */
   readonly pausesLimit?: boolean;
@@ -299,13 +318,31 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
 /** Reads the {@link FailureHints} of whatever was thrown; invalid ones are ignored. */
 export function hintsOf(thrown: unknown): FailureHints {
   if (!isError(thrown)) return {};
-  const after = memberOf(thrown, "retryAfterMs");
-  const valid = typeof after === "number" && after >= 0 && after < Number.POSITIVE_INFINITY;
+  const retryAfterMs = parseRetryAfter(memberOf(thrown, "retryAfterMs"));
   return {
     ...(memberOf(thrown, "final") === true ? { final: true } : undefined),
-    ...(valid ? { retryAfterMs: after } : undefined),
+    ...(retryAfterMs === undefined ? undefined : { retryAfterMs }),
     ...(memberOf(thrown, "pausesLimit") === true ? { pausesLimit: true } : undefined),
   };
+}
+
+function parseRetryAfter(given: unknown): number | undefined {
+  const duration = typeof given === "string" ? typedDuration(given.trim()) : given;
+  const ms = typeof duration === "string" ? parseDuration(duration) : duration;
+  return typeof ms === "number" && ms >= 0 && Number.isFinite(ms) ? ms : undefined;
+}
+
+/** An error's `retryAfterMs` as text, if it is set but is not a duration. */
+export function invalidRetryAfter(thrown: unknown): string | undefined {
+  const given = isError(thrown) ? memberOf(thrown, "retryAfterMs") : undefined;
+  if (given === undefined || given === null) return undefined;
+  return parseRetryAfter(given) === undefined ? shortened(textOf(given), 80) : undefined;
+}
+
+/** Warns if an error has a `retryAfterMs` that {@link hintsOf} ignores. */
+export function warnOfInvalidRetryAfter(thrown: unknown, id?: string): void {
+  const given = invalidRetryAfter(thrown);
+  if (given !== undefined) publish("etask:task:retry-after-invalid", { ...(id && { id }), given });
 }
 
 /** Whether etask itself failed in a way that another attempt would repeat. */

@@ -33,8 +33,9 @@ export function stepOfRecord(key: string): string {
   return key.replace(/!(undo|answer)$/, "");
 }
 
-/** Whether a record belongs to a forgotten step. */
+/** Whether a record belongs to a forgotten step, or is the undo of a step that is final. */
 export function isForgotten(spec: Forgetting, key: string): boolean {
+  if (isUndoKey(key) && spec.forgot?.[key] !== undefined) return true;
   const step = stepOfRecord(key);
   return currentKey(spec, ownKey(step)) !== step;
 }

@@ -5,7 +5,7 @@
  * breaks ties. Timers, signals, maps and races are recorded only when their turn has come, which
  * may be hours after later events were stored. So their records say which event they follow.
  */
-import type { Position, Remembered } from "./step-record.ts";
+import type { Position, StoredStep } from "./step-record.ts";
 
 /** Before all events. */
 export const START: Position = [0, "", 0];
@@ -36,7 +36,7 @@ export function endOf(revision: number): Position {
 }
 
 /** The position of the event in a step's record. */
-export function eventPosition(key: string, { record, revision }: Remembered): Position {
+export function eventPosition(key: string, { record, revision }: StoredStep): Position {
   return record.position ?? [revision, key, 0];
 }
 
@@ -44,7 +44,7 @@ export function eventPosition(key: string, { record, revision }: Remembered): Po
  * The last position that an earlier call of the handler had reached, according to a record. Older
  * versions did not store it, and delivered every event before they wrote the next record.
  */
-export function reachedBy({ record, revision }: Remembered): Position {
+export function reachedBy({ record, revision }: StoredStep): Position {
   const { position, askedAfter, fence } = record;
   // Fence 0: written by the end of another step, without the handler.
   return position ?? askedAfter ?? (fence === 0 ? START : endOf(revision - 1));

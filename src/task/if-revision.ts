@@ -1,5 +1,5 @@
 import { EtaskError } from "../base/errors.ts";
-import { requireInteger } from "../base/options.ts";
+import { requireInteger } from "../base/values/options.ts";
 import type { Revision } from "../store/store.ts";
 
 /** The option that makes a change depend on what its caller has seen. */

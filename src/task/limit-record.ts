@@ -14,7 +14,7 @@ export type LimitKind = "running" | "unfinished" | "starts" | "ready";
 /** Every {@link LimitKind}. */
 export const LIMIT_KINDS: readonly LimitKind[] = ["running", "unfinished", "starts", "ready"];
 
-/** Kinds of members in these records. */
+/** Kinds of fields in these records. */
 export interface LimitKinds extends Kinds {
   readonly limitKind: LimitKind;
   readonly count: number;
@@ -23,13 +23,13 @@ export interface LimitKinds extends Kinds {
   readonly pausesByKey: Readonly<Record<string, LimitPause>>;
 }
 
-/** The members of {@link LimitNumber}. */
+/** The fields of {@link LimitNumber}. */
 export const LIMIT_NUMBER = { count: "count", perMs: "perMs?" } as const;
 
 /** The number of a limit, and for `starts` its period. */
 export interface LimitNumber extends RecordOf<typeof LIMIT_NUMBER, LimitKinds> {}
 
-/** The members of {@link LimitRecord}, besides its number. */
+/** The fields of {@link LimitRecord}, besides its number. */
 export const LIMIT_RECORD = {
   name: "taskName",
   /** Tasks with the same name and key count together; absent: all with the name. */
@@ -40,7 +40,7 @@ export const LIMIT_RECORD = {
 /** A limit of one task, as in its spec. Its number applies unless one is stored for the name. */
 export interface LimitRecord extends LimitNumber, RecordOf<typeof LIMIT_RECORD, LimitKinds> {}
 
-/** The checked members of {@link LimitSettings}, besides its number. */
+/** The checked fields of {@link LimitSettings}, besides its number. */
 export const LIMIT_SETTINGS = {
   kind: "limitKind",
   /** Numbers that replace it for single keys. */
@@ -57,7 +57,7 @@ export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTIN
   readonly declared?: { readonly hash: string; readonly superseded: readonly string[] };
 }
 
-/** The checked members of {@link LimitPause}. */
+/** The checked fields of {@link LimitPause}. */
 export const LIMIT_PAUSE = { at: "number", until: "number?" } as const;
 
 /**
@@ -68,11 +68,11 @@ export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
   readonly by?: string;
 }
 
-/** The checked members of {@link PermitRecord}. */
+/** The checked fields of {@link PermitRecord}. */
 export const PERMIT = {
   /** The task that holds it; absent: the worker keeps it for any of its tasks. */
   id: "id?",
-  /** The worker that took the task. */
+  /** The worker that took the task; empty if the permit has a {@link HoldRecord}. */
   worker: "text",
   /** Except for `starts`: the batch of that worker whose take wrote it. */
   hand: "number?",
@@ -88,3 +88,19 @@ export interface PermitRecord extends RecordOf<typeof PERMIT> {
   /** Of `running`: its task is idle, and returns it when others wait for it. */
   readonly preempt?: true;
 }
+
+/** The fields of {@link HoldRecord}. */
+export const HOLD = {
+  /** The task that had the permit, and the permit's key. */
+  id: "id",
+  permit: "text",
+  /** The lowest fence of a call that was made under the permit. */
+  since: "number",
+  /** 1: the calls of the task's steps count, too. */
+  steps: "number?",
+  /** 1: a manual retry has used the permit, so calls after this record count, too. */
+  inherited: "number?",
+} as const;
+
+/** `held/{id}#{permit}` */
+export interface HoldRecord extends RecordOf<typeof HOLD> {}

@@ -7,8 +7,8 @@
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../base/options.ts";
-import { shortened } from "../base/printable.ts";
+import { shortened } from "../base/text/printable.ts";
+import { requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import { LOG_SLOTS, logRange } from "./keys/log-keys.ts";
 import { readOr } from "./read/task-reader.ts";

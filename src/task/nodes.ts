@@ -6,10 +6,13 @@ import { isEtaskError } from "../base/errors.ts";
 import { follow } from "../coordination/follower.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
+import { getSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { acceptanceKey, expectedKey } from "./keys/call-keys.ts";
 import { taskKey, workerKey } from "./keys/keyspace.ts";
 import { drainKey, nodeKey, unreachableKey } from "./keys/node-keys.ts";
+import { readOr } from "./read/task-reader.ts";
+import { decodeSpec } from "./records/decode.ts";
 import type { NodeRecord, UnreachableRecord } from "./records/member-records.ts";
 import { encodeRecord } from "./records/records.ts";
 
@@ -45,17 +48,29 @@ export async function isDrained(store: Store, name: string): Promise<boolean> {
   return (await store.get(drainKey(name))) !== undefined;
 }
 
-/** Calls `tell` with whether a node is drained, now and at each change, until `signal` aborts. */
+/** Whether a task has `whileDrained`, as of `since` or later. */
+export async function runsWhileDrained(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<boolean> {
+  const entry = await getSince(store, taskKey(id, "spec"), since);
+  return entry !== undefined && readOr(entry, decodeSpec)?.whileDrained === 1;
+}
+
+/**
+ * Calls `onChange` with whether a node is drained, now and at each change, until `signal` aborts.
+ */
 export function followDrain(
   store: Store,
   name: string,
-  tell: (isDrained: boolean) => void,
+  onChange: (isDrained: boolean) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const sink = {
-    reset: (entries: readonly Entry[]) => tell(entries.length > 0),
+    reset: (entries: readonly Entry[]) => onChange(entries.length > 0),
     apply: ({ events }: WatchBatch) => {
-      for (const { type } of events) tell(type === "put");
+      for (const { type } of events) onChange(type === "put");
     },
   };
   return follow(store, keyRange(drainKey(name)), sink, signal);

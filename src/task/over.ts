@@ -3,7 +3,7 @@
  * tasks below it from being taken, and a deadline entry for a Beat of a version that does not know
  * this key.
  */
-import { decodeJson } from "../base/json.ts";
+import { decodeJson } from "../base/values/json.ts";
 import { del, put, type Write } from "../store/part.ts";
 import { deadlineWrite } from "./deadline-entries.ts";
 import { overKey } from "./keys/step-keys.ts";

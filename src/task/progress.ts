@@ -1,6 +1,6 @@
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
-import { type PayloadRules, payloadOf } from "../base/payload.ts";
+import { shown } from "../base/values/options.ts";
+import { type PayloadRules, payloadOf } from "../base/values/payload.ts";
 import { type Part, put, type Write } from "../store/part.ts";
 import { type Attempt, attemptHolds } from "./attempt.ts";
 import { taskKey } from "./keys/keyspace.ts";

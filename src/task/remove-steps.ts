@@ -58,7 +58,7 @@ async function removeMany(store: Store, { id, since }: EndedTask): Promise<boole
     return held;
   };
   const forget = async (owner: string) => {
-    for await (const keys of remembered(source, owner)) if (!(await remove(keys))) return false;
+    for await (const keys of storedSteps(source, owner)) if (!(await remove(keys))) return false;
     return remove([bellKey(owner), overKey(owner)]);
   };
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
@@ -74,7 +74,7 @@ async function removeMany(store: Store, { id, since }: EndedTask): Promise<boole
 }
 
 /** The keys of a task's step records and mail, page by page. */
-async function* remembered(source: RangeSource, id: string): AsyncGenerator<string[], void> {
+async function* storedSteps(source: RangeSource, id: string): AsyncGenerator<string[], void> {
   const steps = pagesOf(source, stepRange(id), { limit: DELETIONS_MAX });
   for (const pages of [steps, pagesOf(source, mailRange(id), { limit: MAIL_PAGE })]) {
     for await (const { entries } of pages) yield entries.map(({ key }) => key);

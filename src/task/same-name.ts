@@ -10,6 +10,11 @@ type Named = Pick<SpecRecord, "id" | "name">;
 export function clashWith({ id, name }: Named, there: Entry): IdTakenError | undefined {
   const other = readOr(there, decodeSpec)?.name;
   if (other === undefined || other === name) return undefined;
+  return idTakenError({ id, name }, other);
+}
+
+/** The error for a task whose id belongs to a task with the name `other`. */
+export function idTakenError({ id, name }: Named, other: string): IdTakenError {
   return new IdTakenError(
     `ID ${id} is already used by task ${other}; ${name} was not enqueued. Use a distinct ` +
       `id, such as ${name}/${id}.`,

@@ -1,7 +1,8 @@
 /** The names of steps and signals, and what is derived from them. */
-import { digestOf } from "../base/digest.ts";
+
 import { InvalidOptionsError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { digestOf } from "../base/values/digest.ts";
+import { shown } from "../base/values/options.ts";
 import type { SpecRecord } from "./records/records.ts";
 import type { StepKind } from "./step-record.ts";
 

@@ -1,5 +1,5 @@
 /** The records of a task's steps, under `step/`. */
-import { decodeJson } from "../base/json.ts";
+import { decodeJson } from "../base/values/json.ts";
 import { afterKey, type KeyRange, pagesOf } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
@@ -12,6 +12,7 @@ import {
   type Kinds,
   type RecordOf,
 } from "./records/record-members.ts";
+import type { ResolvedRecord } from "./records/records.ts";
 
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
@@ -64,10 +65,16 @@ const STEP = {
   failure: "failure?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",
+  /** The revision at which a wait's `until` was stored, if a manual retry has kept it. */
+  storedAt: "number?",
   /** The sender of its signal waits for an answer; as in the signal's record. */
   ask: "text?",
   /** 1: the handler has given this task its input, so it has waited for no other step. */
   direct: "number?",
+  /** 1: this undo also runs if its step has no result. */
+  unsure: "number?",
+  /** 1: this undo has ended after the handler, so it is no event of the history. */
+  afterEnd: "number?",
   /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
   total: "number?",
   /** Number of inputs per task, which gets them as a list. */
@@ -91,6 +98,8 @@ export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
   /** Its name, if the key has only a part of it. */
   readonly name?: string;
   readonly result?: unknown;
+  /** A person has given the result. */
+  readonly resolved?: ResolvedRecord;
   /** The position of its event. Absent: its revision and key, with count 0. */
   readonly position?: Position;
   /** The position of the last event that the handler had received when it requested the step. */
@@ -131,14 +140,14 @@ export interface RaceRecord {
 }
 
 /** The result in the record of a race; `undefined` if a retry has reopened it, or it is no race. */
-export function raceIn({ record }: Remembered): RaceRecord | undefined {
+export function raceIn({ record }: StoredStep): RaceRecord | undefined {
   return record.done && typeof record.result === "object"
     ? (record.result as RaceRecord)
     : undefined;
 }
 
 /** The races among these records that have a winner. */
-export function racesIn(records: ReadonlyMap<string, Remembered>): RaceRecord[] {
+export function racesIn(records: ReadonlyMap<string, StoredStep>): RaceRecord[] {
   return [...records].flatMap(([key, stored]) => (isRaceKey(key) && raceIn(stored)) || []);
 }
 
@@ -152,7 +161,7 @@ export function decodeStep(bytes: Uint8Array): StepRecord {
 }
 
 /** The record of a step, with its revisions. */
-export interface Remembered {
+export interface StoredStep {
   readonly record: StepRecord;
   readonly revision: Revision;
   /** The revision of its first record. */
@@ -173,13 +182,13 @@ export interface PassedSteps {
   readonly steps: Readonly<Record<string, PassedStep>>;
   /** How many calls of the handler in a row started other steps than the call before. */
   readonly laps?: number;
-  /** Handled failures that ended the workflow nevertheless, each with the generation. */
+  /** Failures that ended the workflow, with the generation. Before 0.4.0, only handled ones. */
   readonly fatal?: Readonly<Record<string, number>>;
 }
 
 /** The recorded steps of a task by name, as of one revision. */
 export interface StoredSteps {
-  readonly steps: ReadonlyMap<string, Remembered>;
+  readonly steps: ReadonlyMap<string, StoredStep>;
   readonly passed: PassedSteps;
   readonly revision: Revision;
 }
@@ -208,14 +217,14 @@ export async function readAllSteps(
   store: Store,
   id: string,
   since: Revision,
-): Promise<{ records: Map<string, Remembered>; passed: StoredSteps["passed"] }> {
+): Promise<{ records: Map<string, StoredStep>; passed: StoredSteps["passed"] }> {
   const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
   requireSince(since, Math.min(own.revision, raced.revision));
   return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
 }
 
 async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {
-  const steps = new Map<string, Remembered>();
+  const steps = new Map<string, StoredStep>();
   let { start, end } = range;
   let asOf = at;
   // Each input of a chunk may have as many steps as a task.
@@ -242,10 +251,10 @@ export async function readPassed(store: Store, id: string): Promise<PassedSteps>
 /**
  * Takes out {@link PASSED_STEPS}, which is stored among the steps so that it is removed with them.
  */
-function takePassed(steps: Map<string, Remembered>): PassedSteps {
-  const remembered = steps.get(PASSED_STEPS);
+function takePassed(steps: Map<string, StoredStep>): PassedSteps {
+  const stored = steps.get(PASSED_STEPS);
   steps.delete(PASSED_STEPS);
-  return passedIn(remembered?.record);
+  return passedIn(stored?.record);
 }
 
 function passedIn(record: StepRecord | undefined): PassedSteps {
@@ -258,7 +267,7 @@ const PAGE = 50;
 /**
  * Whether any step of a task was recorded at `since` or later, by a read as of `seenAt` or later.
  */
-export async function remembersSince(
+export async function hasStoredStepSince(
   store: Store,
   id: string,
   since: Revision,

@@ -1,6 +1,6 @@
 /** Inputs that have no task yet, in pages: `mail/{id}#/{step}/{first}`. */
 import { RecordMalformedError } from "../base/errors.ts";
-import { decodeJson } from "../base/json.ts";
+import { decodeJson } from "../base/values/json.ts";
 import type { TakenInput } from "./define/taken-input.ts";
 import { WITH_STEPS } from "./records/form.ts";
 

@@ -4,8 +4,8 @@
  * Versions that do not know the question take it for a stray signal, and remove it.
  */
 
-import { fieldsIn } from "../base/json.ts";
-import type { LoopWorld } from "../base/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { fieldsIn } from "../base/values/json.ts";
 import { del, keyCreatedAt, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { idOfSignalKey, signalKey, workerKey } from "./keys/keyspace.ts";
@@ -32,7 +32,7 @@ export function timeAnswer({ key, value, modRevision }: Entry, now: number): Par
 /** How many milliseconds this clock is ahead of the clock of each worker that answers. */
 export async function askAhead(
   store: Store,
-  { clock }: LoopWorld,
+  { clock }: Runtime,
   workers: readonly LiveWorker[],
 ): Promise<readonly number[]> {
   const keys = workers.map(({ id }) => signalKey(id, QUESTION));

@@ -2,14 +2,14 @@
 import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
 import type { Counts, StateRecord } from "./records/records.ts";
 import { isFinal } from "./records/state.ts";
-import type { Remembered } from "./step-record.ts";
+import type { StoredStep } from "./step-record.ts";
 
 /** The values of `undo` in a task's state. A task that ends with `running` was not fully undone. */
 export const UNDO = { declared: 1, running: 2, done: 3 } as const;
 
 /**
- * The result in the record of an undo. `needless`: its step has failed, or never began. `cut-off`:
- * its step was stopped, so it is not known what that has done.
+ * The result in the record of an undo. `needless`: its step has failed, never began, or has undone
+ * itself. `cut-off`: its step was stopped, so it is not known what that has done.
  */
 export type UndoResult = "undone" | "needless" | "cut-off";
 
@@ -24,7 +24,7 @@ export function hasClosed(state: StateRecord): boolean {
 }
 
 /** The records of undos among these, by the keys of their steps. */
-export function undosIn(records: Iterable<[string, Remembered]>): Map<string, Remembered> {
+export function undosIn(records: Iterable<[string, StoredStep]>): Map<string, StoredStep> {
   const all = [...records].filter(([key]) => isUndoKey(key));
   return new Map(all.map(([key, stored]) => [stepOfRecord(key), stored]));
 }

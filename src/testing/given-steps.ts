@@ -1,12 +1,13 @@
 /** Steps whose results a test has given to `runHandler`. */
 import { InvalidOptionsError } from "../base/errors.ts";
-import { decodeJson, encodeJson } from "../base/json.ts";
+import { decodeJson, encodeJson } from "../base/values/json.ts";
 import type { MapOptions, StepResults } from "../index.ts";
 import { StepFailedError } from "../task/define/steps.ts";
-import { failureOf } from "../task/failure.ts";
+import { failureWithFields } from "../task/error-fields.ts";
 import type { Position } from "../task/step-record.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
-import type { Result, Step, StepWork } from "../worker/steps/engine/step.ts";
+import type { Step, StepWork } from "../worker/steps/engine/step.ts";
+import type { Result } from "../worker/steps/engine/step-state.ts";
 
 const MISSING: Readonly<Record<string, string>> = {
   signal: "a signal, which runHandler does not send",
@@ -31,7 +32,7 @@ class GivenWork implements StepWork {
     const ready = (take: () => Promise<unknown>) => {
       this.#compute = take;
       this.step.state = { is: "ready" };
-      this.step.engine.loop.ring();
+      this.step.engine.loop.wake();
     };
     if (!(input instanceof Promise)) ready(() => compute(input as never));
     else {
@@ -61,10 +62,13 @@ class GivenWork implements StepWork {
   }
 
   async record(_cause: unknown, position: Position | undefined): Promise<void> {
-    const time = this.step.engine.host.world.clock.now();
+    const time = this.step.engine.host.runtime.clock.now();
     // An undo takes the result from the step's record.
-    if ("value" in this.#result && (await this.step.engine.undos.begins(this.step))) {
-      await this.step.save({ done: 1, result: this.#result.value });
+    if (await this.step.engine.undos.begins(this.step)) {
+      const given = this.#result;
+      const end =
+        "value" in given ? { result: given.value } : { error: failureWithFields(given.error) };
+      await this.step.save({ kind: "function", done: 1, ...end });
     }
     const event = { position: position as Position, revision: 1, time, result: this.#result };
     this.step.state = { is: "ended", ...event };
@@ -125,7 +129,7 @@ async function resultOf(name: string, given: unknown, input: unknown): Promise<u
   try {
     return arrived(typeof given === "function" ? await given(input) : given);
   } catch (error) {
-    throw new StepFailedError(name, failureOf(error));
+    throw new StepFailedError(name, failureWithFields(error));
   }
 }
 

@@ -10,7 +10,7 @@
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Socket } from "node:net";
-import { systemClock } from "../base/clock.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { currentContext } from "../worker/steps/engine/scope.ts";
 import type { ObservedCall } from "../worker/steps/rehearsal.ts";
 

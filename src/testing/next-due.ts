@@ -8,6 +8,7 @@ import {
   laterDueRange,
   parseDeadlineKey,
 } from "../task/keys/keyspace.ts";
+import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 
 /**
  * The next time after `now`, and not after `until`, at which anything is due: a task that waits for
@@ -29,7 +30,8 @@ async function nextTask(app: App, now: number, until: number): Promise<number | 
   for await (const key of keysOf(app, range)) {
     const id = idOfDueKey(key);
     // Without a time, a task sleeps until something happens, and is only checked now and then.
-    if (id !== undefined && (await app.tasks.get(id))?.dueAt) return dueTime(key);
+    const task = id === undefined ? undefined : await app.tasks.get(id);
+    if (task?.state === "scheduled" && (task.dueAt || !task.asleep)) return dueTime(key);
   }
   return undefined;
 }
@@ -38,7 +40,8 @@ async function nextDeadline(app: App, now: number, until: number): Promise<numbe
   const range = { start: deadlineRange(now).end, end: deadlineRange(until).end };
   for await (const key of keysOf(app, range)) {
     const found = parseDeadlineKey(key);
-    if (found) return found.at;
+    // Checks of unread signals repeat without end, and would keep a stuck test going.
+    if (found && idOfSignalCheckKey(key) === undefined) return found.at;
   }
   return undefined;
 }

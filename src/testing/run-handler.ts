@@ -1,6 +1,6 @@
-import { type Clock, systemClock } from "../base/clock.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys } from "../base/options.ts";
+import { type Clock, systemClock } from "../base/time/clock.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { parseWith } from "../task/define/input.ts";

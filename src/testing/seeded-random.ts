@@ -1,4 +1,4 @@
-import type { Random } from "../base/random.ts";
+import type { Random } from "../base/values/random.ts";
 
 /** Reproducible randomness: two sources with the same seed give the same numbers. */
 export function createSeededRandom(seed: number): Random {

@@ -1,6 +1,6 @@
 import type { App } from "../app/app.ts";
-import { systemClock } from "../base/clock.ts";
-import { consoleLogger } from "../base/event-log.ts";
+import { consoleLogger } from "../base/events/event-log.ts";
+import { systemClock } from "../base/time/clock.ts";
 import type { TaskTree, WhyCode } from "../index.ts";
 import type { TimeSkipper } from "./time-skipper.ts";
 
@@ -19,7 +19,7 @@ const REMEDIES: Partial<Record<WhyCode, string>> = {
 export async function whyAwaited(apps: readonly App[]): Promise<string> {
   const app = apps.at(-1) as App;
   const texts: string[] = [];
-  for (const id of apps.flatMap(({ backend }) => backend.awaited).slice(0, NAMED_MAX)) {
+  for (const id of apps.flatMap(({ services }) => services.awaited).slice(0, NAMED_MAX)) {
     const tree = await app.tasks.tree(id);
     const { task } = tree ? deepestOpen(tree) : {};
     if (!task) continue;

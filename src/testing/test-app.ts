@@ -1,8 +1,8 @@
 import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { OPEN_TESTS, type OpenTest } from "../app/open-tests.ts";
-import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../base/errors.ts";
-import { shown } from "../base/options.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
+import { shown } from "../base/values/options.ts";
 import type {
   AnyTask,
   BaseTask,
@@ -54,7 +54,7 @@ export interface TestStep extends StepView {
 export type RestartOptions = Partial<Omit<TestAppOptions, "clock">>;
 
 /** What the apps of one test share. */
-interface TestWorld {
+interface TestDeps {
   readonly options: Omit<TestAppOptions, "clock">;
   readonly clock: VirtualClock;
   readonly store: Store;
@@ -73,10 +73,10 @@ export class TestApp implements AsyncDisposable {
   readonly #time: TimeSkipper;
   readonly #stuck: StuckTest;
   readonly #open: OpenTest;
-  #options: TestWorld["options"];
+  #options: TestDeps["options"];
 
   /** @internal Use {@link testApp}. */
-  constructor({ options, clock, store, apps, time, stuck }: TestWorld) {
+  constructor({ options, clock, store, apps, time, stuck }: TestDeps) {
     this.clock = clock;
     this.#options = options;
     this.#store = store;
@@ -109,17 +109,22 @@ export class TestApp implements AsyncDisposable {
     const app = await createApp({ ...options, clock: this.clock, store: this.#store });
     this.#apps.push(app);
     await this.#time.stopWorkers();
+    this.#time.failures.workerStopped();
     this.#options = { ...this.#options, ...changes };
     this.#time.app = app;
-    await startWorker(app, worker, "app" in this.#options);
+    await startWorker(this.#time, worker, "app" in this.#options);
   }
 
   /**
    * Lets time pass, by milliseconds or by text such as `"3d"`, from one thing that is due to the
    * next. It stands still while a handler runs. Without `time`, what is due now is done.
+   *
+   * @throws the error that has paused a workflow, or StepMisusedError (`STEP_MISUSED`) if a handler
+   *   is not deterministic. So do {@link until}, {@link run} and {@link close}.
    */
   async skip(time: Duration = 0): Promise<void> {
     await this.#time.skip(durationMs("time", time, 0, PASSING_MS_MAX));
+    this.#time.failures.throwPending();
   }
 
   /**
@@ -134,7 +139,9 @@ export class TestApp implements AsyncDisposable {
       const got = shown(promise);
       throw new InvalidOptionsError(`until takes a promise, such as task.result(); got ${got}.`);
     }
-    if (await this.#stuck.during(this.#time.until(promise, ms))) return promise;
+    const hasSettled = await this.#stuck.during(this.#time.until(promise, ms));
+    this.#time.failures.throwPending();
+    if (hasSettled) return promise;
     const why = (await whyAwaited(this.#apps)) || "The promise has not settled.";
     const now = new Date(this.clock.now()).toISOString();
     throw new WaitTimeoutError(`${why} The test clock advanced to ${now}.`);
@@ -147,7 +154,7 @@ export class TestApp implements AsyncDisposable {
     if (!this.app.registry.find(task.name)) {
       throw new InvalidOptionsError(`List the task ${task.name} in testApp({ tasks }) to run it.`);
     }
-    const handle = await this.app.enqueue(task.name, input, options);
+    const handle = await this.app.tasks.enqueue(task.name, input, options);
     return this.until(handle.result());
   }
 
@@ -195,6 +202,8 @@ export class TestApp implements AsyncDisposable {
     const apps = guests.flatMap((guest) => (guest.status === "fulfilled" ? [guest.value] : []));
     await this.#time.close([...this.#apps, ...apps]).finally(() => OPEN_TESTS.delete(this.#open));
     await this.#store.close();
+    this.#time.failures.workerStopped();
+    this.#time.failures.throwPending();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -242,7 +251,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
     app.createBeat().start();
-    await startWorker(app, worker, "app" in given);
+    await startWorker(time, worker, "app" in given);
     return t;
   } catch (error) {
     await t.close();
@@ -251,7 +260,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
 }
 
 /** The options of a test, with those of its `app` as defaults. */
-function withDefinition(options: TestWorld["options"]): TestWorld["options"] {
+function withDefinition(options: TestDeps["options"]): TestDeps["options"] {
   const { app, ...given } = options;
   if (!("app" in options)) return given;
   const definition = appDefinitionOf(app);
@@ -264,12 +273,13 @@ function withDefinition(options: TestWorld["options"]): TestWorld["options"] {
 
 /** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */
 async function startWorker(
-  app: App,
+  { app, failures }: TimeSkipper,
   given: TestAppOptions["worker"],
   loadsLazily: boolean,
 ): Promise<void> {
   if (given === false || app.registry.names.length === 0) return;
-  const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsal(!given?.awake), loadsLazily } };
+  const rehearsed = rehearsal(!given?.awake, (error) => failures.add(error));
+  const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsed, loadsLazily } };
   await app.createWorker(options).start();
 }
 
@@ -318,8 +328,11 @@ const EVERY_STEP_MAX = 100;
 const AWAKE_MS = 1_000;
 
 /** How the worker of a test treats handlers; `replays`: after every step. */
-function rehearsal(replays: boolean): Rehearsal {
+function rehearsal(replays: boolean, fail: Rehearsal["fail"]): Rehearsal {
   return {
+    fail,
+    // Each worker has its own, because the code may change with a restart.
+    ...(replays && { traces: new Map() }),
     replays: (steps, before) => replays && (steps <= EVERY_STEP_MAX || steps >= 2 * before),
     awakeMs: (steps) => (steps > EVERY_STEP_MAX ? AWAKE_MS : 0),
     observe: () => new HandlerIo(),

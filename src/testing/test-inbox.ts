@@ -11,6 +11,10 @@ import { currentRevision } from "../task/read/current-revision.ts";
 export function testInbox(store: Store): StoreInbox {
   return {
     pending: () => undefined,
+    async read(_tx, keys) {
+      const entries = await Promise.all(keys.map((key) => store.get(key)));
+      return entries.filter((entry) => entry !== undefined);
+    },
     async put(tx, deposits) {
       if (Object(tx) !== tx) throw new InvalidOptionsError("tx must be an object, also in a test.");
       const before = await currentRevision(store);

@@ -1,8 +1,9 @@
 import type { App } from "../app/app.ts";
-import { systemClock } from "../base/clock.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
 import { nextDue } from "./next-due.ts";
 import { requireRealTimers } from "./real-timers.ts";
+import { ReplayFailures } from "./replay-failures.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 /**
@@ -21,6 +22,8 @@ const CLOSING_MS = 1_000;
 export class TimeSkipper {
   /** The app whose worker runs; another one after a restart. */
   app: App;
+  /** Time stops at the first of them. */
+  readonly failures: ReplayFailures = new ReplayFailures();
   readonly #clock: VirtualClock;
   #changedAt = 0;
   #last: Promise<unknown> = Promise.resolve();
@@ -132,7 +135,7 @@ export class TimeSkipper {
         await this.#clock.settle();
       }
     } while (this.#clock.untilNextTimer() === 0);
-    return this.#clock.now() < end && !this.#closing;
+    return this.#clock.now() < end && !this.#closing && !this.failures.isPending;
   }
 
   async #isBusy(): Promise<boolean> {

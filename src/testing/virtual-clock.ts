@@ -1,6 +1,6 @@
-import { type CancelTimer, type Clock, nextTurn, systemClock } from "../base/clock.ts";
-import { type Duration, durationMs } from "../base/duration.ts";
 import { WaitTimeoutError } from "../base/errors.ts";
+import { type CancelTimer, type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
 
 /** More turns than this without a timer mean an endless loop. */
 const TURNS_MAX = 100_000;

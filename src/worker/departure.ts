@@ -7,9 +7,10 @@
  * The session closes when the last such handler ends, or the process does. If the process is
  * killed, the lease expires. None of this keeps the process alive.
  */
-import { type Clock, isSystemClock } from "../base/clock.ts";
-import { beforeProcessEnds } from "../base/leave-at-signals.ts";
-import { within } from "../base/within.ts";
+
+import { within } from "../base/async/within.ts";
+import { beforeProcessEnds } from "../base/process/leave-at-signals.ts";
+import { type Clock, isSystemClock } from "../base/time/clock.ts";
 import { forgetHandPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
@@ -23,7 +24,7 @@ import type { PermitView } from "./take/limits/permit-view.ts";
 const LAST_WRITE_MS = 500;
 
 /** Dependencies of a {@link Departure}. */
-interface DepartureWorld {
+interface DepartureDeps {
   readonly store: Store;
   readonly clock: Clock;
   readonly worker: string;
@@ -35,12 +36,12 @@ interface DepartureWorld {
 
 /** Ends the session of one life of a worker, but not before the handlers that hold permits. */
 export class Departure {
-  readonly #with: DepartureWorld;
+  readonly #deps: DepartureDeps;
   readonly #permitHolders = new Set<Promise<void>>();
   #pending: Promise<void> | undefined;
 
-  constructor(world: DepartureWorld) {
-    this.#with = world;
+  constructor(deps: DepartureDeps) {
+    this.#deps = deps;
   }
 
   /** Set if {@link leave} had to keep the session open; resolves when it is closed. */
@@ -60,14 +61,14 @@ export class Departure {
    * this life. Never rejects.
    */
   async leave(wasRefused: boolean): Promise<void> {
-    const { session, record } = this.#with;
+    const { session, record } = this.#deps;
     if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(wasRefused);
     this.#pending = this.#outliveHandlers().then(() => this.#close(wasRefused));
     await session.put(encodeRecord({ ...record, queues: [], concurrency: 0 })).catch(() => {});
   }
 
   async #outliveHandlers(): Promise<void> {
-    const { session, clock } = this.#with;
+    const { session, clock } = this.#deps;
     const endNow = () => session.endNow(LAST_WRITE_MS);
     const forget = isSystemClock(clock) ? beforeProcessEnds(endNow) : undefined;
     await within(Promise.all(this.#permitHolders), { signals: [session.lost] });
@@ -75,7 +76,7 @@ export class Departure {
   }
 
   async #close(wasRefused: boolean): Promise<void> {
-    const { store, worker, session, permits } = this.#with;
+    const { store, worker, session, permits } = this.#deps;
     const hasLeft = await permits.close(session.lost.aborted);
     await session.close().catch(() => {});
     // Deleted after the session: before, a refused take still in flight could yet succeed.

@@ -3,8 +3,8 @@
  * for them up to `drainMs`, then tells the rest to stop and gives them back. If the process dies
  * first, a rescuer gives them back, and the record says not to blame them.
  */
-import type { LoopWorld } from "../base/loop.ts";
-import { Wakeup } from "../base/wakeup.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
 import { stoppingPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import { del } from "../store/part.ts";
@@ -15,9 +15,9 @@ import type { ResolvedWorkerOptions } from "./worker-options.ts";
 
 const DRAIN_CHECK_MS = 20;
 
-interface DrainWorld {
+interface DrainDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly options: Pick<ResolvedWorkerOptions, "drainMs" | "leaseTtlMs">;
   readonly worker: string;
   readonly session: Session;
@@ -26,13 +26,13 @@ interface DrainWorld {
 }
 
 /** Returns the number of tasks that were given back. */
-export async function drainWorker(executor: Executor, world: DrainWorld): Promise<number> {
-  const { store, worker, session, giveUp } = world;
+export async function drainWorker(executor: Executor, deps: DrainDeps): Promise<number> {
+  const { store, worker, session, giveUp } = deps;
   executor.stop();
   if (executor.running === 0) return 0;
   // Not awaited: if the write fails, the tasks are judged like those of any lost worker.
   store.commit([stoppingPart(worker, session.alive())]).catch(() => {});
-  const released = await endRunning(executor, world);
+  const released = await endRunning(executor, deps);
   // If the store was away or nodes have them, tasks remain, and their rescuer needs the record.
   const done = { guards: [], writes: [del(stoppingKey(worker))] };
   if (!giveUp.signal.aborted && !executor.hasLeftTasks) await store.commit([done]).catch(() => {});
@@ -41,20 +41,21 @@ export async function drainWorker(executor: Executor, world: DrainWorld): Promis
 
 async function endRunning(
   executor: Executor,
-  { world, options, session, giveUp }: DrainWorld,
+  { runtime, options, session, giveUp }: DrainDeps,
 ): Promise<number> {
-  const until = world.clock.monotonic() + options.drainMs;
+  const until = runtime.clock.monotonic() + options.drainMs;
   const ended = new Wakeup();
-  const ring = () => world.clock.nextTurn(() => ended.ring());
-  while (executor.running > 0 && world.clock.monotonic() < until && !session.lost.aborted) {
+  const wake = () => runtime.clock.nextTurn(() => ended.wake());
+  const awaited = () => (session.lost.aborted ? executor.survivors.length : executor.running);
+  while (awaited() > 0 && runtime.clock.monotonic() < until) {
     const [run] = executor.attempts;
     // A workflow that has failed may wait for its functions before it records its outcome.
-    (run?.recorded ?? (run?.handlerEnded ? undefined : run?.handlerDone))?.then(ring, ring);
-    await ended.waitFor(DRAIN_CHECK_MS, world.clock, session.lost);
+    (run?.recorded ?? (run?.handlerEnded ? undefined : run?.handlerDone))?.then(wake, wake);
+    await ended.waitFor(DRAIN_CHECK_MS, runtime.clock, giveUp.signal);
   }
   if (executor.running === 0) return 0;
   // If the store stays away, the end of the lease gives the tasks back.
-  const cancel = world.clock.after(options.leaseTtlMs, () => giveUp.abort());
+  const cancel = runtime.clock.after(options.leaseTtlMs, () => giveUp.abort());
   executor.abortAll("shutdown");
   const released = await executor.releaseAll();
   cancel();

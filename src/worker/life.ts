@@ -5,16 +5,17 @@
  * takes and runs tasks, and rescues those of dead workers. Its life ends when it is stopped or its
  * session is lost. After a loss its handlers are told to stop, and the worker starts a new life
  * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
- * new ones.
+ * new ones. Only handlers with `atMostOnce` go on, under the old id (`reclaim.ts`).
  *
  * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
  * close the session (`departure.ts`), which shows other workers that this one is gone.
  */
 
 import { setMaxListeners } from "node:events";
-import { aborted } from "../base/aborted.ts";
-import { publish } from "../base/events.ts";
-import { type LoopWorld, runLoop } from "../base/loop.ts";
+import { aborted, onAbort } from "../base/async/aborted.ts";
+import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { within } from "../base/async/within.ts";
+import { publish } from "../base/events/events.ts";
 import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
@@ -38,31 +39,33 @@ import { Presence } from "./peers/presence.ts";
 import { Rescuer } from "./peers/rescuer.ts";
 import { Roster } from "./peers/roster.ts";
 import { Unattended } from "./peers/unattended.ts";
+import { reclaimTasks } from "./reclaim.ts";
 import { Executor } from "./run/executor.ts";
-import { MinuteBook } from "./run/minute-book.ts";
+import { MinuteStatistics } from "./run/minute-statistics.ts";
 import { preempt } from "./run/preempt.ts";
 import { witnessStrays } from "./run/strays.ts";
 import { StepNews } from "./steps/step-news.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
-import { Following } from "./take/following.ts";
-import { Hands } from "./take/hands.ts";
+import { Followers } from "./take/following.ts";
 import { PermitView } from "./take/limits/permit-view.ts";
 import { foreign, type WorkerFacts } from "./take/may-start.ts";
 import type { NextTaker } from "./take/next-taker.ts";
 import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
-import { NO_SEAT } from "./take/seat.ts";
+import { RetryHandoff } from "./take/retry-handoff.ts";
+import { NO_SLOT } from "./take/slot-handle.ts";
 import type { Slots } from "./take/slots.ts";
-import { Taker, type TakerWorld } from "./take/taker.ts";
+import { TakenBatches } from "./take/taken-batches.ts";
+import { Taker, type TakerDeps } from "./take/taker.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
 const KINDS_REPORTED_MAX = 1_000;
 
 /** Dependencies that all lives of a worker share. */
-export interface WorkerWorld {
+export interface WorkerDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly registry: Registry;
   readonly host: Host;
   readonly middleware: readonly Middleware[];
@@ -78,28 +81,35 @@ export interface WorkerWorld {
   readonly neglected?: ((id: string) => void) | undefined;
   /** Aborts when the worker has stopped for good and outcomes need no more retries. */
   readonly giveUp: AbortSignal;
+  /** The previous life ended in an outage of the store. */
+  readonly followsOutage?: boolean;
 }
 
 /** One life of a worker. */
 export class Incarnation {
   readonly worker: string;
   readonly departure: Departure;
-  readonly #with: WorkerWorld;
+  /** Set if attempts outlive the lease. Resolves when they have ended, or were drained. */
+  reclaiming: Promise<void> | undefined;
+  /** It lost its lease because the store could not be reached. */
+  endedInOutage = false;
+  readonly #deps: WorkerDeps;
   readonly #session: Session;
   readonly #presence: Presence;
   /** The state of host and slots as last reported. */
-  #said: { readonly room: string; readonly slots: number; readonly hanging: number };
+  #reportedStatus: { readonly room: string; readonly slots: number; readonly hanging: number };
   readonly #taker: Taker;
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
   readonly #inbox: Inbox;
   readonly #roster: Roster;
+  readonly #retries: RetryHandoff;
   readonly #rescuer: Rescuer;
   readonly #unattended: Unattended;
-  readonly #book: MinuteBook | undefined;
+  readonly #book: MinuteStatistics | undefined;
   readonly #tasks: Pick<Registry, "find">;
   readonly #permits: PermitView;
-  readonly #following: Following;
+  readonly #following: Followers;
   readonly #endedTrees: EndedTrees;
   readonly #facts: WorkerFacts;
   /** The running idle tasks that can be preempted. */
@@ -108,97 +118,118 @@ export class Incarnation {
   readonly #stopTaking = new AbortController();
   readonly #ending = new AbortController();
   readonly #giveUp = new AbortController();
+  #draining: Promise<number> | undefined;
 
-  constructor(world: WorkerWorld, worker: string, session: Session, record: WorkerRecord) {
-    const { store, slots, registry, options, resultBytesMax } = world;
+  constructor(deps: WorkerDeps, worker: string, session: Session, record: WorkerRecord) {
+    const { store, slots, registry, options, resultBytesMax } = deps;
     this.worker = worker;
-    this.#with = world;
+    this.#deps = deps;
     this.#session = session;
-    this.#presence = new Presence(world.world, session, record);
-    this.#said = { ...this.#toSay(), hanging: 0 };
+    this.#presence = new Presence(deps.runtime, session, record);
+    this.#reportedStatus = { ...this.#currentStatus(), hanging: 0 };
     this.#tasks = withCanvas(registry);
-    const hands = new Hands(worker);
-    this.#book = options.statistics ? new MinuteBook(store, world.world, worker) : undefined;
-    const giveUp = AbortSignal.any([world.giveUp, this.#giveUp.signal]);
+    const takenBatches = new TakenBatches(worker);
+    this.#book = options.statistics ? new MinuteStatistics(store, deps.runtime, worker) : undefined;
+    const giveUp = AbortSignal.any([deps.giveUp, this.#giveUp.signal]);
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
     setMaxListeners(0, giveUp);
     this.#settings = new QueueSettings(options.queues, () => this.#following.assign());
     const callsAgent = (name: string) => registry.find(name)?.callsAgent === true;
-    this.#permits = new PermitView(worker, store, world.world.clock, callsAgent);
+    this.#permits = new PermitView(worker, store, deps.runtime.clock, callsAgent);
     const own = { worker, session, record, permits: this.#permits };
-    this.departure = new Departure({ store, clock: world.world.clock, ...own });
-    this.#inbox = new Inbox(store, world.world, worker, {
-      cancelWanted: (id, wish) => this.#executor.cancel(id, wish),
+    this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
+    this.#inbox = new Inbox(store, deps.runtime, worker, {
+      cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
-      listed: () => this.#unattended.ring(),
+      listed: () => this.#unattended.wake(),
     });
+    this.#retries = this.#createRetryHandoff();
     this.#executor = new Executor({
       store,
-      world: world.world,
+      runtime: deps.runtime,
       registry: this.#tasks,
-      host: world.host,
-      middleware: world.middleware,
-      hands,
+      host: deps.host,
+      middleware: deps.middleware,
+      takenBatches,
       worker,
       resultBytesMax,
       settings: this.#settings,
       book: this.#book,
-      news: new StepNews(store, world.world),
+      retries: this.#retries,
+      news: new StepNews(store, deps.runtime),
       permits: this.#permits,
       slots,
-      isolation: world.isolation,
+      isolation: deps.isolation,
       awakeMs: options.awakeMs,
       rehearsal: options.rehearsal,
-      hasOlderPeer: (queue) => this.#roster.hasOlderPeer(queue),
       giveUp,
-      wishOf: (id) => this.#inbox.wishOf(id),
+      leaseLost: session.lost,
+      leaseTtlMs: session.lease.ttlMs,
+      cancelRequestOf: (id) => this.#inbox.cancelRequestOf(id),
       next: () => this.#taker.next,
     });
     this.#executor.awake.report = (awake) => this.#presence.change({ awake });
     this.#roster = new Roster(worker, {
       changed: () => this.#following.assign(),
       vanished: (other, known) => this.#rescuer.vanished(other, known),
+      retryLeft: () => this.#taker.expectRetries(),
       unlisted: () => void session.checkLease(),
     });
     this.#following = this.#followQueues();
     const rescan = () => this.#following.rescan();
-    this.#endedTrees = new EndedTrees({ store, world: world.world, rescan });
+    this.#endedTrees = new EndedTrees({ store, runtime: deps.runtime, rescan });
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
-    this.#unattended = this.#createUnattended(hands);
-    this.#rescuer = new Rescuer(store, world.world, worker, this.#roster, this.#unattended);
-    this.#taker = this.#createTaker(hands);
+    this.#unattended = this.#createUnattended(takenBatches);
+    this.#rescuer = this.#createRescuer();
+    this.#taker = this.#createTaker(takenBatches);
   }
 
-  #createUnattended(hands: Hands): Unattended {
-    const { store, world, options } = this.#with;
+  #createRetryHandoff(): RetryHandoff {
+    return new RetryHandoff({
+      clock: this.#deps.runtime.clock,
+      hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
+      announce: (handoffs) => this.#presence.change({ handoffs }),
+      wake: () => this.#taker.wake(),
+    });
+  }
+
+  #createUnattended(takenBatches: TakenBatches): Unattended {
+    const { store, runtime, options } = this.#deps;
     return new Unattended({
-      ...{ store, world, worker: this.worker, session: this.#session, hands },
+      ...{ store, runtime, worker: this.worker, session: this.#session, takenBatches },
       serves: (name, queue) =>
         !this.#stopTaking.signal.aborted &&
         takesFrom(options.queues, queue) &&
         !!this.#tasks.find(name),
-      run: (attempt) => void this.#run(attempt, NO_SEAT),
+      run: (attempt) => void this.#run(attempt, NO_SLOT),
     });
   }
 
-  #createTaker(hands: Hands): Taker {
-    const { store, world, slots, room } = this.#with;
+  #createRescuer(): Rescuer {
+    const { store, runtime, followsOutage = false } = this.#deps;
+    const own = { worker: this.worker, session: this.#session, roster: this.#roster };
+    return new Rescuer({ store, runtime, followsOutage, ...own, adopter: this.#unattended });
+  }
+
+  #createTaker(takenBatches: TakenBatches): Taker {
+    const { store, runtime, slots, room } = this.#deps;
     return new Taker({
       store,
-      world,
+      runtime,
       worker: this.worker,
       session: this.#session,
       slots,
       settings: this.#settings,
-      hands,
+      takenBatches,
       permits: this.#permits,
+      retries: this.#retries,
       ...this.#facts,
       endedTrees: this.#endedTrees,
       followers: () => this.#following.followers,
       others: () => this.#following.others,
       knows: (entry) => this.#knows(entry),
-      isAlone: () => this.#roster.isAlone(this.#with.options.queues),
-      enqueuedAt: this.#with.enqueuedAt ?? (() => 0),
+      isAlone: () => this.#roster.isAlone(this.#deps.options.queues),
+      enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
       canPreempt: () => this.#preemptible.running > 0,
@@ -208,19 +239,20 @@ export class Incarnation {
     });
   }
 
-  #followQueues(): Following {
-    const { store, world, options, registry } = this.#with;
+  #followQueues(): Followers {
+    const { store, runtime, options, registry } = this.#deps;
     const following = {
-      ...{ store, world, queues: options.queues },
+      ...{ store, runtime, queues: options.queues },
       roster: this.#roster,
+      retries: this.#retries,
       settings: this.#settings,
       permits: this.#permits,
       capacity: windowSize(concurrencyMax(options), registry.tasks),
       knows: (entry: ReadyEntry) => this.#knows(entry),
-      changed: () => this.#taker.ring(),
+      changed: () => this.#taker.wake(),
     };
     const ends = [this.#stopTaking.signal, this.#ending.signal, this.#session.lost];
-    return new Following(following, AbortSignal.any(ends));
+    return new Followers(following, AbortSignal.any(ends));
   }
 
   /** Number of tasks taken and not finished. */
@@ -242,9 +274,9 @@ export class Incarnation {
   }
 
   /** Call this when a slot may be free, or when the number of hanging slots may have changed. */
-  ring(): void {
-    if (this.#with.slots.hanging !== this.#said.hanging) this.sampled();
-    this.#taker.ring();
+  wake(): void {
+    if (this.#deps.slots.hanging !== this.#reportedStatus.hanging) this.sampled();
+    this.#taker.wake();
   }
 
   /** Whether more slots would let more tasks run. */
@@ -254,40 +286,44 @@ export class Incarnation {
 
   /** Call this after each sample of the host and whenever the number of slots may have changed. */
   sampled(): void {
-    const { room } = this.#with;
+    const { room } = this.#deps;
     // Repeated each time, because a take in flight may start idle tasks after the room ended.
     if (room.obstacles.some((obstacle) => obstacle !== "event-loop")) {
       this.#preempt({ count: Number.POSITIVE_INFINITY });
     }
-    const before = this.#said;
-    const said = this.#toSay();
-    const isSame = said.slots === before.slots && said.hanging === before.hanging;
-    if (said.room === before.room && isSame) return;
-    this.#said = said;
+    const before = this.#reportedStatus;
+    const reportedStatus = this.#currentStatus();
+    const isSame =
+      reportedStatus.slots === before.slots && reportedStatus.hanging === before.hanging;
+    if (reportedStatus.room === before.room && isSame) return;
+    this.#reportedStatus = reportedStatus;
     const { record } = room;
-    const places = { concurrency: said.slots, hanging: said.hanging || undefined };
+    const places = {
+      concurrency: reportedStatus.slots,
+      hanging: reportedStatus.hanging || undefined,
+    };
     this.#presence.change({ ...places, ...(record && { room: record }) });
-    if (said.room === before.room) return;
+    if (reportedStatus.room === before.room) return;
     if (record) publish("etask:worker:room", { worker: this.worker, ...record });
-    this.#taker.ring();
+    this.#taker.wake();
   }
 
   /** The state to report. It leaves out measured values, so these alone cause no new report. */
-  #toSay(): { room: string; slots: number; hanging: number } {
-    const { room, slots } = this.#with;
+  #currentStatus(): { room: string; slots: number; hanging: number } {
+    const { room, slots } = this.#deps;
     const { capacity, hanging } = slots;
     return { room: [room.record?.idle, ...room.obstacles].join(), slots: capacity, hanging };
   }
 
   #preempt(pressure: Pressure): void {
-    preempt(this.#executor.attempts, pressure, this.#with.world);
+    preempt(this.#executor.attempts, pressure, this.#deps.runtime);
   }
 
-  readonly #run: TakerWorld["run"] = (attempt, seat, batch) => {
-    const run = this.#executor.run(attempt, seat, batch);
+  readonly #run: TakerDeps["run"] = (attempt, slot, batch) => {
+    const run = this.#executor.run(attempt, slot, batch);
     this.departure.note(attempt, run);
     if (!attempt.position.idle) return run;
-    const ended = this.#with.idleWork.begin();
+    const ended = this.#deps.idleWork.begin();
     const gone = isPreemptible(attempt.ready) ? this.#preemptible.begin() : undefined;
     return run.finally(() => {
       ended();
@@ -297,36 +333,42 @@ export class Incarnation {
 
   /** Works until the session is lost or `stop` aborts, then shuts down as described above. */
   async live(stop: AbortSignal): Promise<void> {
-    const { world, store, options, registry } = this.#with;
+    const { runtime, store, options, registry } = this.#deps;
     const { queues } = options;
     const ends = AbortSignal.any([this.#ending.signal, this.#session.lost]);
     const takingEnds = AbortSignal.any([this.#stopTaking.signal, ends]);
     const loops = [
-      runLoop("roster", world, ends, (signal) => this.#roster.follow(store, signal, world.clock)),
-      runLoop("queues", world, ends, (signal) => this.#settings.follow(store, signal, world.clock)),
-      runLoop("inbox", world, ends, (signal) => this.#inbox.follow(signal)),
-      runLoop("rescuer", world, ends, (signal) => this.#rescuer.run(signal)),
-      runLoop("own tasks", world, takingEnds, (signal) => this.#unattended.run(signal)),
-      runLoop("statistics", world, ends, async (signal) => this.#book?.run(signal)),
-      runLoop("left queues", world, takingEnds, (signal) => this.#watchLeftQueues(signal)),
-      runLoop("ended trees", world, takingEnds, (signal) => this.#endedTrees.run(signal)),
+      runLoop("roster", runtime, ends, (signal) =>
+        this.#roster.follow(store, signal, runtime.clock),
+      ),
+      runLoop("queues", runtime, ends, (signal) =>
+        this.#settings.follow(store, signal, runtime.clock),
+      ),
+      runLoop("inbox", runtime, ends, (signal) => this.#inbox.follow(signal)),
+      runLoop("rescuer", runtime, ends, (signal) => this.#rescuer.run(signal)),
+      runLoop("claims", runtime, ends, (signal) => this.#rescuer.followClaims(signal)),
+      runLoop("own tasks", runtime, takingEnds, (signal) => this.#unattended.run(signal)),
+      runLoop("statistics", runtime, ends, async (signal) => this.#book?.run(signal)),
+      runLoop("left queues", runtime, takingEnds, (signal) => this.#watchLeftQueues(signal)),
+      runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
     ];
     const forgetStrays = witnessStrays((source, ms) => this.#blame(source, ms));
-    this.ring();
+    this.wake();
     const following = this.#following.run();
-    const taking = runLoop("taker", world, takingEnds, (signal) => this.#taker.run(signal));
+    const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));
     publish("etask:worker:started", {
       ...{ worker: this.worker, queues, kinds: registry.names },
       store: store.url && redactStoreUrl(store.url),
     });
+    const forgetLoss = onAbort(this.#session.lost, () => this.#loseLease(stop));
     await aborted(AbortSignal.any([stop, this.#session.lost]));
     const lost = this.#session.lost.aborted;
     this.#stopTaking.abort();
     this.#presence.end();
-    if (lost) this.#abandon();
     await Promise.all([taking, following, this.#unattended.settled()]);
     const released = lost ? 0 : await this.#drain();
-    if (!lost) await this.#executor.leftBehind.wakeRecent();
+    forgetLoss();
+    if (!lost) await this.#executor.abandonedHandlers.wakeRecent();
     this.#ending.abort();
     await Promise.all([...loops, this.#following.ended()]);
     if (!lost) await this.#inbox.clear().catch(() => {});
@@ -342,23 +384,43 @@ export class Incarnation {
   }
 
   #watchLeftQueues(signal: AbortSignal): Promise<void> {
-    const { world, options, registry } = this.#with;
+    const { runtime, options, registry } = this.#deps;
     const isServed = (queue: string) => this.#roster.isServed(queue);
     const { queues } = options;
     const left = { worker: this.worker, queues, tasks: registry.tasks, isServed };
-    return watchLeftQueues(left, world, signal);
+    return watchLeftQueues(left, runtime, signal);
   }
 
-  #abandon(): void {
+  #loseLease(stop: AbortSignal): void {
     const { worker, running } = this;
     publish("etask:worker:lease-lost", { worker, running });
-    this.#executor.abortAll("lease-lost");
+    this.endedInOutage = this.#session.sinceOutageMs() < this.#session.lease.ttlMs;
+    this.#executor.loseLease();
+    if (this.#executor.survivors.length === 0) return;
+    // While the old key lasts, it protects these tasks.
+    this.#session.revokesLease = false;
+    this.reclaiming = this.#reclaim(stop);
+  }
+
+  async #reclaim(stop: AbortSignal): Promise<void> {
+    const { store, runtime } = this.#deps;
+    const own = { worker: this.worker, lease: this.#session.lease, executor: this.#executor };
+    const ending = new AbortController();
+    const claim = reclaimTasks({ store, runtime, ...own }, ending.signal);
+    const cancels = runLoop("inbox", runtime, ending.signal, (signal) =>
+      this.#inbox.follow(signal),
+    );
+    await within(claim, { signals: [stop] });
+    if (stop.aborted) await this.#drain();
+    ending.abort();
+    await Promise.all([claim, cancels]);
   }
 
   #drain(): Promise<number> {
-    const { store, world, options } = this.#with;
+    const { store, runtime, options } = this.#deps;
     const own = { worker: this.worker, session: this.#session, giveUp: this.#giveUp };
-    return drainWorker(this.#executor, { store, world, options, ...own });
+    this.#draining ??= drainWorker(this.#executor, { store, runtime, options, ...own });
+    return this.#draining;
   }
 
   #knows(task: ReadyEntry): boolean {
@@ -371,6 +433,6 @@ export class Incarnation {
     if (this.#reported.has(name) || this.#reported.size >= KINDS_REPORTED_MAX) return;
     this.#reported.add(name);
     publish("etask:task:kind-unknown", { id, name, worker: this.worker });
-    this.#with.neglected?.(id);
+    this.#deps.neglected?.(id);
   }
 }

@@ -1,6 +1,6 @@
-import { type Duration, durationMs } from "../base/duration.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../base/options.ts";
+import { type Duration, durationMs } from "../base/time/duration.ts";
+import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import {
   type IdleOptions,
   type ResolvedIdleOptions,

@@ -1,10 +1,10 @@
 import { hostname } from "node:os";
+import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { publish } from "../base/events.ts";
-import { type LoopWorld, runLoop } from "../base/loop.ts";
-import { requireKnownKeys } from "../base/options.ts";
-import { outside } from "../base/outside.ts";
-import { stoppedBySignals } from "../base/stop-signals.ts";
+import { publish } from "../base/events/events.ts";
+import { outside } from "../base/events/outside.ts";
+import { stoppedBySignals } from "../base/process/stop-signals.ts";
+import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import { VERSION } from "../base/version.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
@@ -18,12 +18,13 @@ import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
+import type { LayoutMonitor } from "../task/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import { Isolation } from "./isolation/isolation.ts";
-import { Incarnation, type WorkerWorld } from "./life.ts";
+import { Incarnation, type WorkerDeps } from "./life.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
 import { Slots } from "./take/slots.ts";
@@ -32,8 +33,10 @@ import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./work
 /** Dependencies of a worker, provided by `app/app.ts`. */
 export interface WorkerParts {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly registry: Registry;
+  /** Stops the worker when the store gets a newer layout. */
+  readonly layout?: LayoutMonitor;
   /** The app of the worker. */
   readonly host: Host;
   /** The app's middleware, called around every attempt. */
@@ -63,12 +66,14 @@ export interface WorkerParts {
  * ```
  */
 export class Worker implements AsyncDisposable {
-  readonly #with: WorkerWorld;
+  readonly #deps: WorkerDeps;
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
-  readonly #parts: Pick<WorkerParts, "stopped" | "ran">;
+  readonly #parts: Pick<WorkerParts, "stopped" | "ran" | "layout">;
   #current: Incarnation | undefined;
+  /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
+  readonly #reclaiming = new Set<Incarnation>();
   #started: Promise<void> | undefined;
   #lives: Promise<void> | undefined;
   /** The error for which the worker stopped by itself. */
@@ -82,7 +87,7 @@ export class Worker implements AsyncDisposable {
   constructor(parts: WorkerParts, given?: WorkerOptions) {
     refuseInRunner();
     const options = resolveWorkerOptions(given);
-    const slots = new Slots(options.concurrency, parts.world.clock, () => this.#current?.ring());
+    const slots = new Slots(options.concurrency, parts.runtime.clock, () => this.#current?.wake());
     const isolation = new Isolation({
       ...parts,
       options: options.isolation,
@@ -90,7 +95,7 @@ export class Worker implements AsyncDisposable {
       sizeMax: concurrencyMax(options),
     });
     this.#parts = parts;
-    const { clock } = parts.world;
+    const { clock } = parts.runtime;
     this.#scaler = options.scale && new Autoscaler(slots, options.scale, clock);
     const work = new IdleWork();
     const room = new RoomWatch({
@@ -101,7 +106,7 @@ export class Worker implements AsyncDisposable {
     });
     const giveUp = this.#giveUp.signal;
     const { middleware = [] } = parts;
-    this.#with = { ...parts, middleware, options, slots, isolation, room, idleWork: work, giveUp };
+    this.#deps = { ...parts, middleware, options, slots, isolation, room, idleWork: work, giveUp };
   }
 
   /** The id of the current registration; a new one after each loss of the lease. */
@@ -111,12 +116,12 @@ export class Worker implements AsyncDisposable {
 
   /** The name by which people know it. */
   get name(): string {
-    return this.#with.options.name ?? hostname();
+    return this.#deps.options.name ?? hostname();
   }
 
   /** Number of tasks taken and not finished. */
   get running(): number {
-    return this.#current?.running ?? 0;
+    return this.#incarnations.reduce((sum, { running }) => sum + running, 0);
   }
 
   /**
@@ -124,7 +129,7 @@ export class Worker implements AsyncDisposable {
    * their steps, or for the rest of their batch.
    */
   get active(): number {
-    return this.#current?.active ?? 0;
+    return this.#incarnations.reduce((sum, { active }) => sum + active, 0);
   }
 
   /**
@@ -143,12 +148,12 @@ export class Worker implements AsyncDisposable {
 
   /** The current number of slots: the most tasks that run at once. */
   get concurrency(): number {
-    return this.#with.slots.capacity;
+    return this.#deps.slots.capacity;
   }
 
   /** The ids of the running tasks if they leave no slot free; otherwise none. */
   get occupants(): readonly string[] {
-    return this.#with.slots.free > 0 ? [] : (this.#current?.tasks ?? []);
+    return this.#deps.slots.free > 0 ? [] : this.#incarnations.flatMap(({ tasks }) => tasks);
   }
 
   /**
@@ -160,7 +165,8 @@ export class Worker implements AsyncDisposable {
    *   load.
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) after `stop()`.
    */
-  start(): Promise<void> {
+  start(...extra: []): Promise<void> {
+    requireNoOptions("worker.start", extra);
     if (this.#stop.signal.aborted) {
       return Promise.reject(
         new InvalidOptionsError(
@@ -180,12 +186,13 @@ export class Worker implements AsyncDisposable {
    * rest back without counting the attempt, and leaves. Handlers that go on after that keep their
    * permits until they end. Idempotent; a stopped worker cannot be started again.
    */
-  async stop(): Promise<void> {
+  async stop(...extra: []): Promise<void> {
+    requireNoOptions("worker.stop", extra);
     this.#stop.abort();
     await this.#started?.catch(() => {});
     await this.#lives;
     this.#giveUp.abort();
-    await this.#with.isolation.close();
+    await this.#deps.isolation.close();
     this.#parts.stopped?.(this.#current?.departure.pending);
   }
 
@@ -195,16 +202,18 @@ export class Worker implements AsyncDisposable {
    *
    * @throws StoreRefusedError (`STORE_REFUSED`) when the store can no longer be used, for example
    *   because its folder was deleted.
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("worker.run", options, ["signal"]);
     const stop = () => this.#stop.abort();
-    await stoppedBySignals(this.#with.world.clock, stop, options.signal, async () => {
+    await stoppedBySignals(this.#deps.runtime.clock, stop, options.signal, async () => {
       if (!this.#stop.signal.aborted) await this.start();
       await this.#lives;
       await this.stop();
       await this.#parts.ran?.();
-      if (this.#refused) throw this.#refused;
+      const error = this.#refused ?? this.#parts.layout?.error;
+      if (error) throw error;
     });
   }
 
@@ -212,10 +221,17 @@ export class Worker implements AsyncDisposable {
     return this.stop();
   }
 
+  get #incarnations(): readonly Incarnation[] {
+    return this.#current ? [...new Set(this.#reclaiming).add(this.#current)] : [];
+  }
+
   async #begin(): Promise<void> {
-    const { isolation, registry, options } = this.#with;
+    const { isolation, registry, options } = this.#deps;
     if (!options.rehearsal?.loadsLazily) await isolation.warmUp(registry.tasks);
-    const first = await beginIncarnation(this.#with);
+    const { layout } = this.#parts;
+    if (layout?.isStale) await layout.refresh();
+    if (layout?.error) throw layout.error;
+    const first = await beginIncarnation(this.#deps);
     this.#current = first;
     this.#lives = this.#live(first);
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
@@ -223,7 +239,7 @@ export class Worker implements AsyncDisposable {
 
   /** Handles a new sample of the host. */
   #sampled(): void {
-    const { sample } = this.#with.room;
+    const { sample } = this.#deps.room;
     const current = this.#current;
     if (!current) return;
     if (sample) this.#scaler?.step(sample, current.wantsSlots, current.worker);
@@ -232,28 +248,39 @@ export class Worker implements AsyncDisposable {
 
   async #live(first: Incarnation): Promise<void> {
     const watching = this.#watch();
+    const stopWatching = this.#parts.layout?.onNewer(() => this.#stop.abort());
     await this.#liveOn(first);
+    stopWatching?.();
+    await Promise.all(Array.from(this.#reclaiming, ({ reclaiming }) => reclaiming));
     await watching;
   }
 
   /** Samples the host if any option depends on it. */
   async #watch(): Promise<void> {
-    const { world, room, options } = this.#with;
+    const { runtime, room, options } = this.#deps;
     if (!options.idle && !options.scale) return;
-    await runLoop("room", world, this.#stop.signal, (signal) => room.run(signal));
+    await runLoop("room", runtime, this.#stop.signal, (signal) => room.run(signal));
   }
 
   async #liveOn(first: Incarnation): Promise<void> {
-    const { world } = this.#with;
-    await first.live(this.#stop.signal);
-    await runLoop("worker", world, this.#stop.signal, async (signal) => {
+    const { runtime } = this.#deps;
+    await this.#runLife(first);
+    await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
       while (!signal.aborted) {
-        const next = await beginIncarnation(this.#with).catch((error) => this.#endIfRefused(error));
+        const later = { ...this.#deps, followsOutage: this.#current?.endedInOutage === true };
+        const next = await beginIncarnation(later).catch((error) => this.#endIfRefused(error));
         if (!next) return;
         this.#current = next;
-        await next.live(signal);
+        await this.#runLife(next);
       }
     });
+  }
+
+  async #runLife(life: Incarnation): Promise<void> {
+    await life.live(this.#stop.signal);
+    if (!life.reclaiming) return;
+    this.#reclaiming.add(life);
+    void life.reclaiming.then(() => this.#reclaiming.delete(life));
   }
 
   /** @throws `error`, unless a retry cannot help: then the worker stops and reports why. */
@@ -266,24 +293,24 @@ export class Worker implements AsyncDisposable {
 }
 
 /** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
-async function beginIncarnation(world: WorkerWorld): Promise<Incarnation> {
-  const { store, options, registry, slots, room } = world;
-  const worker = workerIdOf(options.name, world.world.random.hex(8));
+async function beginIncarnation(deps: WorkerDeps): Promise<Incarnation> {
+  const { store, options, registry, slots, room } = deps;
+  const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   const record: WorkerRecord = {
     ...{ host: hostname(), pid: process.pid, queues: options.queues },
     kinds: registry.names,
     concurrency: slots.capacity,
-    startedAt: world.world.clock.now(),
+    startedAt: deps.runtime.clock.now(),
     version: VERSION,
     ...KNOWLEDGE,
     positions: true,
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),
   };
-  const session = await openSession(store, world.world, {
+  const session = await openSession(store, deps.runtime, {
     key: workerKey(worker),
     value: encodeRecord(record),
     ttlMs: options.leaseTtlMs,
   });
-  return new Incarnation(world, worker, session, record);
+  return new Incarnation(deps, worker, session, record);
 }

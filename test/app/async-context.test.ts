@@ -1,7 +1,7 @@
 /** What etask starts by itself sees the async context of no request, and of no other task. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, expect, test } from "vitest";
-import { listen } from "../../src/base/events.ts";
+import { listen } from "../../src/base/events/events.ts";
 import { batched } from "../../src/task/define/batch.ts";
 import type { Middleware } from "../../src/task/define/middleware.ts";
 import { defineTask } from "../../src/task/define/task.ts";

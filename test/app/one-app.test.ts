@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { batched, createApp, defineSchedule, defineTask } from "../../src/index.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { inThread } from "../isolation/compiled-tasks.ts";

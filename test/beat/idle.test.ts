@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { createIdSource } from "../../src/base/ids.ts";
+import { createIdSource } from "../../src/base/time/ids.ts";
 import { Beat } from "../../src/beat/beat.ts";
 import { enqueuePart } from "../../src/broker/enqueue/enqueue.ts";
 import { encodeSpec } from "../../src/broker/enqueue/spec.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { del, put } from "../../src/store/part.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { ADMISSION_KEY, scheduleKey } from "../../src/task/keys/keyspace.ts";

@@ -1,9 +1,12 @@
 import { expect, test, vi } from "vitest";
+import { createApp } from "../../src/app/app.ts";
 import { openStore } from "../../src/store/open-store.ts";
-import { serveAgent } from "../../src/tasks/rpc/index.ts";
+import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
 
 vi.setConfig({ testTimeout: PROCESSES_MS });
+
+const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
 
 test("agents: without any, a remark says so", async () => {
   await using place = await makePlace();
@@ -56,6 +59,10 @@ test("agents: a node that is off is listed by its label, drained, resumed and fo
   expect((await agents("resume", "node-2")).stderr).toContain("No agent named node-2");
   const resumed = await agents("resume", "node-1", "--json");
   expect(jsonLines(resumed.stdout)).toEqual([{ name: "node-1", changed: true }]);
-  await agents("forget", "node-1");
+  await using app = await createApp({ store, tasks: [wipe], beat: false, logger: false });
+  await app.tasks.enqueue("wipe", undefined, { id: "w" });
+  expect((await agents("get", "node-1")).stdout).toMatch(/waiting +w \(wipe\): in queue default/);
+  expect((await place.etask("tasks", "list", "--agent", "node-1")).stdout).toContain("wipe");
+  expect((await agents("forget", "node-1")).stdout).toContain("Cancelled 1 task: w");
   expect((await agents("list", "--all")).stderr).toBe("No matching nodes.");
 });

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type App, type AppOptions, createApp, defineTask } from "../../src/index.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
 import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";

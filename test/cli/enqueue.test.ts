@@ -174,3 +174,14 @@ test("enqueue: --each takes one input per line, and all of them or none", async 
   expect(items.map(({ input }) => input)).toEqual([{ n: 1 }, [2], null]);
   expect((await place.within((app) => app.tasks.list())).items).toHaveLength(3);
 });
+
+test("enqueue: --each creates a task for each item of an array, and names a bad item", async () => {
+  await using place = await makePlace();
+  const file = join(place.directory, "inputs.json");
+  await writeFile(file, JSON.stringify([1, "a".repeat(300_000)]));
+  expect((await place.etask("enqueue", "x", "--each", file)).stderr).toContain("input (item 2)");
+  await writeFile(file, '[{"n":1},[2]]\n');
+  await place.etask("enqueue", "x", "--each", file);
+  const { items } = await place.within((app) => app.tasks.list());
+  expect(items.map(({ input }) => input)).toEqual([{ n: 1 }, [2]]);
+});

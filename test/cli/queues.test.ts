@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
 import { withinOn } from "./within.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { selftest } from "../../src/cli/selftest.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
 import { storeCases } from "../../src/store/conformance/index.ts";

@@ -1,6 +1,7 @@
+import { Readable } from "node:stream";
 import type { Command } from "commander";
-import { type Clock, systemClock } from "../../src/base/clock.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import { type Clock, systemClock } from "../../src/base/time/clock.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import type { Cli } from "../../src/cli/cli.ts";
 import { Output } from "../../src/cli/output.ts";
 import { createProgram, runCli } from "../../src/cli/program.ts";
@@ -30,6 +31,17 @@ export async function withinAt(store: string, ...args: string[]): Promise<Said> 
   return { code, stdout: said.stdout.trimEnd(), stderr: said.stderr.trimEnd() };
 }
 
+/** The same in a terminal, in which the user types `typed`. */
+export async function withinTerminal(
+  store: string,
+  typed: string,
+  ...args: string[]
+): Promise<Said> {
+  const { cli, said } = createCli(systemClock, { ETASK_STORE: store }, true);
+  const stdin = Object.assign(Readable.from([typed]), { isTTY: true });
+  return { code: await runCli(args, { ...cli, stdin }), ...said };
+}
+
 /** Every command with the words that call it, groups such as `etask tasks` included. */
 export function allCommands(): ReadonlyMap<string, Command> {
   const found = new Map<string, Command>();
@@ -45,9 +57,11 @@ export function allCommands(): ReadonlyMap<string, Command> {
 function createCli(
   clock: Clock,
   env: Readonly<Record<string, string>> = {},
+  isTTY = false,
 ): { cli: Cli; said: { stdout: string; stderr: string } } {
   const said = { stdout: "", stderr: "" };
   const stream = (name: "stdout" | "stderr") => ({
+    isTTY,
     write: (text: string, written?: () => void) => {
       said[name] += text;
       written?.();

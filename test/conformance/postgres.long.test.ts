@@ -1,20 +1,21 @@
 import { afterAll } from "vitest";
+import { type Database, SETUPS } from "../postgres/setups.ts";
 import { describeConformance } from "../support/describe-conformance.ts";
-import { openPostgresHarness, postgresForFile } from "../support/postgres-harness.ts";
-import { startPgBouncer } from "../support/postgres-server.ts";
+import { openPostgresHarness } from "../support/postgres-harness.ts";
 
-// With a slow flush, revisions are written long before they may be read.
-const server = postgresForFile({ commit_delay: 500, commit_siblings: 0 });
-let bouncer: ReturnType<typeof startPgBouncer> | undefined;
-afterAll(async () => (await bouncer?.catch(() => {}))?.[Symbol.asyncDispose]());
+/** With a slow flush, revisions are written long before they may be read. */
+const SLOW_FLUSH = { commit_delay: 500, commit_siblings: 0 };
 
-describeConformance([
-  { name: "PostgreSQL", open: () => openPostgresHarness(server().url) },
-  {
-    name: "PostgreSQL behind PgBouncer",
-    open: async () => {
-      bouncer ??= startPgBouncer(server());
-      return openPostgresHarness((await bouncer).url);
-    },
-  },
-]);
+describeConformance(
+  SETUPS.map((setup) => {
+    let database: Promise<Database> | undefined;
+    afterAll(async () => (await database?.catch(() => {}))?.[Symbol.asyncDispose]());
+    return {
+      name: setup.name,
+      open: async () => {
+        database ??= setup.start(SLOW_FLUSH);
+        return openPostgresHarness((await database).url);
+      },
+    };
+  }),
+);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type StoreHarness, storeCases } from "../../src/store/conformance/index.ts";
 import { createNamespacedStore } from "../../src/store/namespaced-store.ts";
 import { put } from "../../src/store/part.ts";

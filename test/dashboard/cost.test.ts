@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
-import { nextTurn, systemClock } from "../../src/base/clock.ts";
+import { nextTurn, systemClock } from "../../src/base/time/clock.ts";
 import { Viewer } from "../../src/dashboard/viewer.ts";
+import { TASKS } from "../../src/dashboard/views/tasks.ts";
 import type { View } from "../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../src/dashboard/views/views.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -79,11 +80,24 @@ test("dashboard: once nobody waits for an answer, nothing more is read for it", 
   const look = { name: "endless", view: endless, query: new URLSearchParams(), visitor: VISITOR };
   const [one, other] = [new AbortController(), new AbortController()];
   const looked = viewer.look(look, one.signal);
-  const glanced = viewer.glance(look, other.signal);
+  const glanced = viewer.follow(look, other.signal);
   one.abort();
   const soFar = reads;
   await expect.poll(() => reads).toBeGreaterThan(soFar + 10);
   other.abort();
   await expect(looked).rejects.toThrow("aborted");
   await expect(glanced).rejects.toThrow("aborted");
+});
+
+test("dashboard: a followed list is read again after a second, whatever else is open", async () => {
+  await using world = createWorld();
+  const viewer = new Viewer(await world.app([]), world.clock);
+  let reads = 0;
+  const read = () => world.clock.sleep(20).then(() => ({ reads: ++reads }));
+  const follow = (name: string, view: View) =>
+    world.drive(viewer.follow({ name, view, query: new URLSearchParams(), visitor: VISITOR }));
+  for (let page = 0; page < 10; page += 1) await follow(`page ${page}`, { right: "read", read });
+  const first = await follow("tasks", { ...TASKS, read });
+  await world.drive(world.clock.sleep(1_000));
+  expect(await follow("tasks", { ...TASKS, read })).not.toEqual(first);
 });

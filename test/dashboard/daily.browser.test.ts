@@ -1,8 +1,8 @@
 /** What people do all day with a list of tasks, in a real browser. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { aborted } from "../../src/base/aborted.ts";
-import { systemClock } from "../../src/base/clock.ts";
+import { aborted } from "../../src/base/async/aborted.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createClient } from "../../src/client/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";

@@ -1,7 +1,7 @@
 /** Who waits for a limit, and what another number would mean, in a real browser. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
 import { openPage, serveDashboard, startBrowser } from "./support.ts";

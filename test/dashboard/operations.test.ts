@@ -82,6 +82,7 @@ test("operations: a request that would not be carried out as written changes not
     [...many({ input: 1 }, { input: 2, prio: 1 }), 'items[1] has no option "prio"'],
     [...many({ input: 1 }, { input: 2, priority: 10 }), "items[1]: priority must be"],
     ["tasks.enqueueMany", { name: "gate", items: [{}, {}], id: "a" }, "cannot share an id"],
+    [...many(...Array(10_001).fill({ input: 1 })), "at most 10000 entries; got 10001"],
     [...many(1, 2), "items[0] must be an object"],
     ["tasks.cancelMany", { filter: {} }, "filter needs at least one"],
     [
@@ -188,11 +189,47 @@ test("operations: each needs its right, and the user is recorded", async () => {
   }
   rights = ["retry", "schedules", "pause"];
   await expect(api.call("tasks.retry", { id: "a", input: 1 })).rejects.toThrow('"edit"');
+  const onNode = { filter: { agent: "node-1" } };
+  await expect(api.call("tasks.retryMany", onNode)).rejects.toThrow('"payloads"');
   const everyHour = { name: "s", task: "gate", every: "1h" };
   await expect(api.call("schedules.create", everyHour)).rejects.toThrow('"enqueue"');
   await expect(api.call("queues.pause", { queue: "q", by: "else" })).rejects.toThrow("on-call");
   await api.call("queues.pause", { queue: "q" });
   expect((await api.app.queues.get("q")).paused).toMatchObject({ by: "on-call" });
+});
+
+test("operations: only the right configure stores a limit that comes with a task", async () => {
+  const rights: Right[] = ["enqueue", "schedules"];
+  await using api = await serveApi({ authorize: () => rights });
+  const before = await currentRevision(api.app.store);
+  const task = { name: "other", queue: "math" };
+  for (const options of [
+    { limit: { running: 1 } },
+    { limit: [{ across: "double", starts: "1/1d" }] },
+    { limit: { across: "double", running: 1, key: "k" } },
+  ]) {
+    const schedule = { name: "double", task: "gate", every: "1h", ...options };
+    for (const send of [
+      () => api.call("tasks.enqueue", { ...task, ...options }),
+      () => api.call("tasks.enqueueMany", { ...task, ...options, items: [{}] }),
+      () => api.call("tasks.enqueueMany", { ...task, items: [{}, options] }),
+      () => api.call("schedules.create", schedule),
+      () => api.client.act({ action: "enqueue", ...task, ...options }),
+    ]) {
+      await expect(send()).rejects.toThrow('the right "configure"');
+    }
+  }
+  const unique = { key: "k", again: true };
+  await expect(api.call("tasks.enqueue", { ...task, unique })).rejects.toThrow('"configure"');
+  expect(await currentRevision(api.app.store)).toBe(before);
+
+  await api.call("tasks.enqueue", { name: "double", id: "a", input: 1, limit: { running: 9 } });
+  await api.app.createWorker({ queues: ["math"] }).start();
+  await api.app.tasks.handle("a").settle();
+  expect((await api.app.limits.list()).items).toMatchObject([{ limit: "double", count: 1 }]);
+  rights.push("configure");
+  await api.call("tasks.enqueue", { name: "gate", limit: { running: 3 } });
+  expect(await api.app.limits.get("gate")).toMatchObject({ count: 3 });
 });
 
 test.each<[string, Partial<DashboardOptions>]>([

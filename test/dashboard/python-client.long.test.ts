@@ -6,6 +6,7 @@ import { MissingProgram } from "../../scripts/debian.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 import { makePlace, type Place, PROCESSES_MS } from "../cli/command.ts";
 import { startEtcd } from "../support/etcd-server.ts";
+import { serveDashboard } from "./support.ts";
 
 const FOLDER = join(ROOT, "examples/python");
 const APP = ["--app", join(FOLDER, "tasks.ts")];
@@ -68,6 +69,49 @@ for change in itertools.islice(client.watch("n/", ${first.revision}), 3):
     });
     await serve(place, new URL(url).port);
     expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
+  },
+  PROCESSES_MS,
+);
+
+test(
+  "python client: an id says whether it was created, and bare numbers warn",
+  async () => {
+    await using api = await serveDashboard();
+    const program = `import etask, warnings
+from datetime import timedelta
+warnings.simplefilter("always", DeprecationWarning)
+warnings.showwarning = lambda message, category, file, *rest: print(file, message)
+client = etask.Client("${api.url}", patience=5)
+first = client.enqueue("t", {"timeout": 1}, id="a", queue="q", timeout=timedelta(minutes=1))
+items = [{"id": first, "in_": timedelta(hours=1)}, {"id": "b", "timeout": {"hard": 600}}]
+print([(id, id.created) for id in [first, *client.enqueue_many("t", items, queue="q")]])
+try: client.result(first, timeout=0.1)
+except TimeoutError: print("timed out")`;
+    expect(await python("-c", program)).toEqual([
+      "<string> A bare number for patience is deprecated. Pass timedelta(seconds=5).",
+      "<string> A bare number for timeout.hard is deprecated. Pass timedelta(milliseconds=600).",
+      "[('a', True), ('a', False), ('b', True)]",
+      "<string> A bare number for timeout is deprecated. Pass timedelta(seconds=0.1).",
+      "timed out",
+    ]);
+  },
+  PROCESSES_MS,
+);
+
+test(
+  "python client: result keeps its timeout while the server is down or silent",
+  async () => {
+    const program = `import etask, socket, time
+from datetime import timedelta
+server = socket.socket()
+server.bind(("127.0.0.1", 0))
+client = etask.Client(f"http://127.0.0.1:{server.getsockname()[1]}/")
+for state in ("down", "silent"):
+    began = time.monotonic()
+    try: client.result("a", timeout=timedelta(seconds=0.2))
+    except TimeoutError: print(state, 0.2 <= time.monotonic() - began < 30)
+    server.listen()`;
+    expect(await python("-c", program)).toEqual(["down True", "silent True"]);
   },
   PROCESSES_MS,
 );

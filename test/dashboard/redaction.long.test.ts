@@ -87,7 +87,7 @@ const QUERIES: Readonly<Record<string, readonly string[]>> = {
   ...{ health: [""], errors: ["", "?text=secret-message"], limit: ["?name=none"] },
   ...{ task: byId, tree: byId, log: byId, history: byId },
   payload: byId.flatMap((id) => [`${id}&part=input`, `${id}&part=result`]),
-  ...{ names: [""], failed: [""] },
+  ...{ names: [""], failed: [""], node: ["?name=none"] },
   tasks: [
     ...["recent", "waiting", "scheduled", "running", "failed", "all"].map((tab) => `?tab=${tab}`),
     "?text=secret-input",

@@ -1,7 +1,7 @@
 /** What people click does not move under their hands, in a real browser. */
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 import { defineHeldTask } from "../support/tasks.ts";

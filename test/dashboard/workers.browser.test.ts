@@ -2,12 +2,13 @@
 import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { MINUTE_MS } from "../../src/base/minute.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
+import { MINUTE_MS } from "../../src/base/time/minute.ts";
 import { put } from "../../src/store/part.ts";
 import { minuteStatKey } from "../../src/task/keys/stat-keys.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
 import { Statistics } from "../../src/task/records/statistics.ts";
-import { serveAgent } from "../../src/tasks/rpc/index.ts";
+import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -41,6 +42,39 @@ describe("workers", () => {
     expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
     await page.getByRole("button", { name: "Resume node-1" }).click();
     await page.getByRole("row", { name: /node-1 open/ }).waitFor();
+  });
+
+  test("the page of a node shows its calls, waiting tasks and permits", async () => {
+    const limit = { across: "disks", running: 2 };
+    const format = rpcTask<string>({
+      name: "format",
+      agent: (node) => node,
+      method: "format",
+      limit,
+    });
+    await using served = await serveDashboard([format]);
+    const { app } = served;
+    const end = createDeferred<void>();
+    const methods = { format: () => end.promise };
+    await using _agent = await serveAgent({ store: app.store, name: "node-1", methods, drain: 0 });
+    await app.createWorker({ drain: 0 }).start();
+    await format.delay("node-1", { id: "sda" });
+    await format.delay("node-1", { id: "sdb", in: "1h" });
+    await format.delay("node-2", { id: "sdc", in: "1h" });
+    await using watched = await openPage(browser, `${served.url}#/workers`);
+    const { page } = watched;
+    await page.getByRole("link", { name: "node-1" }).click();
+    for (const name of [/sda format .*running running/, /sdb format 5 until/, /sda disks/]) {
+      await page.getByRole("row", { name }).waitFor();
+    }
+    await page.evaluate(axe.source);
+    expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+    end.resolve();
+    await page.getByRole("link", { name: "All tasks of this node" }).click();
+    expect(await page.getByLabel("Agent").inputValue()).toBe("node-1");
+    await page.getByRole("row", { name: /sdb/ }).waitFor();
+    expect(await page.getByRole("row", { name: /sdc/ }).count()).toBe(0);
+    expect(watched.faults).toEqual([]);
   });
 
   test("the slow one stands out, and a lost one leaves its name and its tasks", async () => {

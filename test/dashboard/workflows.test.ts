@@ -1,6 +1,6 @@
 /** Workflows in progress: which there are, and for what they really wait. */
 import { expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createClient } from "../../src/client/index.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";

@@ -1,4 +1,5 @@
-import { test } from "vitest";
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
 import { Program } from "../support/program.ts";
 import { expectFleet } from "./stories.ts";
 
@@ -6,10 +7,17 @@ const TIMEOUT_MS = 240_000;
 const RUN = ["--import", "tsx", "examples/fleet/run.ts"];
 
 test(
-  "fleet: on an embedded store, nodes may be off, rebooted and upgraded, and workers deployed",
+  "fleet: on an embedded store, a week with Python methods passes its checks",
   async () => {
     await using run = new Program(RUN);
     await expectFleet(run);
   },
   TIMEOUT_MS,
 );
+
+test("fleet: without python3, it says what to install", () => {
+  const env = { ...process.env, PATH: import.meta.dirname };
+  const { status, stderr } = spawnSync(process.execPath, RUN, { env, encoding: "utf8" });
+  expect(stderr).toContain("apt-get install python3");
+  expect(status).toBe(2);
+});

@@ -4,6 +4,7 @@ import { expect, test, vi } from "vitest";
 import { ROOT } from "../../scripts/setup.mjs";
 import { createApp, defineTask } from "../../src/index.ts";
 import { jsonLines, makePlace } from "../cli/command.ts";
+import { SETUPS } from "../postgres/setups.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { openFolder, Program } from "../support/program.ts";
@@ -91,6 +92,18 @@ test("demo: it does the same on PostgreSQL, and leaves no task there", async () 
   await expectDemo(demo);
   await expectUsedAndEmpty(store, 46);
 });
+
+test.each(SETUPS.filter(({ isPooled }) => isPooled))(
+  "demo: it runs with Prisma's URL on $name",
+  async (setup) => {
+    await using db = await setup.start();
+    const store = `${db.url}?schema=public&pgbouncer=true&connection_limit=1`;
+    await using demo = startOn(store, "scripts/demo.mjs");
+    await expectDemo(demo);
+    const schemas = "select distinct schemaname from pg_tables where tableowner = 'shop'";
+    expect(await db.server.sql(schemas, "shop")).toEqual([{ schemaname: "etask" }]);
+  },
+);
 
 test("fleet: it does the same on PostgreSQL, and leaves no task there", async () => {
   const store = newStoreIn(server().url);

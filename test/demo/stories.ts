@@ -1,4 +1,6 @@
+import { spawnSync } from "node:child_process";
 import { expect } from "vitest";
+import { MissingProgram } from "../../scripts/debian.mjs";
 import type { Program } from "../support/program.ts";
 
 /** Fails unless the demo told its whole story and ended well. */
@@ -28,12 +30,15 @@ export async function expectDemo(demo: Program): Promise<void> {
 
 /** Fails unless the run told its whole story and all checks passed. */
 export async function expectFleet(run: Program): Promise<void> {
+  if (spawnSync("python3", ["-V"]).status !== 0) {
+    throw new MissingProgram("apt-get install python3");
+  }
   expect(await run.ended, run.text).toBe(0);
   expect(run.lines.at(-1)).toMatch(/all checks passed$/);
-  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(15);
+  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(22);
   const count = (text: string) => run.lines.filter((line) => line.endsWith(text)).length;
-  const begun = ["node-1", "node-2", "node-3"].map((node) => count(`${node} starts to format sda`));
-  expect(begun, run.text).toEqual([1, 2, 1]);
-  expect([count("node-2 reboots"), count("node-1 upgrades to 1.1")], run.text).toEqual([2, 1]);
+  const boots = [1, 2, 3, 4].map((node) => count(`node-${node} is up`));
+  expect(boots, run.text).toEqual([3, 4, 3, 3]);
+  expect(run.text.match(/\w+day:/g)).toHaveLength(7);
   expect(run.text).toContain("500 messages are sent");
 }

@@ -8,7 +8,7 @@ import { allCommands } from "../cli/within.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/sources.ts";
 import { commandsOf, type Told } from "./commands.ts";
-import { type Block, readPages } from "./pages.ts";
+import { type Block, ORM_GUIDES, readPages } from "./pages.ts";
 import { type Project, writeProject } from "./project.ts";
 import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
 
@@ -42,8 +42,9 @@ const pages = readPages();
 let project: Project;
 
 beforeAll(async () => {
-  // Where the frameworks are installed, a test of its own runs that page.
-  project = await writeProject(pages.filter(({ path }) => path !== FRAMEWORKS));
+  // Other tests install the libraries that these pages need, and run them.
+  const elsewhere = [FRAMEWORKS, ...ORM_GUIDES];
+  project = await writeProject(pages.filter(({ path }) => !elsewhere.includes(path)));
 });
 
 afterAll(() => project?.[Symbol.asyncDispose]());

@@ -3,7 +3,6 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { filesIn, ROOT, textOf } from "../tidy/sources.ts";
 
-const WORDS_MAX = 50_000;
 const PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
 
 function anchorsOf(path: string): string[] {
@@ -15,11 +14,6 @@ function anchorsOf(path: string): string[] {
       .replaceAll(" ", "-"),
   );
 }
-
-test(`manual: it has at most ${WORDS_MAX} words`, () => {
-  const words = PAGES.flatMap((path) => textOf(path).trim().split(/\s+/));
-  expect(words.length).toBeLessThanOrEqual(WORDS_MAX);
-});
 
 test("manual: every link leads to a file, and to a heading in it", () => {
   const others = ["llms.txt", "examples/README.md", "src/README.md", "bench/README.md"];

@@ -16,6 +16,9 @@ export interface Page {
   readonly prose: string;
 }
 
+/** The pages whose programs need an ORM and a database. `test/postgres` runs them. */
+export const ORM_GUIDES: readonly string[] = ["docs/guides/drizzle.md", "docs/guides/prisma.md"];
+
 const BLOCK = /^( *```)(\w*).*\n([\s\S]*?)^\1$/gm;
 
 /** The pages that users read. */

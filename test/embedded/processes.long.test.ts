@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type EmbeddedStore, openEmbeddedStore } from "../../src/store/embedded/index.ts";
 import { put } from "../../src/store/part.ts";
 import { afterKey, prefixRange } from "../../src/store/range.ts";

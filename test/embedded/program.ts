@@ -1,5 +1,5 @@
 import { writeSync } from "node:fs";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { openGate } from "../../src/store/embedded/gate.ts";
 import { type EmbeddedStore, openEmbeddedStore } from "../../src/store/embedded/index.ts";
 import { keyUnchanged, put } from "../../src/store/part.ts";

@@ -4,7 +4,7 @@ import { chmod, mkdir, readdir, readFile, truncate, writeFile } from "node:fs/pr
 import { join } from "node:path";
 import { open } from "lmdb";
 import { describe, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type EmbeddedStore, openEmbeddedStore } from "../../src/store/embedded/index.ts";
 import { del, keyAbsent, put, type Write } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";

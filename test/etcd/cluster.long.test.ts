@@ -1,9 +1,9 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { rm } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
-import type { Events } from "../../src/base/events.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import type { Events } from "../../src/base/events/events.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";
 import { keyAbsent, put } from "../../src/store/part.ts";
 import { keyRange, prefixRange } from "../../src/store/range.ts";

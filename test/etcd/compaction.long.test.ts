@@ -1,7 +1,7 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, test, vi } from "vitest";
-import { runLoop } from "../../src/base/loop.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import { runLoop } from "../../src/base/async/loop.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { runCompactor } from "../../src/beat/compactor.ts";
 import { openEtcdStore } from "../../src/store/etcd/index.ts";
 import { put } from "../../src/store/part.ts";

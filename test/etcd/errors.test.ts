@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";
 import { del, keyAbsent, type Part, put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -89,7 +89,8 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     proxy.mode = "drop-replies";
     const read = store.get("repeat");
     const grant = store.grant(2_000);
-    await systemClock.sleep(600);
+    await proxy.droppedReply();
+    proxy.silence();
     proxy.mode = "pass";
     expect((await read)?.key).toBe("repeat");
     const { id, ttlMs } = await grant;
@@ -97,7 +98,8 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     await store.keepAlive(id);
     proxy.mode = "drop-replies";
     const revoke = store.revoke(id);
-    await systemClock.sleep(600);
+    await proxy.droppedReply();
+    proxy.silence();
     proxy.mode = "pass";
     await revoke;
     await expect(store.keepAlive(id)).rejects.toMatchObject({ code: "LEASE_LOST" });
@@ -149,11 +151,8 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     await store.keepAlive(id);
     proxy.reset();
     await store.keepAlive(id);
-    proxy.mode = "blackhole";
-    const kept = store.keepAlive(id);
-    await systemClock.sleep(500);
-    proxy.mode = "pass";
-    await kept;
+    proxy.silence();
+    await Promise.all([proxy.droppedReply(), store.keepAlive(id)]);
     proxy.mode = "blackhole";
     await expect(store.keepAlive(id)).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   });
@@ -163,8 +162,11 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     const said = new Map<string, string>();
     let breaking = true;
     const breaker = (async () => {
-      while (breaking) {
+      for (let next = 0; breaking; ) {
         await systemClock.sleep(5 + 20 * random.next());
+        // On a slow machine, a break at each tick would let hardly any commit through.
+        if (said.size < next) continue;
+        next = said.size + 16;
         if (random.next() < 0.3) proxy.mode = "drop-replies";
         proxy.reset();
         proxy.mode = "pass";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";

@@ -9,7 +9,7 @@ import {
 } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { Http2Connection } from "../../src/store/etcd/http2/connection.ts";
 import { encodeFields } from "../../src/store/etcd/http2/hpack.ts";
 import { openSocket } from "../../src/store/etcd/http2/socket.ts";

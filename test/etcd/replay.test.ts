@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Clock, systemClock } from "../../src/base/clock.ts";
+import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import { tasksRange } from "../../src/task/keys/keyspace.ts";

@@ -2,7 +2,7 @@
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
-import { listen } from "../../src/base/events.ts";
+import { listen } from "../../src/base/events/events.ts";
 import { openEtcdStore } from "../../src/store/etcd/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { defineTask } from "../../src/task/define/task.ts";

@@ -1,8 +1,8 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
-import type { Events } from "../../src/base/events.ts";
-import { runLoop } from "../../src/base/loop.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import { runLoop } from "../../src/base/async/loop.ts";
+import type { Events } from "../../src/base/events/events.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { runCompactor } from "../../src/beat/compactor.ts";
 import { runHeartbeat } from "../../src/beat/heartbeat.ts";
 import { openStore } from "../../src/store/open-store.ts";

@@ -1,10 +1,10 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
-import { systemClock } from "../../src/base/clock.ts";
-import type { Events } from "../../src/base/events.ts";
-import { runLoop } from "../../src/base/loop.ts";
-import { systemRandom } from "../../src/base/random.ts";
+import { runLoop } from "../../src/base/async/loop.ts";
+import type { Events } from "../../src/base/events/events.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { runCompactor } from "../../src/beat/compactor.ts";
 import { runSpaceWatch } from "../../src/beat/space.ts";
 import { runSweeper } from "../../src/beat/sweeper.ts";

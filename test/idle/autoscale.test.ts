@@ -17,7 +17,7 @@ async function setup(options: WorkerOptions, tasks = 100) {
   const worker = new Worker(
     {
       store: world.storage.open(),
-      world,
+      runtime: world,
       registry: app.registry,
       host: app.host,
       resultBytesMax: 1_000,

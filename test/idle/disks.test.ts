@@ -21,7 +21,12 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
   const app = await world.app([task]);
   const host: { sample: HostSample } = { sample: { ...CALM, diskWait: 0.81 } };
   const worker = new Worker({
-    ...{ store: world.storage.open(), world, registry: app.registry, resultBytesMax: 1_000 },
+    ...{
+      store: world.storage.open(),
+      runtime: world,
+      registry: app.registry,
+      resultBytesMax: 1_000,
+    },
     host: app.host,
     openMeter: () => ({ sample: () => host.sample, close: () => {} }),
   });

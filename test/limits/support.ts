@@ -1,4 +1,4 @@
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { LimitsOption } from "../../src/task/define/limit-options.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions, RangePage, Store } from "../../src/store/store.ts";

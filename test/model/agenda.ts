@@ -85,6 +85,11 @@ export class Agenda {
     this.#items = this.#items.filter((item) => item.owner !== owner);
   }
 
+  /** The worker dies, and with it the functions that have outlived their timeouts. */
+  dropMortal(): void {
+    this.#items = this.#items.filter(({ owner }) => !(owner && this.mortal.has(owner)));
+  }
+
   /** Notes an ambiguity if something else is due within `ms`. */
   needsQuiet(ms: number): void {
     if (this.#items.some(({ at }) => at <= this.now + ms)) this.ambiguous = true;

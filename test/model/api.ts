@@ -13,6 +13,7 @@ export interface TryOptions {
 
 export interface StepOptions extends TryOptions {
   readonly undo?: (result: unknown, one: Try) => unknown;
+  readonly undoIfUnsure?: true;
   readonly undoRetry?: TryOptions["retry"];
 }
 

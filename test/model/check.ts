@@ -2,6 +2,7 @@
 
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import type { Lateness } from "./agenda.ts";
+import { checkPlan } from "./check-plan.ts";
 import { compare, lineText, neverStarted } from "./compare.ts";
 import { generate, type Shares } from "./generate.ts";
 import { type Observation, playEngine, type Setting } from "./play-engine.ts";
@@ -13,7 +14,7 @@ const FATES = ["long", "awake", "asleep", "stop", "cancel", "downtime", "crash",
 type Fated = (typeof FATES)[number];
 
 const TWISTS = [...FATES, "totalTimeout", "cancel and retry", "retry from", "deploy"] as const;
-type Twist = (typeof TWISTS)[number];
+type Twist = (typeof TWISTS)[number] | "bad deploy";
 
 const SOME: Shares = { undo: 0.25, again: 0.15, since: 0.05, ask: 0.08 };
 
@@ -24,6 +25,7 @@ const FEATURES = {
   from: { shares: SOME, fates: ["retry from"] },
   deploy: { shares: { ...SOME, since: 0.4 }, fates: ["deploy"] },
   ask: { shares: { ...SOME, ask: 0.45 }, fates: TWISTS },
+  rollback: { shares: { ...SOME, undo: 0.5 }, fates: ["bad deploy"] },
 } as const satisfies Record<string, { shares: Shares; fates: readonly Twist[] }>;
 type Feature = keyof typeof FEATURES;
 
@@ -120,6 +122,12 @@ async function twistOf(fate: Twist, program: Program, next: () => number) {
     }
     case "deploy":
       return { ...(settingOf("downtime", calm, next) as Setting), deploys: true as const };
+    case "bad deploy": {
+      const setting = settingOf("downtime", calm, next) as Setting;
+      const { pausePoints } = await play(setting);
+      const allPause = pausePoints.length > 0 && pausePoints.every(({ length }) => length > 0);
+      return allPause ? { ...setting, breaksAt: pausePoints.map(pick) } : undefined;
+    }
     default:
       return settingOf(fate, calm, next);
   }
@@ -174,6 +182,7 @@ export async function checkProgram(
   const downAt = program.timed ? undefined : setting.downtime?.from;
   const crashAt = setting.crash ? engine.gap?.from : downAt;
   const differences = compare(model.lines, engine.lines, { timed: program.timed, crashAt });
+  if (engine.plan) differences.push(...checkPlan(program, engine.lines, engine.plan));
   const section = (name: string, lines: readonly string[]) => [name, ...lines].join("\n  ");
   return {
     kind: differences.length > 0 ? "different" : "same",

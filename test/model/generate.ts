@@ -1,6 +1,6 @@
 /** Makes a random program from a seed. */
 
-import type { Random } from "../../src/base/random.ts";
+import type { Random } from "../../src/base/values/random.ts";
 import type { TryOptions } from "./api.ts";
 import type { Leaf, Node, Part, Program, Sending, Undo, Work } from "./program.ts";
 
@@ -99,7 +99,9 @@ class Generator {
     if (!this.uses("undo")) return {};
     const work = this.work(`fu${step}`, this.#flavour.failing ? 0.1 : 0.15);
     const { retry } = this.tryOptions(work);
-    return { undo: { work, ...(retry && { retry }) } };
+    // Draws no number, so that a seed keeps the rest of its program.
+    const ifUnsure = work.ms % 3 === 1;
+    return { undo: { work, ...(retry && { retry }), ...(ifUnsure && { ifUnsure }) } };
   }
 
   laps(): { laps?: number } {

@@ -30,6 +30,8 @@ export interface Host {
   /** Which work has had an id first, and in which round. Missing if ids are not compared. */
   readonly owners: Map<string, string> | undefined;
   readonly heeding?: ReadonlySet<string> | undefined;
+  /** Whether its process has died. Functions that it had begun then leave no trace. */
+  isDead?(): boolean;
   /** Whether the code has its `since` nodes. */
   isDeployed(): boolean;
   again(input: ChildInput): unknown;
@@ -120,17 +122,26 @@ async function runFunction(host: Host, work: Work, text: string, one: Try): Prom
   }
 }
 
-/** The undo of a step. Its input says how many others have ended, which shows their order. */
-function undoOf(host: Host, { undo }: Leaf): StepOptions {
+/**
+ * The undo of a step. Its input says how many others have ended, which shows their order, and how
+ * many steps the handler has `seen`, which shows how far that was replayed.
+ */
+function undoOf(host: Host, { undo }: Leaf, seen: () => number): StepOptions {
   if (undo === undefined) return {};
   const run = async (result: unknown, one: Try) => {
     const prefix = `undone in round ${host.round()}: `;
     const own = prefix + undo.work.id;
     const others = [...host.memory.keys()].filter((key) => key.startsWith(prefix) && key !== own);
-    const text = `${await shown(result)} after ${others.length} undos`;
-    await perform(host, undo.work, text, one).finally(() => host.memory.set(own, 1));
+    const text = `${await shown(result)} after ${others.length} undos and ${seen()} steps`;
+    await perform(host, undo.work, text, one).finally(() => {
+      if (!host.isDead?.()) host.memory.set(own, 1);
+    });
   };
-  return { undo: run, ...(undo.retry && { undoRetry: undo.retry }) };
+  return {
+    undo: run,
+    ...(undo.retry && { undoRetry: undo.retry }),
+    ...(undo.ifUnsure && { undoIfUnsure: true }),
+  };
 }
 
 /** The handler of a task without steps. The second part of a group skips one work. */
@@ -288,7 +299,7 @@ class Call {
     const [host, ctx] = [this.#host, this.#ctx];
     const { tasks } = host;
     const as = leaf.name;
-    const undo = undoOf(host, leaf);
+    const undo = undoOf(host, leaf, () => (host.round() === 0 ? this.#seen : 0));
     switch (leaf.kind) {
       case "step": {
         const work = (one: Try) => runFunction(host, leaf.work, text, one);

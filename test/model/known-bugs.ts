@@ -11,7 +11,7 @@ import type { Setting } from "./play-engine.ts";
 import type { Node, Program } from "./program.ts";
 
 export interface KnownBug {
-  /** Its number in docs/guides/workflow-rules.md. */
+  /** Its number in docs/reference/workflow-rules.md. */
   readonly rule: number;
   readonly bug: string;
   readonly edits: readonly Edit[];
@@ -23,15 +23,43 @@ export interface KnownBug {
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
 
-const FORGET = "src/broker/moves/forget.ts";
+const DECISION = "src/task/retry-decision.ts";
 const LOOP = "src/worker/steps/engine/loop.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
-const MANUAL_RETRY = "src/worker/steps/engine/manual-retry.ts";
+const MANUAL_RETRY = "src/task/manual-retry.ts";
+const PLAN = "src/broker/moves/retry-plan.ts";
 const RACE = "src/worker/steps/kinds/race.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
 const UNDO = "src/worker/steps/kinds/undo.ts";
 const WAIT = "src/worker/steps/kinds/wait.ts";
 const WORKFLOW = "src/worker/steps/engine/workflow.ts";
+
+const INSTALL_ON_A_VM: Program = {
+  timed: true,
+  signals: [],
+  body: {
+    id: "n1",
+    kind: "sequence",
+    nodes: [
+      {
+        id: "s1",
+        name: "vm",
+        kind: "step",
+        work: { id: "f1", ms: 100 },
+        options: {},
+        undo: { work: { id: "fu1", ms: 100 } },
+      },
+      { id: "s2", name: "install", kind: "step", work: { id: "f2", ms: 100 }, options: {} },
+      {
+        id: "s3",
+        name: "dns",
+        kind: "step",
+        work: { id: "f3", ms: 100, fails: 1, heals: true },
+        options: {},
+      },
+    ],
+  },
+};
 
 const IO: Node = { id: "n3", kind: "plain", ms: 1_000 };
 const WORK: Node = { id: "f4", name: "f4", kind: "step", work: { id: "f4", ms: 50 }, options: {} };
@@ -123,7 +151,11 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 4,
     bug: "the id of a signal counts twice",
     edits: [
-      edit("src/broker/moves/signal.ts", "before && before.modRevision > task.createRevision", "0"),
+      edit(
+        "src/broker/moves/signal.ts",
+        "before && before.modRevision >= task.createRevision",
+        "0",
+      ),
     ],
     shownBy: { mode: "awake", seeds: [158, 576] },
   },
@@ -189,7 +221,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 7,
     bug: "a task that has lost is not cancelled",
-    edits: [edit(RACE, "this.#cancelLosers(this.#stored as Remembered);", "")],
+    edits: [edit(RACE, "this.#cancelLosers(this.#stored as StoredStep);", "")],
     shownBy: { mode: "awake", seeds: [9, 43, 47] },
   },
   {
@@ -211,7 +243,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     bug: "a worker that stops lets an awake handler sleep",
     edits: [
       edit(NEXT_ACTION, "const releases = run.isStopping || ", "const releases = "),
-      edit(LOOP, " || this.#flow.host.isStopping) return;", ") return;"),
+      edit(LOOP, " || this.#flow.host.isStopping)", ")"),
       // Otherwise the worker would wake it again, as one that has just gone to sleep.
       edit(
         "src/worker/run/executor.ts",
@@ -224,19 +256,21 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 9,
     bug: "a worker that stops does not wake what it has just put to sleep",
-    edits: [edit("src/worker/life.ts", "await this.#executor.leftBehind.wakeRecent();", ";")],
+    edits: [
+      edit("src/worker/life.ts", "await this.#executor.abandonedHandlers.wakeRecent();", ";"),
+    ],
     shownBy: { program: IO_IN_A_BRANCH, setting: { awake: 100, stopAt: 500 } },
   },
   {
     rule: 10,
     bug: "a manual retry repeats a failure that was handled",
-    edits: [edit(MANUAL_RETRY, " && (wasFatal || !this.#handled.has(key));", ";")],
+    edits: [edit(MANUAL_RETRY, "if (this.#kept.has(key)) return false;", "")],
     shownBy: { mode: "retry", seeds: [12, 31, 221] },
   },
   {
     rule: 10,
     bug: "a manual retry keeps the fatal failure if a step has followed it",
-    edits: [edit(MANUAL_RETRY, "(wasFatal || !this.#handled.has(key))", "!this.#handled.has(key)")],
+    edits: [edit(DECISION, " && !isFatal(each)", "")],
     shownBy: { mode: "retry", seeds: [165, 422, 964] },
   },
   {
@@ -249,25 +283,49 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 11,
     bug: "a race does not undo its losers",
     edits: [edit(UNDO, "if (keys.length === 0) return undefined;", "return undefined;")],
-    shownBy: { mode: "undo", seeds: [14, 65] },
+    shownBy: { mode: "undo", seeds: [143] },
+  },
+  {
+    rule: 11,
+    bug: "the replay before the undos leaves out the last events",
+    edits: [edit(NEXT_ACTION, "if (step && holdMs === 0)", "if (false)")],
+    shownBy: { mode: "undo", seeds: [7, 59] },
   },
   {
     rule: 12,
     bug: "a manual retry keeps the steps that were undone",
-    edits: [edit(FORGET, 'record.result === "undone"', "false")],
+    edits: [edit(DECISION, 'record.result === "undone"', "false")],
     shownBy: { mode: "undo", seeds: [72] },
   },
   {
     rule: 12,
     bug: "a retry from a step keeps what has followed it",
-    edits: [edit(FORGET, "if (!end) return [first];", "return [first];")],
+    edits: [edit("src/task/retry-from.ts", "if (!end) return [first];", "return [first];")],
     shownBy: { mode: "from", seeds: [5, 9] },
+  },
+  {
+    rule: 12,
+    bug: "a plan omits the steps that run again",
+    edits: [edit(PLAN, 'reruns: merged("reruns")', "reruns: []")],
+    shownBy: { program: INSTALL_ON_A_VM, setting: { awake: 0, retryAt: 2_000 } },
+  },
+  {
+    rule: 12,
+    bug: "a plan does not warn of work on top of an undone step",
+    edits: [edit("src/broker/moves/retry-warnings.ts", "kept.length > 0", "false")],
+    shownBy: { program: INSTALL_ON_A_VM, setting: { awake: 0, retryAt: 2_000 } },
   },
   {
     rule: 13,
     bug: "since is true wherever the old code has been",
     edits: [edit(WORKFLOW, "!history.hasPassed(", "true || history.hasPassed(")],
     shownBy: { mode: "deploy", seeds: [4, 6] },
+  },
+  {
+    rule: 13,
+    bug: "a bad deploy fails a workflow",
+    edits: [edit("src/worker/run/executor.ts", "if (paused) return paused;", ";")],
+    shownBy: { mode: "rollback", seeds: [2, 7] },
   },
   {
     rule: 14,

@@ -11,6 +11,10 @@ export const errorOf = ({ outcome }: Fact): unknown =>
 export const causes = (error: unknown): unknown[] =>
   error instanceof Error ? [error, ...causes(error.cause)] : [];
 
+/** The same with the parts of an `AggregateError`, as from `Promise.any`. */
+export const failuresIn = (error: unknown): unknown[] =>
+  causes(error).flatMap((cause) => [cause, ...(Object(cause).errors ?? [])]);
+
 const hasSucceeded = ({ outcome, result }: Fact): boolean =>
   result !== undefined || (outcome !== undefined && "value" in outcome);
 
@@ -41,43 +45,68 @@ function following(facts: readonly Fact[], from: Fact): Fact[] {
 /** Prepares the facts for a manual retry. */
 export function forget(facts: Map<string, Fact>, ending: Ending, from: string | undefined): void {
   const all = [...facts.values()];
+  const undone = all.filter(({ undone }) => undone && "value" in undone);
   const gone = new Set([
-    ...all.filter(({ undone }) => undone && "value" in undone),
+    ...undone.filter((fact) => !errorOf(fact)),
     ...(from === undefined ? [] : following(all, facts.get(from) as Fact)),
   ]);
   for (const fact of all) if (fact.lostIn && gone.has(fact.lostIn)) delete fact.lostIn;
-  rerun(
-    all.filter((fact) => !gone.has(fact)),
-    ending,
-  );
+  const remaining = all.filter((fact) => !gone.has(fact));
+  rerun(remaining, keptFailures(remaining, ending, from));
+  // A failure that was undone is forgotten only if it runs again.
+  for (const fact of undone) if (!fact.outcome) gone.add(fact);
+  // A success is final.
+  if (ending.state === "succeeded")
+    for (const fact of remaining) if (!fact.undone) delete fact.undo;
   for (const { cleanup, winner } of all) if (cleanup && !winner) gone.add(cleanup);
   for (const { cleanup } of gone) if (cleanup) gone.add(cleanup);
   for (const [name, fact] of facts) if (gone.has(fact)) facts.delete(name);
   if (gone.size > 0) unplace([...facts.values()]);
 }
 
-/** Rule 10. */
-function rerun(facts: readonly Fact[], ending: Ending): void {
-  const fatal = causes(ending.state === "failed" ? ending.error : undefined);
-  const handled = facts
-    .filter((fact) => fact.place !== undefined && !fact.winner && errorOf(fact) === undefined)
-    .filter(({ kind }) => kind !== "cleanup")
-    .flatMap(({ after }) => after);
-  const runsAgain = (error: unknown) =>
-    (error as { code?: string } | undefined)?.code === "STEP_FAILED" &&
-    (fatal.includes(error) || !handled.includes(error));
+const isStepFailure = (error: unknown): boolean => Object(error).code === "STEP_FAILED";
+
+/** Rule 10: the failures that stay. */
+function keptFailures(facts: readonly Fact[], ending: Ending, from: string | undefined): Fact[] {
+  const fatal = failuresIn(ending.state === "failed" ? ending.error : undefined);
+  const steps = facts.filter(
+    ({ kind, passesOn }) => kind !== "race" && kind !== "cleanup" && !passesOn,
+  );
+  const failures = steps.filter(
+    (fact) => isStepFailure(errorOf(fact)) || hasCollectedFailures(fact),
+  );
+  // Only functions and tasks have a result before it is delivered.
+  const succeeded = steps
+    .filter(({ kind, place }) => place !== undefined || kind === "function" || kind === "task")
+    .filter(hasSucceeded);
+  const isBuiltUpon = ({ place }: Fact, by: readonly Fact[]) =>
+    place !== undefined && by.some(({ event }) => event >= place);
+  const kept = failures.filter(
+    (fact) => isBuiltUpon(fact, succeeded) && !fatal.includes(errorOf(fact)),
+  );
+  if (from !== undefined || ending.state === "cancelled" || fatal.some(isStepFailure)) return kept;
+  const again = failures.filter((fact) => !kept.includes(fact) && !fact.lostIn);
+  const firm = again.length > 0 ? succeeded.filter((fact) => !again.includes(fact)) : [];
+  const handled = succeeded.flatMap(({ after }) => after);
+  return kept.filter((fact) => isBuiltUpon(fact, firm) || handled.includes(errorOf(fact)));
+}
+
+/** Rule 10: all other failures run again. */
+function rerun(facts: readonly Fact[], kept: readonly Fact[]): void {
+  const runsAgain = (error: unknown) => isStepFailure(error) && !kept.map(errorOf).includes(error);
   const stillLost = ({ lostIn }: Fact) => lostIn !== undefined && !reopened(lostIn);
   const reopened = (race: Fact): boolean =>
-    causes(errorOf(race)).some(runsAgain) && !stillLost(race);
+    failuresIn(errorOf(race)).some(runsAgain) && !stillLost(race);
   const forgotten = facts.filter((fact) => {
     if (stillLost(fact)) return false;
     if (fact.winner) return reopened(fact);
-    if (hasCollectedFailures(fact)) return true;
+    if (hasCollectedFailures(fact)) return !kept.includes(fact);
     // A deadline that was never delivered is set again, to the same time.
     return runsAgain(errorOf(fact)) || (fact.due !== undefined && fact.place === undefined);
   });
-  // An open wait gets its whole timeout again, unless its race is reopened.
-  for (const fact of forgotten) if (fact.races && !fact.races.some(reopened)) delete fact.due;
+  // An open wait gets its whole timeout again, unless rule 6 reopens its race.
+  const keepsDeadlines = (race: Fact) => forgotten.includes(race);
+  for (const fact of forgotten) if (fact.races && !fact.races.some(keepsDeadlines)) delete fact.due;
   for (const fact of facts) if (fact.lostIn && forgotten.includes(fact.lostIn)) delete fact.lostIn;
   for (const fact of forgotten) {
     Object.assign(fact, {

@@ -70,7 +70,7 @@ export function runTries(
       "abort",
       agenda.after(ms, () => admit(() => start(attempt))),
     );
-  const start = (attempt: number) => {
+  const start = (attempt: number, isFirst = false) => {
     if (stop.aborted) return;
     const own = new AbortController();
     const { signal } = own;
@@ -99,7 +99,10 @@ export function runTries(
     running?.set(signal, () => {
       leave();
       agenda.drop(signal);
-      return () => start(attempt);
+      if (isFirst) return () => start(attempt, true);
+      // Known events go before a further try, even if that had begun once.
+      admit(() => start(attempt));
+      return () => {};
     });
     const giveUp = () => finish({ error: new Error("timeout") });
     const timers = limits
@@ -108,7 +111,7 @@ export function runTries(
     stop.addEventListener("abort", tell);
     void outcomeOf(() => work({ id, attempt, signal })).then(finish);
   };
-  start(1);
+  start(1, true);
 }
 
 /** Tasks have workers of their own, which are always there. */
@@ -132,6 +135,8 @@ export function runMap(
     .filter((index) => index % chunk === 0)
     .map((first) => indexes.slice(first, first + chunk).filter((index) => !results.has(index)))
     .filter((part) => part.length > 0);
+  const lanes = Math.min(open, waiting.length);
+  const began = agenda.now;
   let failure: Outcome | undefined;
   const lane = async () => {
     while (waiting.length > 0 && !(failure && failures === "stop")) {
@@ -145,9 +150,12 @@ export function runMap(
         else failed ??= outcome;
       }
       failure ??= failed;
+      // A task that fails at once may stop the map before the others have started.
+      if (failed && failures === "stop" && lanes > 1 && agenda.now === began)
+        agenda.ambiguous = true;
     }
   };
-  void Promise.all(Array.from({ length: Math.min(open, waiting.length) }, lane)).then(() => {
+  void Promise.all(Array.from({ length: lanes }, lane)).then(() => {
     const values = indexes.filter((index) => results.has(index)).map((index) => results.get(index));
     const failed = inputs.length - values.length;
     const value: MapResults = { count: inputs.length, failed, toArray: async () => values };

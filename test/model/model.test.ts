@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { extent } from "../support/extent.ts";
 import { checkMany, FEATURE_MODES, MODES } from "./check.ts";
-import { edited } from "./edited-engine.ts";
 import { KNOWN_BUGS } from "./known-bugs.ts";
 
 test.each(MODES)("model: the engine follows the rules in the mode %s", async (mode) => {
@@ -16,8 +15,7 @@ test.each(MODES)("model: the engine follows the rules in the mode %s", async (mo
   expect(ambiguous / (ambiguous + runs)).toBeLessThan(2 / 3);
 });
 
-test("model: each rule has a known bug, and every edit still fits its file", async () => {
+test("model: each rule has a known bug", () => {
   const rules = new Set(KNOWN_BUGS.map(({ rule }) => rule));
   expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
-  for (const bug of KNOWN_BUGS) expect((await edited(bug.edits)).size).toBeGreaterThan(0);
 });

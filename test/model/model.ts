@@ -1,12 +1,13 @@
-/** The rules of docs/guides/workflow-rules.md as a simulation, without a store or a worker. */
+/** The rules of docs/reference/workflow-rules.md as a simulation, without a store or a worker. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
 import { type Branches, type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
+import { passedSteps } from "./bad-deploy.ts";
 import { Mailbox } from "./model-mail.ts";
-import { causes, errorOf, forget, inputsOfMap } from "./model-retry.ts";
+import { errorOf, failuresIn, forget, inputsOfMap } from "./model-retry.ts";
 import { hasRecord, Traces, unplace } from "./model-since.ts";
-import { stopped, undoAll, undoOf } from "./model-undo.ts";
+import { afterUndos, lateResults, stopped, undoAll, undoOf } from "./model-undo.ts";
 import {
   Again,
   anywhere,
@@ -29,10 +30,15 @@ const REQUEUE_MS = 10;
 /** One workflow. Its facts outlive a call of its handler; its steps do not. */
 export class Workflow {
   ending: Ending | undefined;
+  isChild = false;
+  /** Rule 8: it is a child with undos, and has returned after its cancel. */
+  hasReturnedLate = false;
   readonly #sim: Simulation;
   readonly #facts = new Map<string, Fact>();
   readonly #mail: Mailbox;
   readonly #since = new Map<string, boolean>();
+  /** The places of the ends of races, by their names and the places of the events before them. */
+  readonly #racePlaces = new Map<string, number>();
   readonly #running = new Map<AbortSignal, Lose>();
   readonly #undoTries = new Set<AbortSignal>();
   #steps: Step[] = [];
@@ -71,8 +77,9 @@ export class Workflow {
     const [ending, intended] = [this.ending, this.#intended];
     [this.ending, this.#intended, this.#cancelled] = [undefined, undefined, false];
     [this.#handler, this.#onEnd, this.#beganAt] = [handler, onEnd, undefined];
+    this.hasReturnedLate &&= intended !== undefined;
     if (!ending) this.#input = input;
-    for (const fact of this.#facts.values()) {
+    for (const fact of intended ? this.#facts.values() : []) {
       if (fact.undone && "error" in fact.undone)
         [fact.undoing, fact.undone] = [undefined, undefined];
     }
@@ -92,6 +99,11 @@ export class Workflow {
     if (this.hasFailedUndo) return [];
     const fits = (fact: Fact) => fact.began && fact.outcome && !fact.lostIn && !fact.passesOn;
     return [...this.#facts].filter(([, fact]) => fits(fact)).map(([name]) => name);
+  }
+
+  /** The names of the steps at which an error in new code pauses it. */
+  get pausePoints(): string[] {
+    return passedSteps(this.#facts, !this.#isLive);
   }
 
   /** Resolves to the answer, or to the code of the sender's error. */
@@ -136,7 +148,9 @@ export class Workflow {
 
   #returned(outcome: Outcome): void {
     const again = "value" in outcome && outcome.value instanceof Again ? outcome.value : undefined;
-    if ("value" in outcome && !again) this.#finish({ state: "succeeded", ...outcome });
+    const hasResult = "value" in outcome && !again;
+    this.hasReturnedLate = hasResult && this.isChild && this.#hasUndo && this.#cancelled;
+    if (hasResult && !this.hasReturnedLate) this.#finish({ state: "succeeded", ...outcome });
     else if (this.#cancelled) this.#finish({ state: "cancelled" });
     else if ("error" in outcome) this.#finish({ state: "failed", ...outcome });
     else void this.#startOver(again?.input);
@@ -148,6 +162,9 @@ export class Workflow {
     this.#hasForgotten = this.#steps.some(({ isTask, fact }) => isTask && !fact.outcome);
     this.#facts.clear();
     this.#since.clear();
+    this.#racePlaces.clear();
+    // A cancel does not wait for the functions of forgotten steps.
+    this.#running.clear();
     this.#hasUndo = false;
     this.#mail.startOver();
     [this.#input, this.#beganAt] = [input, undefined];
@@ -165,6 +182,7 @@ export class Workflow {
   /** Rule 8: all is told to stop, and the handler is told nothing. */
   cancel(): void {
     this.#cancelled = true;
+    if (this.#isLive) this.#noteWaitingUndo();
     for (const step of this.#steps) this.#stop(step);
   }
 
@@ -181,6 +199,11 @@ export class Workflow {
     // An end that still waits for functions is not stored yet, so a replay may start them again.
     const isEnding = !this.#isLive && !this.ending && !this.#isUnwinding;
     if (isEnding && this.#hasUndo && this.#running.size > 0) this.#sim.agenda.ambiguous = true;
+    // The undo of a loser may begin again before an event whose delivery no record shows.
+    const facts = [...this.#facts.values()];
+    const { reached } = new Traces(facts);
+    const isAhead = this.#isLive && facts.some(({ place = 0 }) => place > reached);
+    if (isAhead && this.#undoTries.size > 0) this.#sim.agenda.ambiguous = true;
     return [...this.#running.values()].map((lose) => lose());
   }
 
@@ -206,10 +229,12 @@ export class Workflow {
     }
     if (fact.letter) this.#mail.receive(names.get(step.promise) as string, fact.letter);
     fact.place ??= this.#sim.stamp();
+    if (step.kind === "race")
+      this.#racePlaces.set(`${names.get(step.promise)} ${this.#last}`, fact.place);
     this.#last = fact.place;
     this.#now = Math.max(this.#now, fact.at ?? 0);
     const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
-    this.#turn = [...before, ...causes(errorOf(fact))];
+    this.#turn = [...before, ...failuresIn(errorOf(fact))];
     step.deliver();
     return true;
   }
@@ -247,19 +272,31 @@ export class Workflow {
     const facts = this.#steps.map(({ fact }) => fact);
     const tasks = [...this.#facts.values()].filter(({ kind }) => kind === "task" || kind === "map");
     const functions = facts.filter(({ kind, undo }) => kind === "function" && undo);
-    const undos = facts.filter(({ undoing, undone }) => undoing && !undone);
-    // The same as in `#declareUndo`, for an undo that already waits for its next try.
-    if (undos.length > this.#undoTries.size) sim.agenda.ambiguous = true;
-    await Promise.all(undos.map(({ undoing }) => undoing));
+    this.#noteWaitingUndo();
+    await Promise.all(this.#openUndos.map(({ undoing }) => undoing));
     await sim.until(() => functions.every(({ tries }) => tries.size === 0));
     await sim.agenda.lag(REQUEUE_MS);
     await stopped(sim, tasks, this.#hasForgotten);
     this.#isUnwinding = true;
+    for (const step of lateResults(sim, this.#steps)) {
+      this.#now = Math.max(this.#now, step.fact.resultAt ?? 0);
+      step.settle(step.fact.result as Outcome);
+      await sim.agenda.lag(0);
+    }
     const hasFailed =
       (await undoAll(sim, facts)) || facts.some(({ child }) => child?.hasFailedUndo);
     this.#isUnwinding = false;
     if (hasFailed) this.#intended = ending;
-    this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : ending);
+    this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : afterUndos(ending));
+  }
+
+  get #openUndos(): Fact[] {
+    return this.#steps.map(({ fact }) => fact).filter(({ undoing, undone }) => undoing && !undone);
+  }
+
+  /** The same tie as in `#declareUndo`, for an undo that already waits for its next try. */
+  #noteWaitingUndo(): void {
+    if (this.#openUndos.length > this.#undoTries.size) this.#sim.agenda.ambiguous = true;
   }
 
   #end(ending: Ending): void {
@@ -272,11 +309,19 @@ export class Workflow {
     const { agenda } = this.#sim;
     const works = step.kind === "function" || step.isTask;
     if (works && !step.fact.outcome && !step.stop.signal.aborted) agenda.needsQuiet(agenda.delay);
+    // A step that is stopped at once may not have begun, and then needs no undo.
+    const { undoIfUnsure, outcome, startsBy = 0 } = step.fact;
+    if (undoIfUnsure && !outcome && agenda.now <= startsBy) agenda.ambiguous = true;
     step.stop.abort();
   }
 
   /** Rule 2: a step exists from its request, and one that has ended does not begin again. */
-  #request(kind: Step["kind"], name: string, begin: (step: Step) => void): Step {
+  #request(
+    kind: Step["kind"],
+    name: string,
+    begin: (step: Step) => void,
+    undo?: StepOptions["undo"],
+  ): Step {
     const scope = scopes.getStore() as Scope;
     const fact: Fact = this.#facts.get(name) ?? {
       id: `${this.#sim.stamp()}`,
@@ -286,6 +331,7 @@ export class Workflow {
       results: new Map(),
       tries: new Set(),
     };
+    fact.givenUndo = { run: undo, at: this.#sim.agenda.now };
     const step = new Step(fact, scope);
     names.set(step.promise, name);
     if (scope.closed) return step.fail(coded("SCOPE_CLOSED"));
@@ -306,7 +352,10 @@ export class Workflow {
   }
 
   #record(step: Step, outcome: Outcome, at = this.#sim.agenda.now): void {
-    if ("value" in outcome && !this.ending) step.fact.result = outcome;
+    // Rule 6: a map that was stopped gets no result, even if all of its tasks succeed.
+    const isStoppedMap = step.kind === "map" && step.stop.signal.aborted;
+    if ("value" in outcome && !this.ending && !isStoppedMap)
+      Object.assign(step.fact, { result: outcome, resultAt: at });
     if (!step.open || !this.#isLive || step.fact.outcome) return;
     const isWork = step.kind === "function" || step.isTask;
     step.fact.passesOn = "error" in outcome && step.passesOn(outcome.error);
@@ -344,12 +393,16 @@ export class Workflow {
     const place = { ...this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries }), onTryEnd };
     if (!options.undo) return;
     this.#hasUndo = true;
+    [fact.undoing, fact.undone] = [undefined, undefined];
+    fact.undoIfUnsure = options.undoIfUnsure === true;
+    fact.startsBy = this.#sim.agenda.now + this.#sim.agenda.delay;
     fact.undo = undoOf(this.#sim, place, fact, options);
   }
 
   #ctx(): Ctx<Task> {
     const { agenda } = this.#sim;
-    const ended = (step: Step) => (outcome: Outcome) => this.#record(step, outcome);
+    const ended = (step: Step, at?: number) => (outcome: Outcome) =>
+      this.#record(step, outcome, at);
     return {
       now: () => this.#now,
       since: (name) => this.#isNew(name),
@@ -357,7 +410,12 @@ export class Workflow {
       all: (parts) => Promise.all(parts),
       sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
       step: (name, work, options = {}) =>
-        this.#request("function", name, (step) => this.#runFunction(step, work, options)).promise,
+        this.#request(
+          "function",
+          name,
+          (step) => this.#runFunction(step, work, options),
+          options.undo,
+        ).promise,
       waitFor: (signal, { as, timeout }) =>
         this.#request("wait", as, (step) => {
           step.signal = signal.name;
@@ -368,11 +426,19 @@ export class Workflow {
         this.#request("map", options.as, (step) => {
           if (!("work" in task)) throw new Error("The model has no maps of workflows.");
           const inputs = inputsOfMap(step.fact, given);
-          runMap(agenda, task, inputs, options, step.fact, step.stop.signal, ended(step));
+          // An empty map has no task whose end would move `ctx.now()`.
+          const end = ended(step, inputs.length === 0 ? this.#now : undefined);
+          runMap(agenda, task, inputs, options, step.fact, step.stop.signal, end);
         }).promise as Promise<never>,
       run: (task, given, options) =>
-        this.#request("task", options.as, (step) =>
-          step.withInput(given, ended(step), (input) => this.#runTask(step, task, input, options)),
+        this.#request(
+          "task",
+          options.as,
+          (step) =>
+            step.withInput(given, ended(step), (input) =>
+              this.#runTask(step, task, input, options),
+            ),
+          options.undo,
         ).promise,
       race: (parts) =>
         Array.isArray(parts) ? this.#listRace(parts) : this.#namedRace(parts as Branches),
@@ -408,6 +474,7 @@ export class Workflow {
     fact.input = input;
     fact.child ??= new Workflow(this.#sim);
     const { child } = fact;
+    child.isChild = true;
     stop.signal.addEventListener("abort", () => agenda.passDown(() => child.cancel()));
     child.start(task.flow, input, (ending) => {
       if (ending.state === "cancelled") return;
@@ -454,8 +521,12 @@ export class Workflow {
       // A loser that has not begun needs no undo, so the race may settle before the next event.
       if (this.hasEvent) this.#sim.agenda.ambiguous = true;
       const goesOn = () => this.#isLive && !this.#cancelled;
-      const hasFailed = await undoAll(this.#sim, fact.losers ?? [], goesOn);
-      this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined });
+      const { losers = [] } = fact;
+      const open = losers.filter(({ undone }) => !undone);
+      const hasFailed = await undoAll(this.#sim, losers, goesOn);
+      // Unless an undo has run, no event need have moved `ctx.now()`.
+      const at = open.some(({ undone }) => undone) ? this.#sim.agenda.now : this.#now;
+      this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined }, at);
     };
     const step = scopes.run(scope, () => this.#request("cleanup", `cleanup ${fact.id}`, begin));
     fact.cleanup = step.fact;
@@ -505,6 +576,8 @@ export class Workflow {
     const other = this.#steps.some(({ open, fact }) => open && fact.winner && !fact.place);
     if (other) this.#sim.agenda.ambiguous = true;
     race.fact.winner = winner;
+    // Rule 1: a reopened race that the same event decides again keeps its place in the history.
+    race.fact.place = this.#racePlaces.get(`${names.get(race.promise)} ${this.#last}`);
     this.#record(race, outcome, this.#now);
   }
 }

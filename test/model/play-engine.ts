@@ -1,7 +1,7 @@
 /** Plays a program on the real engine, with a store in memory and a virtual clock. */
 
 import { chain, group } from "../../src/canvas/index.ts";
-import type { TaskHandle } from "../../src/index.ts";
+import type { RetryPlan, TaskHandle } from "../../src/index.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { again, snooze } from "../../src/task/define/outcome.ts";
 import { defineTask } from "../../src/task/define/task.ts";
@@ -9,6 +9,7 @@ import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 import type { Ctx, Ending } from "./api.ts";
+import { retryPaused, runBroken } from "./bad-deploy.ts";
 import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } from "./interpret.ts";
 import { type Fate, inputOf, outcomeText } from "./play-model.ts";
 import type { Program, Sending } from "./program.ts";
@@ -26,12 +27,14 @@ export interface Setting extends Fate {
 
 export interface Observation {
   readonly lines: readonly Line[];
+  /** The plan of the manual retry, if there was one. */
+  readonly plan: RetryPlan | undefined;
   /** From the stop until the worker had left, or the moment of the crash. */
   readonly gap: { readonly from: number; readonly until: number } | undefined;
 }
 
 /** Tasks without steps have a queue and a worker of their own, which nothing disturbs. */
-function defineTasks(base: Omit<Host, "tasks">) {
+function defineTasks(base: Omit<Host, "tasks">, breaksAt: Fate["breaksAt"]) {
   const queue = "jobs";
   const job = defineTask({
     name: "job",
@@ -45,7 +48,11 @@ function defineTasks(base: Omit<Host, "tasks">) {
   });
   const child = defineTask({
     name: "flow",
-    run: (input: ChildInput, ctx) => runFlow(host, input, ctx as unknown as Ctx) as Promise<string>,
+    run: (input: ChildInput, given) => {
+      const ctx = given as unknown as Ctx;
+      const run = (own: Ctx) => runFlow(host, input, own);
+      return (breaksAt ? runBroken(breaksAt, ctx, run) : run(ctx)) as Promise<string>;
+    },
   });
   const both = group({ left: job, right: other });
   const tasks = { job, child, chain: chain(job, job), group: both, chord: chain(job, both) };
@@ -56,6 +63,7 @@ function defineTasks(base: Omit<Host, "tasks">) {
 class Stage {
   readonly lines: Line[] = [];
   round = 0;
+  plan: RetryPlan | undefined;
   readonly #world: World;
   readonly #timed: boolean;
   readonly #began: number;
@@ -78,7 +86,7 @@ class Stage {
   }
 
   /** A process. Once it has died, nothing that it does is noted. */
-  async open(beat: boolean, isDeployed = true) {
+  async open(beat: boolean, isDeployed = true, breaksAt?: Fate["breaksAt"]) {
     const { clock, storage } = this.#world;
     const store = new TroubledStore(storage.open());
     let hasExited = false;
@@ -87,7 +95,9 @@ class Stage {
     const exit = () => {
       [hasExited, store.away] = [true, true];
     };
-    const { child, all } = defineTasks({
+    const isDead = () => store.away && !hasExited;
+    const host: Omit<Host, "tasks"> = {
+      isDead,
       timed: this.#timed,
       memory: this.#memory,
       owners: this.#owners,
@@ -98,18 +108,19 @@ class Stage {
       snooze: (ms) => snooze(ms),
       promiseRace: (parts) => Promise.race(parts),
       promiseAny: (parts) => Promise.any(parts),
-      note: (id, what, detail, at) => (store.away && !hasExited) || this.note(id, what, detail, at),
+      note: (id, what, detail, at) => isDead() || this.note(id, what, detail, at),
       wait: async (ms, signal, heeds) => {
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
       },
-    });
+    };
+    const { child, all } = defineTasks(host, breaksAt);
     const app = await this.#world.app(all, { store, ...(!beat && { beat }) });
     return { app, store, child, exit };
   }
 
   /** A worker for workflows, which has not started yet. */
-  async worker(awake: number, isDeployed = true) {
-    const { app, store, exit } = await this.open(false, isDeployed);
+  async worker(awake: number, isDeployed = true, breaksAt?: Fate["breaksAt"]) {
+    const { app, store, exit } = await this.open(false, isDeployed, breaksAt);
     const worker = app.createWorker({ ...WORKER, awake });
     const kill = () => {
       store.away = true;
@@ -126,6 +137,13 @@ class Stage {
       .ask<string, string>({ name }, value, { ...options, timeout: ask })
       .catch(({ code }: { code: string }) => (/TIMEOUT/.test(code) ? "timeout" : code));
     this.note(value, "answer", answer);
+  }
+
+  /** Notes the plan, and retries. */
+  async retry(handle: TaskHandle<string>, { from }: Setting): Promise<void> {
+    const options = from === undefined ? {} : { from };
+    this.plan = await handle.retry({ ...options, dryRun: true });
+    await handle.retry(options);
   }
 
   /** Whether a function is running. */
@@ -150,6 +168,7 @@ export async function playEngine(
   const first = await stage.worker(awake, !setting.deploys);
   const replaced = downtime || crash || stopAt !== undefined;
   const second = replaced ? await stage.worker(awake) : undefined;
+  const broken = setting.breaksAt && (await stage.worker(awake, true, setting.breaksAt));
   await world.drive(steady.app.createWorker({ ...WORKER, queues: ["jobs"] }).start());
   await world.drive(first.worker.start());
   if (stage.now !== 0) throw new Error("The model assumes that starting takes no time.");
@@ -188,7 +207,7 @@ export async function playEngine(
     // If it has not ended, the comparison says so.
     if (!ended) return;
     [stage.round, ended] = [1, false];
-    const retried = handle.retry(setting.from === undefined ? {} : { from: setting.from });
+    const retried = stage.retry(handle, setting);
     await retried.then(follow, ({ message }) => stage.note("workflow", "outcome", message));
   });
   at(stopAt, async () => {
@@ -201,8 +220,14 @@ export async function playEngine(
     gap = { from, until: stage.now };
   });
   // A graceful stop would let the running functions go on into the downtime.
-  at(downtime?.from, () => (stage.busy ? first.kill() : first.worker.stop()));
-  at(downtime?.until, async () => second?.worker.start());
+  at(downtime?.from, async () => {
+    await (stage.busy ? first.kill() : first.worker.stop());
+    await broken?.worker.start();
+  });
+  at(downtime?.until, async () => {
+    if (broken) await broken.worker.stop().then(() => retryPaused(steady.app));
+    await second?.worker.start();
+  });
 
   // A stop or a crash on the way may put off the end.
   for (let end = await until(gap); stage.now < end; end = await until(gap)) {
@@ -212,7 +237,7 @@ export async function playEngine(
   }
   const patience = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < patience) await clock.advance(500);
-  const observation = { lines: [...stage.lines], gap };
+  const observation = { lines: [...stage.lines], plan: stage.plan, gap };
   first.store.trouble = undefined;
   first.store.away = false;
   await world[Symbol.asyncDispose]();

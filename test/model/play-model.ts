@@ -29,6 +29,8 @@ export interface Fate {
   readonly from?: string;
   /** The `since` nodes are new: only the worker after the downtime has them. */
   readonly deploys?: true;
+  /** During the downtime, a worker has code that throws in place of these steps. */
+  readonly breaksAt?: readonly string[];
 }
 
 export interface Prediction {
@@ -39,6 +41,8 @@ export interface Prediction {
   readonly lastAt: number;
   /** The steps from which the workflow can be retried. */
   readonly retryPoints: readonly string[];
+  /** For each workflow that the downtime interrupts: the steps at which an error pauses it. */
+  readonly pausePoints: readonly (readonly string[])[];
 }
 
 export function outcomeText(ending: Ending): string {
@@ -142,11 +146,14 @@ export async function playModel(
       start(from);
     });
   }
+  let pausePoints: string[][] = [];
   if (downtime) {
     let lost: (() => void)[] = [];
     agenda.at(downtime.from, () => {
       sim.up = false;
+      pausePoints = sim.workflows.filter(({ ending }) => !ending).map((each) => each.pausePoints);
       lost = sim.workflows.flatMap((workflow) => workflow.loseWorker());
+      agenda.dropMortal();
     });
     agenda.at(downtime.until, () => {
       sim.resume();
@@ -163,5 +170,6 @@ export async function playModel(
     state: root.ending?.state ?? "waiting",
     lastAt: root.ending ? lastAt : Math.max(lastAt, agenda.now),
     retryPoints: root.retryPoints,
+    pausePoints,
   };
 }

@@ -20,6 +20,7 @@ export interface Work {
 export interface Undo {
   readonly work: Work;
   readonly retry?: TryOptions["retry"];
+  readonly ifUnsure?: true;
 }
 
 export type Combinator = "Promise.all" | "Promise.any" | "Promise.allSettled" | "ctx.all";

@@ -254,3 +254,16 @@ test("model: each question gets one answer or an error, over all laps (rules 12,
     "v5 200 TASK_ENDED",
   ]);
 });
+
+test("model: with undoIfUnsure, a step without a result is undone (rule 11)", async () => {
+  const undo = { work: { id: "undo-f1", ms: 100 }, ifUnsure: true } as const;
+  const lines = await play({ ...step("f1", 900), undo }, "start outcome", [], { cancelAt: 200 });
+  expect(lines).toEqual(["0 f1 start", "200 undo-f1 start", "300 cancelled"]);
+});
+
+test("model: a child with undos that returns after the cancel undoes itself (rule 8)", async () => {
+  const body = undoable(step("f1", 900, { stubborn: true }));
+  const child = undoable({ id: "s2", name: "s2", kind: "child", body });
+  const lines = await play(child, "start outcome", [], { cancelAt: 200 });
+  expect(lines).toEqual(["0 f1 start", "900 undo-f1 start", "1000 cancelled"]);
+});

@@ -1,6 +1,7 @@
 /** The bookkeeping of the model: steps, scopes, and the loop that lets things happen. */
 
 import type { Agenda } from "./agenda.ts";
+import type { StepOptions } from "./api.ts";
 import type { Workflow } from "./model.ts";
 import type { Outcome } from "./model-work.ts";
 
@@ -23,6 +24,13 @@ export interface Fact {
   passesOn?: boolean;
   /** Calls its undo. */
   undo?: () => Promise<Outcome>;
+  /** The undo as the latest call of the handler has given it, and when. */
+  givenUndo?: { readonly run: StepOptions["undo"]; readonly at: number };
+  /** Its undo also runs without a result. */
+  undoIfUnsure?: boolean;
+  /** The latest time at which an engine has started it, and when it got its `result`. */
+  startsBy?: number;
+  resultAt?: number;
   undoing?: Promise<Outcome> | undefined;
   undone?: Outcome | undefined;
   /** The signal that a wait has received. */

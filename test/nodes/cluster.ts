@@ -1,7 +1,7 @@
 import { vi } from "vitest";
 import { type App, createApp } from "../../src/app/app.ts";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";

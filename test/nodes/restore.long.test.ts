@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";

@@ -1,16 +1,12 @@
 /** `tx` with the real code of each library that the manual names. */
 import { beforeAll, describe, expect, test } from "vitest";
 import { createApp, defineTask } from "../../src/index.ts";
-import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
+import { transactionOf } from "../../src/store/postgres/transaction.ts";
+import { newStoreIn } from "../support/postgres-harness.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
+import { type Database, SETUPS } from "./setups.ts";
 
-const server = postgresForFile();
-
-beforeAll(async () => {
-  await ensureLibraries();
-  await server().sql("create table orders (id int primary key)");
-  await server().sql("create database elsewhere");
-}, 600_000);
+beforeAll(ensureLibraries, 600_000);
 
 /** A library that is connected to a database. */
 interface Connected {
@@ -22,29 +18,42 @@ interface Connected {
   close(): Promise<unknown>;
 }
 
-async function poolAt(connectionString: string) {
-  return new (await importLibrary("pg")).default.Pool({ connectionString });
+type Connect = (url: string) => Promise<Connected>;
+
+async function poolAt(connectionString: string, config = {}) {
+  return new (await importLibrary("pg")).default.Pool({ connectionString, ...config });
 }
 
-const LIBRARIES: Readonly<Record<string, (url: string) => Promise<Connected>>> = {
-  async pg(url) {
-    const db = await poolAt(url);
-    const transaction: Connected["transaction"] = async (act) => {
-      const tx = await db.connect();
-      await tx.query("BEGIN");
-      try {
-        await act(tx as never);
-        await tx.query("COMMIT");
-      } catch (error) {
-        await tx.query("ROLLBACK");
-        throw error;
-      } finally {
-        tx.release();
-      }
-    };
-    const insert = (tx: typeof db, id: number) => tx.query("insert into orders values ($1)", [id]);
-    return { db, transaction, insert, close: () => db.end() };
-  },
+async function dataSourceAt(url: string) {
+  const { DataSource } = await importLibrary("typeorm");
+  return new DataSource({ type: "postgres", url }).initialize();
+}
+
+async function connectPg(url: string, config = {}): Promise<Connected> {
+  const db = await poolAt(url, config);
+  const transaction: Connected["transaction"] = async (act) => {
+    const tx = await db.connect();
+    await tx.query("BEGIN");
+    try {
+      await act(tx as never);
+      await tx.query("COMMIT");
+    } catch (error) {
+      await tx.query("ROLLBACK");
+      throw error;
+    } finally {
+      tx.release();
+    }
+  };
+  const insert = (tx: typeof db, id: number) => tx.query("insert into orders values ($1)", [id]);
+  return { db, transaction, insert, close: () => db.end() };
+}
+
+/** The first word of a name is what the advice in an error must mention. */
+const LIBRARIES: Readonly<Record<string, Connect>> = {
+  pg: connectPg,
+  "pg in binary mode": (url) => connectPg(url, { binary: true }),
+  "pg with text as bytes": (url) =>
+    connectPg(url, { binary: true, types: { getTypeParser: () => Buffer.from } }),
   async Drizzle(url) {
     const { drizzle } = await importLibrary("drizzle-orm/node-postgres");
     const { pgTable, integer } = await importLibrary("drizzle-orm/pg-core");
@@ -75,20 +84,78 @@ const LIBRARIES: Readonly<Record<string, (url: string) => Promise<Connected>>> =
       db.$transaction(act, { timeout: 60_000 });
     return { db, transaction, insert, close: () => db.$disconnect() };
   },
+  async "postgres.js"(url) {
+    const { default: postgres } = await importLibrary("postgres");
+    const db = postgres(url, { transform: postgres.pascal, prepare: false });
+    const insert = (tx: typeof db, id: number) => tx`insert into orders values (${id})`;
+    return { db, transaction: (act) => db.begin(act), insert, close: () => db.end() };
+  },
+  async "Drizzle on postgres.js"(url) {
+    const { drizzle } = await importLibrary("drizzle-orm/postgres-js");
+    const db = drizzle({ connection: { url, prepare: false } });
+    const insert = (tx: typeof db, id: number) => tx.execute(`insert into orders values (${id})`);
+    return { db, transaction: (act) => db.transaction(act), insert, close: () => db.$client.end() };
+  },
+  async Sequelize(url) {
+    const { Sequelize } = await importLibrary("sequelize");
+    const db = new Sequelize(url, { logging: false, dialectOptions: { prependSearchPath: true } });
+    const orders = db.define("orders", {}, { timestamps: false });
+    const insert = (transaction: object, id: number) => orders.create({ id }, { transaction });
+    return { db, transaction: (act) => db.transaction(act), insert, close: () => db.close() };
+  },
+  async MikroORM(clientUrl) {
+    const { MikroORM, EntitySchema } = await importLibrary("@mikro-orm/postgresql");
+    const properties = { id: { type: "number", primary: true } };
+    const orders = new EntitySchema({ name: "orders", properties });
+    const orm = await MikroORM.init({ clientUrl, entities: [orders] });
+    const db = orm.em.fork();
+    // The row is written only when the transaction ends.
+    const insert = async (tx: typeof db, id: number) => tx.persist(tx.create(orders, { id }));
+    return { db, transaction: (act) => db.transactional(act), insert, close: () => orm.close() };
+  },
+  async TypeORM(url) {
+    const db = await dataSourceAt(url);
+    const insert = (tx: typeof db, id: number) => tx.query("insert into orders values ($1)", [id]);
+    return { db, transaction: (act) => db.transaction(act), insert, close: () => db.destroy() };
+  },
+  async "TypeORM with a QueryRunner"(url) {
+    const source = await dataSourceAt(url);
+    const db = source.createQueryRunner();
+    const transaction: Connected["transaction"] = (act) =>
+      db.manager.transaction(() => act(db as never));
+    const insert = (tx: typeof db, id: number) => tx.query("insert into orders values ($1)", [id]);
+    return { db, transaction, insert, close: () => source.destroy() };
+  },
+  async "tx.query as an adapter"(url) {
+    const pool = (await importLibrary("postgres")).default(url, { prepare: false });
+    const adapt = (own: typeof pool) => ({
+      query: (sql: string, values: string[]) => own.unsafe(sql, values),
+    });
+    const db = adapt(pool);
+    const transaction: Connected["transaction"] = (act) =>
+      pool.begin((own: unknown) => act(adapt(own) as never));
+    const insert = (tx: typeof db, id: number) => tx.query(`insert into orders values (${id})`, []);
+    return { db, transaction, insert, close: () => pool.end() };
+  },
 };
 
-describe.each(Object.entries(LIBRARIES))("tx of %s", (_name, connect) => {
+function testLibrary(name: string, connect: Connect, database: () => Database): void {
+  const inShop = (sql: string) => database().server.sql(sql, "shop");
   const ship = defineTask({ name: "ship", run: (order: { id: number; note: string }) => order });
 
-  async function open(database = "postgres") {
-    const app = await createApp({ store: newStoreIn(server().url), tasks: [ship], logger: false });
-    const library = await connect(server().url.replace(/postgres$/, database));
+  async function open(at = "shop") {
+    const app = await createApp({
+      store: newStoreIn(database().url),
+      tasks: [ship],
+      logger: false,
+    });
+    const library = await connect(database().url.replace(/shop$/, at));
     const close = () => Promise.all([app.close(), library.close()]).then(() => {});
     return { app, ...library, [Symbol.asyncDispose]: close };
   }
 
   test("the task exists exactly if the row does", async () => {
-    await server().sql("truncate orders");
+    await inShop("truncate orders");
     await using shop = await open();
     await shop.app.createWorker().start();
     const results: Promise<unknown>[] = [];
@@ -103,20 +170,35 @@ describe.each(Object.entries(LIBRARIES))("tx of %s", (_name, connect) => {
     await order(1, true);
     await expect(order(2, false)).rejects.toThrow("out of stock");
     expect(await Promise.all(results)).toEqual([{ id: 1, note }, "TASK_NOT_FOUND"]);
-    expect(await server().sql("select id from orders")).toEqual([{ id: 1 }]);
+    expect(await inShop("select id from orders")).toEqual([{ id: 1 }]);
     expect((await shop.app.tasks.list()).items).toHaveLength(1);
   });
 
   test("the library itself is no transaction, nor is one that has ended", async () => {
     await using shop = await open();
     const enqueue = (tx: object) => ship.delay({ id: 1, note: "" }, { tx });
-    await expect(enqueue(shop.db)).rejects.toThrow("tx must be an open transaction");
+    await expect(enqueue(shop.db)).rejects.toThrow(
+      new RegExp(`^tx must be an open transaction.* ${name.split(" ")[0]}`),
+    );
     let ended = {};
     await shop.transaction(async (tx) => {
       ended = tx;
     });
-    await expect(enqueue(ended)).rejects.toThrow(/transaction/i);
+    // Drizzle wraps the error of its driver.
+    const late = enqueue(ended).catch((error) => Promise.reject(error.cause ?? error));
+    await expect(late).rejects.toThrow(/transaction|already released/i);
     expect((await shop.app.tasks.list()).items).toEqual([]);
+  });
+
+  test("any number of parameters arrive as they were given", async () => {
+    await using shop = await open();
+    const values = [..."abcdefghi", "", "it's ? $1 :name \\ é", '{"a":[1]}'];
+    const sql = `select concat_ws('|', ${values.map((_, at) => `$${at + 1}::text`)}) as answer`;
+    let answer = "";
+    await shop.transaction(async (tx) => {
+      answer = await transactionOf(tx).run(sql, values);
+    });
+    expect(answer).toBe(values.join("|"));
   });
 
   test("a transaction of another database is refused", async () => {
@@ -126,4 +208,23 @@ describe.each(Object.entries(LIBRARIES))("tx of %s", (_name, connect) => {
     });
     await expect(elsewhere).rejects.toThrow("tx is a transaction of another database");
   });
+}
+
+/** MikroORM 7 needs Node 22. */
+const isSupported = (name: string) => name !== "MikroORM" || !process.version.startsWith("v20.");
+
+describe.each(SETUPS)("$name", (setup) => {
+  let database: Database;
+  beforeAll(async () => {
+    database = await setup.start();
+    await database.server.sql("create table orders (id int primary key)", "shop");
+    await database.server.sql("grant all on orders to shop", "shop");
+    await database.server.sql("create database elsewhere");
+    return () => database[Symbol.asyncDispose]();
+  }, 600_000);
+
+  describe.each(Object.entries(LIBRARIES).filter(([name]) => isSupported(name)))(
+    "tx of %s",
+    (name, connect) => testLibrary(name, connect, () => database),
+  );
 });

@@ -8,6 +8,7 @@ import { makePlace } from "../cli/command.ts";
 import { CERTIFICATES, STRANGERS } from "../support/certificates.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { handOver, startPostgres } from "../support/postgres-server.ts";
+import { loseReplica } from "./server-states.ts";
 import { begin, putText } from "./support.ts";
 
 const PASSWORD = "s3cr@t/pw";
@@ -49,7 +50,7 @@ test("install: a role that may not create tables uses the printed SQL", async ()
   );
   expect(await schemas("printed")).toEqual([]);
   await using place = await makePlace(url);
-  const { stdout } = await place.etask("postgres", "sql", "--schema", "printed", "--role", "shop");
+  const { stdout } = await place.etask("postgres", "sql", "--role", "shop");
   await server().sql(stdout);
   await using store = await openStore(url);
   await putText(store, "a");
@@ -82,6 +83,13 @@ test("install: a schema with other tables is left as it was", async () => {
   expect(await server().sql("select from pg_tables where schemaname = 'shared'")).toHaveLength(1);
 });
 
+test("install: a function of somebody else is never replaced", async () => {
+  await server().sql(`create schema theirs;
+    create function theirs.server() returns text language sql as $$ select 'mine' $$`);
+  expect(await refusalOf(`${server().url}?schema=theirs`)).toMatch(/^STORE_REFUSED: .*"server"/);
+  expect(await server().sql("select theirs.server()")).toEqual([{ server: "mine" }]);
+});
+
 test("refused: a wrong or missing password, and a missing database", async () => {
   const wrong = await roleUrl("typo", "s3cr-wrong");
   expect(await refusalOf(wrong)).toMatch(/^STORE_DENIED: .*password authentication failed/);
@@ -90,27 +98,6 @@ test("refused: a wrong or missing password, and a missing database", async () =>
   await using place = await makePlace(wrong);
   const { code, stdout, stderr } = await place.etask("doctor");
   expect([code, stdout + stderr]).toEqual([3, expect.not.stringContaining("s3cr")]);
-});
-
-test("refused: another isolation level; the advice works", async () => {
-  const url = `${await roleUrl("strict")}?schema=strict`;
-  await server().sql(`alter role strict superuser;
-    alter role strict set default_transaction_isolation = 'repeatable read'`);
-  const refusal = await refusalOf(url);
-  expect(refusal).toMatch(/^STORE_REFUSED: .*isolation level repeatable read/);
-  expect(await schemas("strict")).toEqual([]);
-  await using store = await openStore(`${url}&${/options=\S+/.exec(refusal)?.[0]}`);
-  expect(await putText(store, "a")).toBeGreaterThan(0);
-});
-
-test("refused: an isolation level that changes while the store is open", async () => {
-  const url = `${await roleUrl("later")}?schema=later`;
-  await server().sql("alter role later superuser");
-  await using store = await openStore(url);
-  await server().sql("alter role later set default_transaction_isolation = 'serializable'");
-  await server().killBackends();
-  await store.get("a");
-  await expect(putText(store, "a")).rejects.toMatchObject({ code: "STORE_REFUSED", applied: "no" });
 });
 
 test("refused: tables of a newer etask", async () => {
@@ -124,7 +111,8 @@ test("refused: a read-only replica, with and without tables", async () => {
   await (await openStore(server().url)).close();
   await using replica = await server().copy({ follows: true });
   await replica.start();
-  for (const url of [replica.url, newStoreIn(replica.url)]) {
+  const impatient = `${replica.url}?connect_timeout=2`;
+  for (const url of [impatient, newStoreIn(impatient)]) {
     expect(await refusalOf(url)).toMatch(/^STORE_REFUSED: .*read-only.*address of the primary/);
   }
   await expect.poll(() => server().sql("select from pg_stat_replication")).toHaveLength(1);
@@ -180,4 +168,17 @@ test("doctor: names the transaction that keeps the tables from being vacuumed", 
   const { stdout } = await place.etask("doctor");
   expect(stdout).toMatch(/ok +postgres +PostgreSQL \d+/);
   expect(stdout).toContain(`SELECT pg_terminate_backend(${pid})`);
+});
+
+test("doctor: names a lock and a missing replica that block the store", async () => {
+  await using own = await startPostgres();
+  await (await openStore(own.url)).close();
+  await using locker = await begin(own.url);
+  await locker.query("lock table etask.log");
+  const [{ pid }] = (await locker.query("select pg_backend_pid() as pid")).rows;
+  await loseReplica(own);
+  await using place = await makePlace(`${own.url}?connect_timeout=4`);
+  const { stdout } = await place.etask("doctor");
+  expect(stdout).toContain(`process ${pid} locks a table`);
+  expect(stdout).toContain("the synchronous replica does not answer");
 });

@@ -312,7 +312,10 @@ test("tx: what cannot work is refused by name, before the insert", async () => {
     [mail.delayMany(new Set(["a"]), { tx }), /^tx cannot be used with an iterable/],
     [mail.delayMany(["a", "b"], (to) => (to === "a" ? {} : { tx })), /same for all/],
     [mail.delay("a", { tx: null as never }), /tx must be a transaction of pg.*got null/],
-    [mail.delay("a", { tx: "postgres://u:secret@db" as never }), /got another string\.$/],
+    [
+      mail.delay("a", { tx: "postgres://u:secret@db" as never }),
+      /^(?!.*secret).*got another string\. For any other library/,
+    ],
     [mail.delay("a", { tx: Promise.resolve(tx) }), /a promise: await it/],
     [mail.delay("a", { tx: {} }), /tx must be a transaction of pg/],
     [mail.delay("a", { tx: pool }), /open transaction.*BEGIN/],

@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { aborted } from "../../src/base/aborted.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { aborted } from "../../src/base/async/aborted.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import type { TaskFailedError } from "../../src/task/failure.ts";
 import {
   type AgentCall,

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { aborted } from "../../src/base/aborted.ts";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { aborted } from "../../src/base/async/aborted.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import {
   type Agent,
   type AgentCall,

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { LOG_BYTES_MAX } from "../../src/tasks/rpc/outbox.ts";
 import type { CallEvent } from "../../src/tasks/rpc/protocol.ts";

@@ -4,7 +4,7 @@ import { loadSync } from "@grpc/proto-loader";
 import protobuf from "protobufjs";
 import "protobufjs/ext/descriptor/index.js";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { type GrpcTaskOptions, grpcTask } from "../../src/tasks/rpc/index.ts";
 import { failureOf, run } from "../tasks/support/attempt.ts";
 

@@ -4,7 +4,7 @@ import protobuf from "protobufjs";
 import "protobufjs/ext/descriptor/index.js";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
 import { type GrpcMessage, type GrpcTaskOptions, grpcTask } from "../../src/tasks/rpc/index.ts";
 import { createAttempt, failureOf, run } from "../tasks/support/attempt.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask } from "../../src/tasks/rpc/index.ts";
 import type { CallRequest } from "../../src/tasks/rpc/protocol.ts";
 import { openFleet } from "./support/fleet.ts";

@@ -60,6 +60,7 @@ test.each<CallEvent>([
       cause: null,
       final: true,
       retryAfterMs: 2,
+      fieldsJson: '{"status":429}',
       errors: [],
     },
   },

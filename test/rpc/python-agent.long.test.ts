@@ -25,7 +25,7 @@ test("python agent: a quiet call, a queue of calls and a cancel work", async () 
   const outputs = [`--python_out=${stubs}`, `--grpc_python_out=${stubs}`];
   execFileSync(PYTHON, ["-m", "grpc_tools.protoc", "-Iproto/etask", ...outputs, "agent.proto"]);
   const args = [`http://127.0.0.1:${etcd.endpoint.port}`, "etask", "node-py"];
-  const agent = spawn(PYTHON, ["examples/python-agent/agent.py", ...args], {
+  const agent = spawn(PYTHON, ["test/rpc/support/foreign-agent.py", ...args], {
     env: { ...process.env, PYTHONPATH: stubs },
     stdio: "inherit",
   });

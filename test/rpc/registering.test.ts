@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
 import { put } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
@@ -146,6 +146,7 @@ test.each<[string, object, RegExp]>([
   ["agent", { agent: 7 }, /agent must be a name/],
   ["agent", { agent: "a/b" }, /agent must be 1 to 100 characters/],
   ["method", { method: "" }, /method must be 1 to 100 characters/],
+  ["beforeCall", { beforeCall: true }, /beforeCall must be a function; got true/],
   ["ifAbsent", { ifAbsent: "later" }, /ifAbsent must be one of wait, fail/],
   ["output", { output: 3 }, /must be a Standard Schema/],
   ["tls", { tls: { ca: "/no/such/file" } }, /tls\.ca cannot be read/],

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { aborted } from "../../src/base/aborted.ts";
-import { nextTurn, systemClock } from "../../src/base/clock.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { aborted } from "../../src/base/async/aborted.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
+import { nextTurn, systemClock } from "../../src/base/time/clock.ts";
 import { defineTask } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";

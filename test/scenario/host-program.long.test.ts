@@ -1,8 +1,8 @@
 /** etask inside a user's program: what it does to signals, listeners and the end of the process. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
-import { within } from "../../src/base/within.ts";
+import { within } from "../../src/base/async/within.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { type Program, startProgram } from "../support/program.ts";
 import { type ScenarioStore, sharedStores } from "./stores.ts";

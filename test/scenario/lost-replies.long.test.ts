@@ -2,7 +2,6 @@ import { channel } from "node:diagnostics_channel";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
@@ -11,7 +10,6 @@ import { note, tasks } from "./tasks.ts";
 
 const DROPS = 30;
 const TASKS_AT_ONCE = 20;
-const DROP_MS = 15;
 // The proxy is the only way in: what the member advertises leads nowhere.
 const FLAGS = ["--advertise-client-urls", "http://127.0.0.1:1"];
 
@@ -43,11 +41,14 @@ test("30 lost replies to takes and finishes lead to no wrong belief", {
         Array.from({ length: TASKS_AT_ONCE }, () => producer.enqueue(note.name, { log })),
       );
       ids.push(...handles.map(({ id }) => id));
+      const results = Promise.all(handles.map((handle) => handle.result({ timeout: "60s" })));
+      // From the first result on, the worker is busy with takes and finishes.
+      await Promise.race(handles.map((handle) => handle.result({ timeout: "60s" })));
       proxy.mode = "drop-replies";
-      await sleep(DROP_MS);
+      await Promise.race([proxy.droppedReply(), results]);
       proxy.reset();
       proxy.mode = "pass";
-      await Promise.all(handles.map((handle) => handle.result({ timeout: "60s" })));
+      await results;
     }
     for (const id of ids) expect((await producer.backend.get(id))?.attempt).toBe(1);
   }

@@ -158,3 +158,20 @@ test("clock: a clock that goes back repeats no run from before a change", async 
   await world.clock.advance(35_000);
   expect(bundle.ticked("s")).toEqual([10, 20, 30, 35, 40, 45, 50]);
 });
+
+test("clock: a caller whose clock is a little behind the last instant does not repeat it", async () => {
+  await using bundle = await createScheduleWorld();
+  const { world, app } = bundle;
+  await app.schedules.create("s", { task: "t", every: "1m", catchUp: "none" });
+  await world.clock.advance(71_000);
+  bundle.tick();
+  await world.clock.advance(1_000);
+  await pauseAndResume(app);
+  // To this clock the change is 17 s ahead, like a leap, but the instant only 5 s.
+  const clock = createWrongClock(world.clock);
+  clock.skewMs = -17_000;
+  await pauseAndResume(await world.app([], { beat: false, clock }));
+  await world.clock.advance(50_000);
+  expect(bundle.skipped("s")).toEqual([[60, "missed"]]);
+  expect(bundle.ticked("s")).toEqual([120]);
+});

@@ -13,7 +13,7 @@ async function findingsFor(refused: number, removedAt: readonly number[]): Promi
   const app = await world.app([plain], { beat: false });
   const ledger = new Ledger();
   ledger.removed.add("t");
-  const history = new HistoryCheck({ mixed: false });
+  const history = new HistoryCheck();
   const check = new IdentityCheck(history, ledger);
   let judged = 0;
   for (const [index, at] of removedAt.entries()) {
@@ -37,4 +37,21 @@ test("identity check: the early removal of a namesake does not excuse a refused 
   expect(await findingsFor(2, [10, 60_000])).toEqual([
     "order 2 was refused, and carried out 1 times",
   ]);
+});
+
+test.each([
+  ["ID_TAKEN", true, []],
+  ["ID_TAKEN", false, ["order 1 was refused with ID_TAKEN, and carried out 1 times"]],
+  ["STORE_BUSY", true, ["order 1 was refused with STORE_BUSY, and carried out 1 times"]],
+])("identity check: a task that was refused with %s, resent: %s", async (code, resent, found) => {
+  await using world = createWorld();
+  const app = await world.app([plain], { beat: false });
+  const ledger = new Ledger();
+  const answer = { kind: "refused" as const, code };
+  ledger.orders.push({ n: 1, sentAt: 0, answer, ...(resent && { resent }) });
+  await world.drive(app.enqueue("plain", { n: 1 }));
+  const check = new IdentityCheck(new HistoryCheck(), ledger);
+  for (const batch of world.storage.log) check.before(batch, { at: 0, late: false });
+  check.finish();
+  expect(check.findings.map(({ what }) => what)).toEqual(found);
 });

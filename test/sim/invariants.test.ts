@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import type { App } from "../../src/app/app.ts";
-import type { Random } from "../../src/base/random.ts";
+import type { Random } from "../../src/base/values/random.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { del, put } from "../../src/store/part.ts";

@@ -4,7 +4,7 @@ import { Recorder } from "../../chaos/recorder.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
 import { createApp } from "../../src/app/app.ts";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";

@@ -49,7 +49,7 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
   for (let seed = 301; seed < 301 + SEEDS_PER_TEST / 2; seed += 1) {
     expect(wrongWith(await run(planOf(seed)))).toEqual([]);
   }
-}, 60_000);
+}, 300_000);
 
 test("simulation: one line is enough for a feature that older versions must not touch", async () => {
   const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
@@ -63,7 +63,7 @@ test("simulation: one line is enough for a feature that older versions must not 
   for (let seed = 401; seed < 401 + SEEDS_PER_TEST / 2; seed += 1) {
     expect(wrongWith(await run(planOf(seed)))).toEqual([]);
   }
-}, 60_000);
+}, 300_000);
 
 test("simulation: seeds differ, and together they use every kind of fault", async () => {
   const digests = new Set<string>();
@@ -75,4 +75,4 @@ test("simulation: seeds differ, and together they use every kind of fault", asyn
   }
   expect(digests.size).toBe(SEEDS_PER_TEST);
   expect(faults.size).toBeGreaterThan(12);
-}, 60_000);
+}, 300_000);

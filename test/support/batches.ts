@@ -1,4 +1,4 @@
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { type BatchContext, batched } from "../../src/task/define/batch.ts";
 import type { BatchOptions } from "../../src/task/define/batch-limits.ts";
 import type { BaseTask, TaskDefinition } from "../../src/task/define/task.ts";

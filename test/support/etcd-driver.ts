@@ -1,4 +1,4 @@
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { EtcdOptions } from "../../src/store/etcd/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";

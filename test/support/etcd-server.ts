@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { type EtcdPrograms, findEtcd, freePort } from "../../scripts/etcd.mjs";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { CERTIFICATES, type Certificates } from "./certificates.ts";
 
 const run = promisify(execFile);

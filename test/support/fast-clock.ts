@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from "../../src/base/clock.ts";
+import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 
 /** A clock on which minutes pass in seconds, for loops that work on a real store. */
 export function createFastClock(factor: number): Clock {

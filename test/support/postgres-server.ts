@@ -1,11 +1,14 @@
 import { execFile } from "node:child_process";
-import { chown, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { createHash } from "node:crypto";
+import { existsSync, statSync } from "node:fs";
+import { chown, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import pg from "pg";
 import { freePort } from "../../scripts/etcd.mjs";
-import { findPostgres } from "../../scripts/postgres.mjs";
+import { findPostgres, type PostgresVersion } from "../../scripts/postgres.mjs";
+import { ROOT } from "../../scripts/setup.mjs";
 import { type ServerProcess, startServer } from "./server-process.ts";
 
 /** The superuser, who needs no password. All other roles do. */
@@ -15,16 +18,19 @@ host replication ${ADMIN} 127.0.0.1/32 trust
 host all all 127.0.0.1/32 scram-sha-256
 `;
 
-type Settings = Readonly<Record<string, string | number>>;
+/** Settings of PostgreSQL or PgBouncer, by name. */
+export type Settings = Readonly<Record<string, string | number>>;
 
 /** A PostgreSQL server of our own on the loopback address, with a new cluster. */
 export class PostgresServer implements AsyncDisposable {
   readonly directory: string;
+  readonly version: PostgresVersion;
   port: number;
   #settings: Settings;
   #process: ServerProcess | undefined;
 
-  constructor(directory: string, port: number, settings: Settings) {
+  constructor(directory: string, port: number, settings: Settings, version: PostgresVersion) {
+    this.version = version;
     this.directory = directory;
     this.port = port;
     this.#settings = settings;
@@ -45,7 +51,7 @@ export class PostgresServer implements AsyncDisposable {
   /** Starts it, also again; `settings` are added to the earlier ones. */
   async start(settings: Settings = {}): Promise<void> {
     this.#settings = { ...this.#settings, ...settings };
-    const { file, options } = findPostgres();
+    const { file, options } = findPostgres("postgres", this.version);
     const given = Object.entries(this.#settings).flatMap(([name, to]) => ["-c", `${name}=${to}`]);
     const status = () => readFile(join(this.data, "postmaster.pid"), "utf8").catch(() => "");
     // That of a server which was killed says "ready", too.
@@ -88,12 +94,17 @@ export class PostgresServer implements AsyncDisposable {
   /** Runs one of PostgreSQL's clients against it; returns the output. */
   run(program: string, ...args: readonly string[]): Promise<string> {
     const server = ["-h", "127.0.0.1", "-p", String(this.port), "-U", ADMIN];
-    return runProgram(program, this.directory, [...server, ...args]);
+    return runProgram(program, this, [...server, ...args]);
   }
 
   /** A copy of its files that has not been started. With `follows`, it is a streaming replica. */
   async copy({ follows = false } = {}): Promise<PostgresServer> {
-    const copy = new PostgresServer(await ownDirectory(), await freePort(), this.#settings);
+    const copy = new PostgresServer(
+      await ownDirectory(),
+      await freePort(),
+      this.#settings,
+      this.version,
+    );
     const flags = ["--checkpoint=fast", "--no-sync", ...(follows ? ["--write-recovery-conf"] : [])];
     await this.run("pg_basebackup", "-D", copy.data, ...flags);
     return copy;
@@ -106,34 +117,79 @@ export class PostgresServer implements AsyncDisposable {
 }
 
 /** @throws MissingProgram if there is no PostgreSQL. */
-export async function startPostgres(settings: Settings = {}): Promise<PostgresServer> {
-  findPostgres();
-  const server = new PostgresServer(await ownDirectory(), await freePort(), settings);
-  const flags = ["-U", ADMIN, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
-  await runProgram("initdb", server.directory, ["-D", server.data, ...flags]);
+export async function startPostgres(
+  settings: Settings = {},
+  version: PostgresVersion = 15,
+): Promise<PostgresServer> {
+  findPostgres("postgres", version);
+  const server = new PostgresServer(await ownDirectory(), await freePort(), settings, version);
+  await createCluster(server);
   await writeFile(join(server.data, "pg_hba.conf"), ACCESS);
   await server.start();
   return server;
 }
 
-/** PgBouncer in transaction mode before `server`, with fewer connections than it has clients. */
+/**
+ * Runs `initdb` once for each installation, and copies the result after that, which is much
+ * faster. So the clusters of one version have the same system identifier.
+ */
+async function createCluster(server: PostgresServer): Promise<void> {
+  const { file, options } = findPostgres("initdb", server.version);
+  const flags = ["-U", ADMIN, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
+  const inputs = JSON.stringify([file, statSync(file).mtimeMs, options, flags]);
+  const template = join(ROOT, ".cache/initdb", createHash("sha1").update(inputs).digest("hex"));
+  if (existsSync(template)) return copyFolder(template, server.data);
+  await runProgram("initdb", server, ["-D", server.data, ...flags]);
+  const draft = `${template}.${server.port}`;
+  await mkdir(dirname(template), { recursive: true });
+  await copyFolder(server.data, draft);
+  // Fails if another test was first.
+  await rename(draft, template).catch(() => rm(draft, { recursive: true }));
+}
+
+/** Keeps the owner, unlike Node's `cp`. */
+async function copyFolder(from: string, to: string): Promise<void> {
+  await promisify(execFile)("cp", ["-a", from, to]);
+}
+
+/**
+ * PgBouncer in transaction mode before all databases of `server`, with fewer connections than it
+ * has clients. It asks the server for the passwords of roles that are not in `passwords`.
+ */
 export async function startPgBouncer(
   server: PostgresServer,
-): Promise<AsyncDisposable & { readonly url: string }> {
+  given: Settings = {},
+  passwords: Readonly<Record<string, string>> = {},
+): Promise<AsyncDisposable & { readonly url: string; readonly port: number }> {
   const { file, options } = findPostgres("pgbouncer");
   const [directory, port] = [await ownDirectory(), await freePort()];
   const [settings, users] = [join(directory, "pgbouncer.ini"), join(directory, "users")];
-  await writeFile(users, `"${ADMIN}" ""\n`);
+  const access = join(directory, "hba.conf");
+  const roles = Object.entries({ [ADMIN]: "", ...passwords });
+  await writeFile(users, roles.map(([role, password]) => `"${role}" "${password}"\n`).join(""));
+  await writeFile(access, ACCESS);
+  const all = {
+    listen_addr: "127.0.0.1",
+    listen_port: port,
+    unix_socket_dir: "",
+    auth_type: "hba",
+    auth_hba_file: access,
+    auth_file: users,
+    auth_user: ADMIN,
+    admin_users: ADMIN,
+    pool_mode: "transaction",
+    default_pool_size: 4,
+    ...given,
+  };
   const lines = [
-    ...["[databases]", `postgres = host=127.0.0.1 port=${server.port}`, "[pgbouncer]"],
-    ...["listen_addr = 127.0.0.1", `listen_port = ${port}`, "unix_socket_dir ="],
-    ...["auth_type = trust", `auth_file = ${users}`],
-    ...["pool_mode = transaction", "default_pool_size = 4"],
+    ...["[databases]", `* = host=127.0.0.1 port=${server.port}`, "[pgbouncer]"],
+    ...Object.entries(all).map(([name, value]) => `${name} = ${value}`),
   ];
   await writeFile(settings, `${lines.join("\n")}\n`);
   const running = await startServer({ file, args: [settings], port, directory, spawn: options });
   return {
     url: `postgres://${ADMIN}@127.0.0.1:${port}/postgres`,
+    port,
     async [Symbol.asyncDispose]() {
       await running.stop("SIGKILL");
       await rm(directory, { recursive: true, force: true });
@@ -153,8 +209,13 @@ async function ownDirectory(): Promise<string> {
   return directory;
 }
 
-async function runProgram(name: string, cwd: string, args: readonly string[]): Promise<string> {
-  const { file, options } = findPostgres(name);
+async function runProgram(
+  name: string,
+  server: PostgresServer,
+  args: readonly string[],
+): Promise<string> {
+  const { file, options } = findPostgres(name, server.version);
+  const cwd = server.directory;
   const { stdout } = await promisify(execFile)(file, args, { ...options, cwd, timeout: 120_000 });
   return stdout;
 }

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type ParseArgsConfig, parseArgs } from "node:util";
-import { durationMs } from "../../src/base/duration.ts";
-import { requireInteger, requireOneOf } from "../../src/base/options.ts";
+import { durationMs } from "../../src/base/time/duration.ts";
+import { requireInteger, requireOneOf } from "../../src/base/values/options.ts";
 
 type Described = NonNullable<ParseArgsConfig["options"]>;
 type Given<T extends Described> = ReturnType<

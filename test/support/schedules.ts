@@ -1,6 +1,6 @@
 import type { App } from "../../src/app/app.ts";
-import type { Clock } from "../../src/base/clock.ts";
-import { runLoop } from "../../src/base/loop.ts";
+import { runLoop } from "../../src/base/async/loop.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import { runTicker } from "../../src/beat/ticker.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";

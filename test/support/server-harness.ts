@@ -1,4 +1,4 @@
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
 import type { ClockedHarness } from "./store-harness.ts";

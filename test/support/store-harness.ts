@@ -1,4 +1,4 @@
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 import type { StoreHarness } from "../../src/store/conformance/index.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";

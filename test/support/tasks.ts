@@ -1,4 +1,4 @@
-import { createDeferred, type Deferred } from "../../src/base/deferred.ts";
+import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { type BaseTask, defineTask, type TaskDefinition } from "../../src/task/define/task.ts";
 

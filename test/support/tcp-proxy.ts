@@ -1,4 +1,4 @@
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
 /** What the proxy does with bytes. */
@@ -21,8 +21,10 @@ export type Cut =
 /** A TCP proxy on the loopback address that breaks connections on demand. */
 export class TcpProxy implements AsyncDisposable {
   readonly #server: Server;
-  readonly #target: { readonly host: string; readonly port: number };
+  /** Where new connections go. */
+  target: { readonly host: string; readonly port: number };
   readonly #sockets = new Set<Socket>();
+  readonly #events = new EventEmitter();
   /** Connections with a lower number get no replies. */
   #silentBelow = 0;
   /** Applies at once, also to connections that are open. */
@@ -33,10 +35,12 @@ export class TcpProxy implements AsyncDisposable {
   connections = 0;
   /** How many bytes pass a second, each way on each connection. Applies to new ones. */
   bytesPerSecond: number = Number.POSITIVE_INFINITY;
+  /** A new connection is silent for this long, as before a server that is waking up. */
+  acceptAfterMs = 0;
 
   private constructor(server: Server, target: { host: string; port: number }) {
     this.#server = server;
-    this.#target = target;
+    this.target = target;
     server.on("connection", (client) => this.#join(client));
   }
 
@@ -51,9 +55,19 @@ export class TcpProxy implements AsyncDisposable {
     return { host: "127.0.0.1", port: (this.#server.address() as AddressInfo).port };
   }
 
+  /** How many connections are open. */
+  get openCount(): number {
+    return this.#sockets.size / 2;
+  }
+
   /** Drops all further replies on the connections that are open now. New ones work. */
   silence(): void {
     this.#silentBelow = this.connections;
+  }
+
+  /** Resolves when the proxy next drops bytes of the server. */
+  async droppedReply(): Promise<void> {
+    await once(this.#events, "dropped");
   }
 
   /** Resets all open connections. */
@@ -74,7 +88,7 @@ export class TcpProxy implements AsyncDisposable {
       client.resetAndDestroy();
       return;
     }
-    const server = connect(this.#target);
+    const server = connect(this.target);
     const end = () => {
       for (const socket of [client, server]) {
         this.#sockets.delete(socket);
@@ -94,11 +108,17 @@ export class TcpProxy implements AsyncDisposable {
     up.on("data", (bytes: Buffer) => {
       if (this.mode !== "blackhole") server.write(bytes);
     });
+    if (this.acceptAfterMs > 0) {
+      client.pause();
+      setTimeout(() => client.resume(), this.acceptAfterMs).unref();
+    }
     const cut = this.cutOf(number);
     const meter = cut && new Meter(cut);
     down.on("data", (bytes: Buffer) => {
-      if (this.mode === "blackhole" || this.mode === "drop-replies") return;
-      if (number < this.#silentBelow) return;
+      if (this.mode === "blackhole" || this.mode === "drop-replies" || number < this.#silentBelow) {
+        this.#events.emit("dropped");
+        return;
+      }
       const passed = meter?.take(bytes) ?? bytes;
       if (passed.length > 0) client.write(passed);
       // The client gets what passed before the reset: `end` flushes, a reset would discard it.

@@ -1,5 +1,5 @@
 import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
-import type { Random } from "../../src/base/random.ts";
+import type { Random } from "../../src/base/values/random.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";

@@ -1,4 +1,4 @@
-import type { Clock } from "../../src/base/clock.ts";
+import type { Clock } from "../../src/base/time/clock.ts";
 
 /** A clock whose wall time is wrong by `skewMs`, which may change at any time. */
 export interface WrongClock extends Clock {

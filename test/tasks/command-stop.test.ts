@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect, test } from "vitest";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { commandTask } from "../../src/tasks/command/index.ts";
 import { startProcessGroup } from "../../src/tasks/command/process-group.ts";
 import { compiledProgram } from "../support/compiled-program.ts";

@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { httpTask, verifySignature } from "../../src/tasks/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";

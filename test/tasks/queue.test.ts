@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../src/app/app.ts";
-import { systemClock } from "../../src/base/clock.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { taskKey } from "../../src/task/keys/keyspace.ts";

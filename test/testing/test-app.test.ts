@@ -192,6 +192,8 @@ describe("a test app says what to do", () => {
     const running = t.run(order, 1);
     await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
     expect(told.mock.calls.join()).toMatch(/Task order .* on signal approved/);
+    // A worker that stops wakes the workflows that went to sleep in its last minute.
+    await vi.waitFor(() => expect(t.clock.monotonic()).toBeGreaterThan(61_000), 30_000);
     const ended = expect(running).rejects.toThrow("on signal approved");
     await t.close();
     await ended;

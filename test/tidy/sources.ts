@@ -88,8 +88,16 @@ export function endLineOf(tree: ts.SourceFile, node: ts.Node): number {
   return tree.getLineAndCharacterOfPosition(node.getEnd()).line + 1;
 }
 
+const knownImports = new WeakMap<Source, readonly Import[]>();
+
 /** Everything that a file imports. */
 export function importsOf(source: Source): readonly Import[] {
+  const imports = knownImports.get(source) ?? findImports(source);
+  knownImports.set(source, imports);
+  return imports;
+}
+
+function findImports(source: Source): readonly Import[] {
   const imports: Import[] = [];
   for (const node of nodesIn(source.tree)) {
     const found = importAt(node);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../src/base/deferred.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { chain } from "../../src/canvas/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";

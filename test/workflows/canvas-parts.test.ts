@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { hash } from "../../src/base/hash.ts";
+import { hash } from "../../src/base/values/hash.ts";
 import { chain, each, group } from "../../src/canvas/index.ts";
 import { batched } from "../../src/task/define/batch.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";

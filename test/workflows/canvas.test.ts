@@ -122,7 +122,7 @@ class ReadStore extends PassingStore {
   }
 }
 
-test("canvas: one that ends with a task has its result without a look at the other steps", async () => {
+test("canvas: its history is read once, and not after each step", async () => {
   await using world = createWorld();
   let store: ReadStore | undefined;
   const app = await world.app(tasks, {
@@ -135,8 +135,9 @@ test("canvas: one that ends with a task has its result without a look at the oth
   const whole = chain(fetchPage, group({ list: words, size }), chain(report, fetchPage));
   const handle = await whole.delay("ab", { id: "c" });
   expect(await world.drive(handle.result())).toEqual({ html: "ab 10 is here" });
-  expect(store?.starts.filter((start) => start.startsWith("step/"))).toEqual([]);
-  // Once more by hand: it looks at them, because any of them may have to run again.
+  expect(store?.starts.filter((start) => start.startsWith("step/"))).toEqual(["step/c#"]);
+  store?.starts.splice(0);
+  // A manual retry reads it again, because any step may have to run again.
   await world.drive(handle.retry());
   expect(await world.drive(handle.result())).toEqual({ html: "ab 10 is here" });
   expect(store?.starts.filter((start) => start.startsWith("step/"))).not.toEqual([]);

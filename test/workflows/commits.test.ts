@@ -1,12 +1,10 @@
 import { expect, test } from "vitest";
-import { chain, each, group } from "../../src/canvas/index.ts";
+import { chain, group } from "../../src/canvas/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { PartResult } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
-import type { Middleware } from "../../src/task/define/middleware.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { holdStore } from "../support/held-store.ts";
@@ -48,22 +46,15 @@ class CountingStore extends PassingStore {
     }
     return results;
   }
-
-  /** Whether one part has written the states of both tasks. */
-  joined(one: string, other: string): boolean {
-    const last = this.applied.findLast((part) => writes(part, one));
-    return last !== undefined && writes(last, other);
-  }
 }
 
 /** A world with one worker, whose commits are counted. */
-async function start(middleware: readonly Middleware[] = []) {
+async function start() {
   const world = createWorld();
   const { task: held, calls } = defineHeldTask<unknown>("held");
   const counting = holdStore(CountingStore);
   const app = await world.app([increase, count, steps, held], {
     decorate: (store) => createResolvingStore(counting.decorate(store), world),
-    middleware,
   });
   await app.createWorker({ queues: ["default"], concurrency: 10 }).start();
   await world.clock.advance(1_000);
@@ -72,10 +63,10 @@ async function start(middleware: readonly Middleware[] = []) {
 }
 
 test.each([
-  // The enqueue, the start of the first step, and the end of each step.
-  ["a chain of three", () => chain(increase, increase, increase), 5],
+  // The enqueue, the start of the first step, the end of each step, and that of the canvas.
+  ["a chain of three", () => chain(increase, increase, increase), 6],
   // One of the two branches is taken from the queue.
-  ["a diamond", () => chain(increase, group({ b: increase, c: increase }), count), 7],
+  ["a diamond", () => chain(increase, group({ b: increase, c: increase }), count), 8],
   ["three function steps", () => steps, 5],
 ])("commits: %s", async (_, workflow: () => BaseTask<number, number>, expected) => {
   await using it = await start();
@@ -94,49 +85,7 @@ test("commits: branches that end at once in one worker join without a refusal", 
   expect(it.store.refused).toEqual([]);
 });
 
-/** All that a canvas leaves in the store and reports, and whether it ended with step `last`. */
-async function traceOf(
-  [canvas, input, options, id, last]: Case,
-  middleware: readonly Middleware[],
-) {
-  using taken = noteEvents("etask:task:taken");
-  using finished = noteEvents("etask:task:finished");
-  await using it = await start(middleware);
-  const handle = await canvas().delay(input as never, { id: "t", ...options });
-  const result = await it.world.drive(handle.result());
-  await it.world.clock.settle();
-  await it.world.drive(it.app.close());
-  const { entries } = await it.world.store.range({ start: "a", end: "z" }, { limit: 1_000 });
-  const stored = entries.map(({ key, value }) => {
-    const text = Buffer.from(value).toString();
-    // These count commits and batches.
-    return [key, text.replace(/"(fence|hand)":\d+/, "")];
-  });
-  // Tasks that one commit takes are reported in any order.
-  const takes = taken.seen.toSorted((one, other) => one.id.localeCompare(other.id));
-  const trace = { result, stored, takes, finished: [...finished.seen] };
-  return {
-    trace,
-    joined: it.store.joined(`${id}/${last}`, id) && it.store.joined(id, `${id}/${last}`),
-  };
-}
-
-type Case = [() => BaseTask<never, unknown>, unknown, DelayOptions, id: string, last: string];
-
 const two = () => chain(increase, increase);
-
-test.each<[string, Case]>([
-  ["a chain", [two, 0, {}, "t", "2.increase"]],
-  ["its retention", [two, 0, { retention: { succeeded: "3d" } }, "t", "2.increase"]],
-  ["a unique key", [two, 0, { unique: "key" }, "t", "2.increase"]],
-  ["a deadline", [two, 0, { totalTimeout: "1h" }, "t", "2.increase"]],
-  ["a nested canvas", [() => each(two()), [0], {}, "t/each.00000", "2.increase"]],
-])("commits: a canvas that ends with its last step is like a replayed one: %s", async (_, its) => {
-  const joined = await traceOf(its, []);
-  const replayed = await traceOf(its, [{ run: (_attempt, next) => next() }]);
-  expect([joined.joined, replayed.joined]).toEqual([true, false]);
-  expect(joined.trace).toEqual(replayed.trace);
-});
 
 test("commits: a canvas does not end in a queue that is paused at the last moment", async () => {
   await using it = await start();
@@ -163,7 +112,7 @@ test("commits: a cancel at the last moment wins over the end of a canvas", async
   expect(await it.app.tasks.get("t/2.increase")).toMatchObject({ state: "succeeded" });
 });
 
-test("commits: a canvas whose end got no answer is reported once", async () => {
+test("commits: a canvas whose last step got no answer is reported once", async () => {
   using finished = noteEvents("etask:task:finished");
   await using it = await start();
   const commit = async (send: () => Promise<PartResult[]>) => {
@@ -194,7 +143,7 @@ test("commits: a canvas is ended only by a worker of its queue", async () => {
   expect(await world.drive(handle.result())).toBe("done");
 });
 
-test("commits: a result that does not fit into one commit twice ends its canvas", async () => {
+test("commits: a canvas ends with a result that nearly fills a commit", async () => {
   await using world = createWorld();
   const large = defineTask({ name: "large", run: (n: number) => "x".repeat(n) });
   const app = await world.app([increase, large], { payloadBytesMax: 1_048_576 });

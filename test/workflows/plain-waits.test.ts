@@ -1,6 +1,6 @@
 /** Handlers that wait for what is no step, such as a timer or a file. */
 import { expect, test } from "vitest";
-import { decodeJson, encodeJson } from "../../src/base/json.ts";
+import { decodeJson, encodeJson } from "../../src/base/values/json.ts";
 import type { Part, Write } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";

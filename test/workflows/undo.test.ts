@@ -1,6 +1,11 @@
-import { expect, test } from "vitest";
+import { expect, expectTypeOf, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal, type StepOptions } from "../../src/task/define/steps.ts";
+import {
+  defineSignal,
+  type StepContext,
+  type StepOptions,
+  type UndoContext,
+} from "../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { runHandler } from "../../src/testing/run-handler.ts";
 import { dropSessions } from "../support/sessions.ts";
@@ -48,7 +53,7 @@ async function started(
   const tree = async () => (await app.tasks.tree("f"))?.steps.map((s) => `${s.name} ${s.state}`);
   const why = async () => (await app.tasks.why("f")).reasons.map(({ text }) => text).join("\n");
   const close = { [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
-  return { world, app, worker, task, did, end, asleep, tree, why, ...close };
+  return { world, app, worker, flow, task, did, end, asleep, tree, why, ...close };
 }
 
 interface Tools {
@@ -386,4 +391,262 @@ test("undo: runHandler undoes, also steps whose results are given", async () => 
   });
   await expect(runHandler(flow, undefined, { steps: { other: "given" } })).rejects.toThrow("no");
   expect(undone).toEqual(["given", "own"]);
+});
+
+test.each(["failure", "cancel"])("undo: it sees the handler as it was at the %s", async (end) => {
+  await using t = await started(async (ctx, { did, job }) => {
+    const seen: unknown[] = [];
+    const undo = () => void did.push(`${room} ${seen} at priority ${ctx.priority}`);
+    const room: string = await ctx.step("room", () => "room 7", { undo });
+    seen.push(await ctx.step("charge", () => "paid"));
+    const last = end === "cancel" ? ctx.run(job, 60_000) : ctx.step("ship", fail("no van"));
+    await last.catch((error) => {
+      seen.push(error.code);
+      throw error;
+    });
+  });
+  if (end === "cancel") await t.asleep().then(() => t.task.cancel());
+  await t.end();
+  expect(t.did).toEqual([`room 7 paid${end === "cancel" ? "" : ",STEP_FAILED"} at priority 5`]);
+});
+
+test("undo: it sees a result that came after the failure, and nothing new starts", async () => {
+  await using t = await started(async (ctx, { did, job, book }) => {
+    const slow = async () => {
+      const ms: number = await ctx.run(job, -3_000, { undo: () => void did.push(`undo ${ms}`) });
+      await book(ctx, "next");
+    };
+    await Promise.all([slow(), ctx.sleep("wait", "1s").then(fail("early"))]);
+  });
+  expect(await t.end()).toMatchObject({ error: { message: "early" } });
+  expect(t.did).toEqual(["job -3000", "undo -3000"]);
+});
+
+test("undo: it does not wait for code after the last step", async () => {
+  await using t = await started(async (ctx, { book }) => {
+    await book(ctx, "room");
+    await new Promise((_, reject) => ctx.signal.addEventListener("abort", reject));
+  });
+  await t.world.clock.advance(1_000);
+  await t.task.cancel();
+  expect([await t.end(), t.did]).toEqual([{ state: "cancelled" }, ["room", "undo room!"]]);
+});
+
+test.each(["failure", "cancel", "crash", "race"])(
+  "undoIfUnsure: it gets the ids of steps without a result after a %s",
+  async (end) => {
+    const ids: string[] = [];
+    const undone: unknown[] = [];
+    await using t = await started(async (ctx, { sleep, job }) => {
+      const undo = (result: unknown, { id, stepId }: UndoContext) =>
+        void undone.push([result, stepId, id === stepId]);
+      const pay = ({ id, signal }: StepContext) => {
+        ids.push(id);
+        return sleep(4_000, signal).then(fail("no answer"));
+      };
+      const work = () =>
+        Promise.all([
+          ctx.step("pay", pay, { undo, undoIfUnsure: true }),
+          ctx.run(job, 60_000, { undo, undoIfUnsure: true }),
+          ctx.run(job, 1, { as: "never begins", queue: "idle", undo, undoIfUnsure: true }),
+        ]);
+      await (end === "race" ? ctx.race({ work, late: () => ctx.sleep("wait", "2s") }) : work());
+    });
+    await t.world.clock.advance(1_000);
+    if (end === "crash") await t.world.drive(dropSessions(t.world, t.worker.id));
+    if (end === "crash" || end === "cancel") await t.task.cancel();
+    await t.end();
+    expect(undone).toEqual([
+      [undefined, "f/job", false],
+      [undefined, ids[0], false],
+    ]);
+    expect(await t.why()).not.toContain("check manually");
+  },
+);
+
+test("undoIfUnsure: a retry charges again under a new id", async () => {
+  const ids: string[] = [];
+  const charged = new Set<string>();
+  await using t = await started(async (ctx) => {
+    const pay = async ({ id }: StepContext) => {
+      charged.add(id);
+      return ids.push(id) === 1 ? fail("no answer")() : "receipt";
+    };
+    await ctx.step("pay", pay, {
+      undoIfUnsure: true,
+      undo: (receipt, { stepId }) => {
+        expectTypeOf(receipt).toEqualTypeOf<string | undefined>();
+        charged.delete(stepId);
+      },
+    });
+    await ctx.step("ship", () => 1, { undo: (van) => expectTypeOf(van).toEqualTypeOf<number>() });
+  });
+  expect([(await t.end()).state, charged.size]).toEqual(["failed", 0]);
+  await t.task.retry();
+  expect([(await t.end()).state, charged.size, new Set(ids).size]).toEqual(["succeeded", 1, 2]);
+});
+
+test("undoIfUnsure: code that has lost the option is not called without a result", async () => {
+  let options: object = { undoIfUnsure: true };
+  await using t = await started(async (ctx, { did }) => {
+    const undo = () => void did.push("undo");
+    await ctx.step("pay", fail("no answer"), { undo, ...options }).catch(() => ctx.waitFor(go));
+  });
+  await t.asleep();
+  options = {};
+  await t.task.cancel();
+  const message = expect.stringContaining("no longer gets to it with undoIfUnsure");
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED", message } });
+  options = { undoIfUnsure: true };
+  await t.task.retry();
+  expect([await t.end(), t.did]).toEqual([{ state: "cancelled" }, ["undo"]]);
+});
+
+test.each([
+  [{ undoIfUnsure: true }, "undoIfUnsure needs undo"],
+  [{ undoIfUnsure: "yes", undo: () => {} }, "undoIfUnsure must be true or false"],
+])("undoIfUnsure: %o is refused", async (options: object, message) => {
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.step("pay", () => 1, options),
+  });
+  await expect(runHandler(flow, undefined)).rejects.toThrow(message);
+});
+
+test("undoIfUnsure: runHandler undoes a step whose failure is given", async () => {
+  const undone: string[] = [];
+  const pay = defineTask({ name: "pay", run: () => "real" });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) =>
+      ctx.run(pay, undefined, { undoIfUnsure: true, undo: (_, { stepId }) => undone.push(stepId) }),
+  });
+  await expect(runHandler(flow, undefined, { steps: { pay: fail("down") } })).rejects.toThrow(
+    "down",
+  );
+  expect(undone).toEqual(["test/pay"]);
+});
+
+test.each(["cancel", "failure", "race"])(
+  "undo: a child that returns after its parent's %s undoes itself",
+  async (end) => {
+    await using world = createWorld();
+    const undone: unknown[] = [];
+    const undo = (what: unknown) => void undone.push(what);
+    const hotel = defineTask({
+      name: "hotel",
+      run: (_: undefined, ctx) =>
+        ctx.step("book", () => world.clock.sleep(5_000).then(() => "room"), { undo }),
+    });
+    const trip = defineTask({
+      name: "trip",
+      run: async (_: undefined, ctx) => {
+        const book = () =>
+          ctx.run(hotel, undefined, { undoIfUnsure: true, undo: () => undo("hotel") });
+        const late = () => ctx.sleep("wait", "2s");
+        await (end === "race"
+          ? ctx.race({ book, late })
+          : Promise.all([book(), late().then(fail("no"))]));
+      },
+    });
+    const app = await world.app([trip, hotel]);
+    await app.createWorker({ concurrency: 5 }).start();
+    const task = await trip.delay(undefined, { id: "t" });
+    await world.clock.advance(1_000);
+    if (end === "cancel") await task.cancel();
+    await world.drive(task.settle());
+    expect([(await app.tasks.handle("t/hotel").state()).state, undone]).toEqual([
+      "cancelled",
+      ["room"],
+    ]);
+  },
+);
+
+test("undo: a child that has undone itself is not reported as a failed undo", async () => {
+  await using t = await started((ctx, { inner, did }) =>
+    ctx.run(inner, undefined, { undo: () => did.push("undo child") }),
+  );
+  await t.asleep();
+  await t.task.cancel();
+  expect([await t.end(), t.did]).toEqual([{ state: "cancelled" }, ["inner", "undo inner!"]]);
+  expect(`${await t.tree()} ${await t.why()}`).not.toMatch(/undo of inner|check manually/);
+});
+
+test("undo: once that of a race has succeeded, no error says it failed", async () => {
+  let isBroken = true;
+  await using t = await started(async (ctx, { book }) => {
+    const undo = () => isBroken && fail("down")();
+    const slow = async () => [await book(ctx, "a", { undo }), await ctx.waitFor(go)];
+    await ctx.race({ slow, quick: () => ctx.sleep("wait", "1s") });
+  });
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED" } });
+  isBroken = false;
+  await t.task.retry();
+  const message = expect.stringContaining("has since succeeded");
+  expect(await t.end()).toMatchObject({ error: { code: "STEP_FAILED", message } });
+  await t.task.retry();
+  expect((await t.end()).state).toBe("succeeded");
+});
+
+test("undo: it waits for a permit, first in line, also when it is retried", async () => {
+  let tries = 0;
+  await using t = await started(
+    async (ctx, { book, did, sleep }) => {
+      if (ctx.id !== "f") return sleep(10_000).then(() => did.push(ctx.id));
+      await book(ctx, "room", { undo: () => did.push("undo") && ++tries < 2 && fail("down")() });
+      return ctx.waitFor(go);
+    },
+    { limit: { running: 1 } },
+  );
+  await t.asleep();
+  for (const id of ["a", "b", "c"]) await t.flow.delay(undefined, { id, priority: 9 });
+  for (const act of ["cancel", "retry"] as const) {
+    await t.world.clock.advance(2_000);
+    await t.task[act]();
+    await t.end();
+  }
+  expect(t.did).toEqual(["room", "a", "undo", "b", "undo"]);
+  expect(await t.task.state()).toMatchObject({ state: "cancelled", priority: 5 });
+});
+
+test("undo: under atMostOnce, the code after the last step does not run again", async () => {
+  const run = async (ctx: TaskContext, { book, did }: Tools) => {
+    await book(ctx, "room");
+    did.push("pay");
+    throw new Error("no");
+  };
+  await using t = await started(run, { atMostOnce: true });
+  await t.end();
+  expect(t.did).toEqual(["room", "pay", "undo room!"]);
+});
+
+test("undoIfUnsure: a retry keeps an undone failure that was built upon", async () => {
+  await using t = await started(async (ctx, { did }) => {
+    const card = () => Promise.resolve(did.push("card")).then(fail("no answer"));
+    await ctx
+      .step("card", card, { undoIfUnsure: true, undo: () => did.push("void card") })
+      .catch(() => ctx.step("wallet", () => did.push("wallet")));
+    await ctx.step("ship", fail("no van"));
+  });
+  await t.end();
+  expect(await t.task.retry({ dryRun: true })).toMatchObject({ reruns: ["ship"], warnings: [] });
+  await t.task.retry();
+  await t.end();
+  expect(t.did).toEqual(["card", "wallet", "void card"]);
+});
+
+test("undoIfUnsure: a retry reopens the race that the undone failure had won", async () => {
+  let tries = 0;
+  await using t = await started(async (ctx, { did, sleep }) => {
+    const card = ({ signal }: StepContext) =>
+      ++tries === 1 ? fail("no answer")() : sleep(60_000, signal);
+    return ctx.race({
+      paid: () => ctx.step("card", card, { undoIfUnsure: true, undo: () => did.push("void") }),
+      late: () => ctx.sleep("wait", "5s"),
+    });
+  });
+  await t.end();
+  await t.task.retry();
+  expect(await t.end()).toMatchObject({ result: { name: "late" } });
+  expect(t.did).toEqual(["void", "void"]);
 });

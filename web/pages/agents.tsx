@@ -2,7 +2,7 @@ import type { WorkerList } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { Table } from "../parts/basics.tsx";
 import { Ago } from "../parts/time.tsx";
-import { may } from "../state.ts";
+import { linkTo, may } from "../state.ts";
 
 type Node = NonNullable<WorkerList["nodes"]>[number];
 
@@ -19,7 +19,9 @@ export function Agents({ nodes, agents }: Required<Pick<WorkerList, "nodes" | "a
           const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
           return (
             <tr key={node.name}>
-              <th scope="row">{node.name}</th>
+              <th scope="row">
+                {may("payloads") ? <a href={linkTo("node", node.name)}>{node.name}</a> : node.name}
+              </th>
               <td title={node.unreachable ?? node.drain?.reason}>
                 {node.state === "off" && node.drain ? "off, drained" : node.state}
               </td>
@@ -37,7 +39,7 @@ export function Agents({ nodes, agents }: Required<Pick<WorkerList, "nodes" | "a
 }
 
 /** Side by side, so that somebody else's drain does not turn a click into a resume. */
-function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
+export function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
   return (
     <>
       <button

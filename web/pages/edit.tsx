@@ -2,7 +2,7 @@ import type { TaskAnswer, TaskEdit } from "../../src/client/index.ts";
 import { actOrSay } from "../acting.ts";
 import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
-import { mayRepeat } from "../parts/repeat.ts";
+import { mayRetry } from "../parts/retry-plan.tsx";
 import { may, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
@@ -30,7 +30,11 @@ export function Edit({
   ];
   const save = async (_: Values, { changed, revision = task.revision }: Draft) => {
     if (waits && Object.keys(changed).length === 0) return "Nothing was changed.";
-    if (!(await mayRepeat(task))) return "It was not run again.";
+    try {
+      if (!waits && !(await mayRetry(task, changed))) return "It was not run again.";
+    } catch (error) {
+      return (error as Error).message;
+    }
     const request = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
     return actOrSay(
       { action: waits ? "edit" : "retry", ...request },

@@ -126,7 +126,7 @@ function RetryGroup({
     const title = `Retry ${count.toLocaleString("en")} failed tasks?`;
     const text = `All ${name} tasks that failed with ${error}: ${message}`;
     if ((await confirm({ title, text, yes: "Retry all" })) === undefined) return;
-    await actOnAll({ action: "retryGroup", group: key }, "retried");
+    await actOnAll({ action: "retryGroup", group: key, skipWarnings: true }, "retried");
   };
   return (
     <button type="button" disabled={isGone} onClick={retry}>

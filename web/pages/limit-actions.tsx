@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import { durationText } from "../../src/base/duration.ts";
-import { rateText } from "../../src/base/rate.ts";
+import { durationText } from "../../src/base/time/duration.ts";
+import { rateText } from "../../src/base/time/rate.ts";
 import type { LimitAnswer } from "../../src/client/index.ts";
 import { act, actOrSay } from "../acting.ts";
 import { confirmWith, REASON } from "../parts/confirm.tsx";

@@ -1,7 +1,7 @@
 import { useSignal } from "@preact/signals";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
-import { confirm } from "../parts/confirm.tsx";
+import { confirmPlan, readPlan } from "../parts/retry-plan.tsx";
 import { client, may, past } from "../state.ts";
 
 /** Retries a workflow that has ended from one of its steps; a failed one is chosen at first. */
@@ -19,11 +19,15 @@ export function RetryFrom({
   if (past.value !== undefined || !may("retry")) return null;
   const retry = async () => {
     const text = "This step runs again, and so does every step that started after it.";
-    if ((await confirm({ title: `Retry from ${from}?`, text, yes: "Retry" })) === undefined) return;
-    notice.value = await client.value.call("tasks.retry", { id, from, ifRevision: revision }).then(
-      () => ({ text: `Retried from ${from}.` }),
-      (error: Error) => ({ text: error.message, bad: true }),
-    );
+    const input = { id, from, ifRevision: revision };
+    try {
+      const plan = await readPlan("tasks.retry", input);
+      if (!(await confirmPlan(plan, { title: `Retry from ${from}?`, text, yes: "Retry" }))) return;
+      await client.value.call("tasks.retry", input);
+      notice.value = { text: `Retried from ${from}.` };
+    } catch (error) {
+      notice.value = { text: (error as Error).message, bad: true };
+    }
   };
   const choose = ({ currentTarget }: { readonly currentTarget: HTMLSelectElement }) => {
     chosen.value = currentTarget.value;

@@ -1,7 +1,11 @@
-/** The pages that the overview and the tasks do not need. They load after the first render. */
+/** The pages and forms that the first render does not need. They load after it. */
 export { ErrorPage, ErrorsPage } from "./errors.tsx";
 export { HealthPage } from "./health.tsx";
 export { KindPage, KindsPage } from "./kinds.tsx";
 export { LimitPage, LimitsPage } from "./limits.tsx";
+export { NodePage } from "./node.tsx";
+export { Resolve } from "./resolve.tsx";
+export { RetryFrom } from "./retry-from.tsx";
 export { SchedulePage, SchedulesPage } from "./schedules.tsx";
+export { SendSignal } from "./signal.tsx";
 export { WorkerPage, WorkersPage } from "./workers.tsx";

@@ -1,6 +1,6 @@
 import { useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
-import type { HistoryAnswer, TaskAnswer, TaskRow } from "../../src/client/index.ts";
+import type { HistoryAnswer, TaskAnswer, TaskRow, TreeAnswer } from "../../src/client/index.ts";
 import { act, notice } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -9,14 +9,13 @@ import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Json } from "../parts/json.tsx";
 import { Log } from "../parts/log.tsx";
-import { mayRepeat } from "../parts/repeat.ts";
+import { retryTask } from "../parts/retry-plan.tsx";
 import { Ago, Clock, durationText, Since } from "../parts/time.tsx";
 import { Workflow } from "../parts/workflow.tsx";
 import { linkTo, may, past } from "../state.ts";
 import { linkToTask } from "../steps.ts";
 import { Edit } from "./edit.tsx";
-import { RetryFrom } from "./retry-from.tsx";
-import { SendSignal } from "./signal.tsx";
+import { secondary } from "./loaded.ts";
 
 type Task = TaskAnswer["task"];
 
@@ -73,8 +72,7 @@ export function TaskPage({
             {(hasSteps || found.parent) && (
               <Workflow of={found} hasSteps={hasSteps} answer={tree} />
             )}
-            {hasSteps && <SendSignal to={found} steps={own?.steps} />}
-            {hasSteps && <RetryFrom of={found} steps={own?.steps} />}
+            <Forms key={id} of={found} hasSteps={hasSteps} steps={own?.steps} />
             <Attempts of={found} />
             {found.error && <Failure of={found.error} />}
             <div class="columns">
@@ -90,6 +88,27 @@ export function TaskPage({
           </>
         )}
       </Answer>
+    </>
+  );
+}
+
+/** The forms that signal, retry or resolve a task. */
+function Forms({
+  of: task,
+  hasSteps,
+  steps,
+}: {
+  readonly of: Task;
+  readonly hasSteps: boolean;
+  readonly steps: TreeAnswer["steps"] | undefined;
+}) {
+  if (typeof secondary.value !== "object") return null;
+  const { SendSignal, RetryFrom, Resolve } = secondary.value;
+  return (
+    <>
+      {hasSteps && <SendSignal to={task} steps={steps} />}
+      {hasSteps && <RetryFrom of={task} steps={steps} />}
+      {task.state === "failed" && <Resolve of={task} steps={steps} />}
     </>
   );
 }
@@ -341,9 +360,7 @@ function TaskActions({
 }) {
   const open = ["pending", "scheduled", "running"].includes(state);
   const tasks = [{ id, revision }];
-  const retry = async () => {
-    if (await mayRepeat({ name, state })) act({ action: "retry", tasks }, "retried");
-  };
+  const retry = () => retryTask({ id, name, state, revision });
   const remove = async () => {
     const text = "The task is permanently deleted, with its log and its result.";
     const sure = await confirm({ title: `Remove ${name} ${shortId(id)}?`, text, yes: "Remove" });

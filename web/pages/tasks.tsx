@@ -50,6 +50,7 @@ export function Tasks({
     ...{ tab, group },
     queue: queue ?? meant("queues", text("queue")),
     name: name ?? meant("kinds", text("name")),
+    agent: text("agent"),
     ...(SEARCHED.includes(tab) && {
       state: text("state") as TaskRow["state"] | undefined,
       prefix: text("prefix"),
@@ -82,7 +83,14 @@ export function Tasks({
           ) : isFiltered ? (
             <>
               No task matches. <PerhapsGone text={text("text")} />{" "}
-              <a href={linkHere({ ...SEARCHES, queue: undefined, name: undefined })}>
+              <a
+                href={linkHere({
+                  ...SEARCHES,
+                  queue: undefined,
+                  name: undefined,
+                  agent: undefined,
+                })}
+              >
                 Clear the filter
               </a>
             </>

@@ -1,11 +1,12 @@
 /** The actions on selected tasks, or on all that match. */
 import type { Act, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
-import { act, actOnAll, notice, tryOut } from "../acting.ts";
+import { act, actOnAll, notice, skippedText, tryOut } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { may } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 import { SEARCHED } from "./filters.tsx";
 import { repeatText } from "./repeat.ts";
+import { retryTask } from "./retry-plan.tsx";
 
 interface Deed {
   readonly action: TaskAction;
@@ -14,11 +15,13 @@ interface Deed {
   readonly done: string;
   readonly right: "cancel" | "retry" | "remove" | "edit";
   readonly tabs: readonly TaskTab[];
+  readonly options?: { readonly skipWarnings: true };
 }
 
 const RETRY: Deed = {
   ...{ action: "retry", label: "Retry", done: "retried", right: "retry" },
   tabs: ["failed", "recent", "all"],
+  options: { skipWarnings: true },
 };
 
 const DEEDS: readonly Deed[] = [
@@ -45,6 +48,7 @@ function wordsFor({ action, label }: Deed): { readonly yes: string; readonly no?
 /** Acts on these tasks, after a question if that may do harm. */
 async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const { action, label, done } = request;
+  if (action === "retry" && picked.length === 1) return retryTask(picked[0] as TaskRow);
   const tasks = picked.map(({ id, revision }) => ({ id, revision }));
   const repeats = action === "retry" ? repeatText(picked.map(({ state }) => state)) : "";
   const risky = picked.length > 1 || action === "remove" || repeats !== "";
@@ -52,7 +56,7 @@ async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const title = `${label} ${picked.length === 1 ? shortId(id) : `${picked.length} tasks`}?`;
   const text = `${repeats} Tasks that have changed since you saw them are skipped.`.trim();
   const sure = !risky || (await confirm({ title, text, ...wordsFor(request) })) !== undefined;
-  if (sure) await act({ action, tasks }, done);
+  if (sure) await act({ action, tasks, ...request.options }, done);
 }
 
 /** Retries these tasks as the button does. */
@@ -62,16 +66,19 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
 
 async function actOnMatching(filter: object, request: Deed): Promise<void> {
   const { action, label, done } = request;
-  const asked: Act = { action, filter };
+  const asked: Act = { action, filter, ...request.options };
   const would = await tryOut(asked);
   if (!would) return;
   if (would.done === 0) {
-    notice.value = { text: "This action applies to none of the matching tasks." };
+    notice.value = {
+      text: `This action applies to none of the matching tasks.${skippedText(would)}`,
+    };
     return;
   }
   const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
   const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
-  const text = `All matching tasks, such as ${would.ids.slice(0, 3).map(shortId).join(", ")}.`;
+  const some = would.ids.slice(0, 3).map(shortId).join(", ");
+  const text = `All matching tasks, such as ${some}.${skippedText(would)}`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
   const words = {
     ...wordsFor(request),

@@ -1,5 +1,6 @@
 /** Asks for confirmation before an action that affects much or cannot be undone. */
 import { signal } from "@preact/signals";
+import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { route } from "../state.ts";
 import { TEXT } from "./field-types.ts";
@@ -8,6 +9,8 @@ import { type Field, FieldForm, type Values } from "./fields.tsx";
 interface Question {
   readonly title: string;
   readonly text: string;
+  /** Shown below the text. */
+  readonly details?: ComponentChildren;
   readonly yes: string;
   /** The word for leaving things as they are. Default "Cancel". */
   readonly no?: string | undefined;
@@ -78,11 +81,12 @@ export function Confirm() {
     asked.answer(values);
     return undefined;
   };
-  const { title, text, fields, yes, no } = asked;
+  const { title, text, details, fields, yes, no } = asked;
   return (
     <dialog ref={dialog} aria-labelledby="question" onCancel={() => end()}>
       <h2 id="question">{title}</h2>
       <p>{text}</p>
+      {details}
       <FieldForm fields={fields} yes={yes} save={end} no={no} cancel={() => end()} />
     </dialog>
   );

@@ -1,9 +1,10 @@
 /** The types of values in forms. Each is read by the same function as in the command. */
-import { byteSize, shownBytes } from "../../src/base/byte-size.ts";
-import { durationMs, durationText, TEN_YEARS_MS } from "../../src/base/duration.ts";
-import { requireExactNumbers } from "../../src/base/exact-numbers.ts";
-import { parseRate, type Rate, rateText } from "../../src/base/rate.ts";
-import { wholeNumber } from "../../src/base/whole-number.ts";
+
+import { durationMs, durationText, TEN_YEARS_MS } from "../../src/base/time/duration.ts";
+import { parseRate, type Rate, rateText } from "../../src/base/time/rate.ts";
+import { byteSize, shownBytes } from "../../src/base/values/byte-size.ts";
+import { requireExactNumbers } from "../../src/base/values/exact-numbers.ts";
+import { wholeNumber } from "../../src/base/values/whole-number.ts";
 
 /** How a field turns text into a value and back. The server checks each setting's own range. */
 export interface FieldType<T = unknown> {

@@ -20,9 +20,12 @@ export function Filters({
   readonly withName: boolean;
 }) {
   const searches = SEARCHED.includes(tab);
+  const { query } = route.value;
   const fields = [
     ...(withQueue ? [["queue", "Queue"]] : []),
     ...(withName ? [["name", "Task"]] : []),
+    // The page of a node links here.
+    ...(query.has("agent") ? [["agent", "Agent"]] : []),
     ...(searches
       ? [
           ["text", "Contains"],
@@ -31,7 +34,6 @@ export function Filters({
         ]
       : []),
   ] as [string, string][];
-  const { query } = route.value;
   useEffect(readNames, []);
   return (
     <form class="filters" onSubmit={(event) => event.preventDefault()}>

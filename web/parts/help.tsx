@@ -53,7 +53,7 @@ export function Help({
     );
   }
   // The page of the task has a button for it.
-  if (remedy?.startsWith("etask tasks retry ") && may("retry")) return null;
+  if (/^etask tasks retry \S+$/.test(remedy ?? "") && may("retry")) return null;
   return remedy?.startsWith("etask ") ? <Command text={remedy} /> : null;
 }
 

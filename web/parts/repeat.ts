@@ -1,5 +1,4 @@
 import type { TaskRow } from "../../src/client/index.ts";
-import { confirm } from "./confirm.tsx";
 
 /** What to say before tasks run again although they have succeeded; empty if none has. */
 export function repeatText(states: readonly (TaskRow["state"] | "removed")[]): string {
@@ -10,14 +9,4 @@ export function repeatText(states: readonly (TaskRow["state"] | "removed")[]): s
     `${which} already succeeded. The handler's side effects, such as a payment, will ` +
     "happen again."
   );
-}
-
-/** Asks before a task that has succeeded runs again. Resolves to whether it may. */
-export async function mayRepeat({
-  name,
-  state,
-}: Pick<TaskRow, "name" | "state">): Promise<boolean> {
-  const text = repeatText([state]);
-  if (text === "") return true;
-  return (await confirm({ title: `Run ${name} again?`, text, yes: "Run again" })) !== undefined;
 }

@@ -32,7 +32,7 @@ const PAGES: readonly (readonly [
   ["queues", "Queues", "q", ["queue"]],
   ["limits", "Limits", "l", ["limit"]],
   ["schedules", "Schedules", "s", ["schedule"]],
-  ["workers", "Workers", "w", ["worker"]],
+  ["workers", "Workers", "w", ["worker", "node"]],
   ["kinds", "Task types", "k", ["kind"]],
   ["health", "Health", "h", []],
 ];

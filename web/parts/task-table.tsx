@@ -172,7 +172,8 @@ function When({ of: row }: { readonly of: StillRow }) {
     case "running":
       return row.startedAt ? <Since at={row.startedAt} /> : null;
     case "scheduled":
-      return <Ago at={row.asleep ? row.createdAt : row.dueAt} />;
+      if (row.asleep) return <Ago at={row.createdAt} />;
+      return row.dueAt ? <Ago at={row.dueAt} /> : null;
     case "pending":
       return <Ago at={row.createdAt} />;
     default:

@@ -1,5 +1,5 @@
 /** The fields of operations' inputs, with those that several operations share. */
-import type { Right } from "../../base/rights.ts";
+import type { Right } from "../../base/security/rights.ts";
 import { type OptionFor, optionsFor } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
@@ -20,6 +20,8 @@ export interface Field {
   readonly choices?: readonly string[];
   /** It takes one value or several. */
   readonly list?: boolean;
+  /** Most values of the list in one HTTP request. */
+  readonly itemsMax?: number;
   /** `null` is a value. Otherwise it is the same as no value. */
   readonly nullable?: true;
   /** It is an object with these fields. */
@@ -92,6 +94,7 @@ const NAMED: InputFields = {
   prefix: textField("prefix", "only ids with this prefix"),
   queue: textField("queue", "only tasks in this queue", { list: true }),
   name: textField("task", "only tasks with this name", { list: true }),
+  agent: textField("name", "only tasks for this agent", { list: true, right: "payloads" }),
   error: textField("name", "only tasks whose last error has this name or code"),
 };
 
@@ -153,6 +156,7 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
   ),
   preempt: field("boolean", "stop and requeue an idle task when its host gets busy"),
   atMostOnce: field("boolean", "once the task has started, only a manual retry runs it again"),
+  whileDrained: field("boolean", "run the task even if its node is drained"),
   totalTimeout: field("duration", "time limit for the whole task, including waiting and retries"),
   expiresIn: field("duration", "expire the task if it has not started within this time"),
   expiresAt: field("time", "expire the task if it has not started by this time"),

@@ -1,12 +1,13 @@
 /** What an operation is, and how it is performed. */
-import type { Clock } from "../../base/clock.ts";
+
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireBoolean, requireKnownKeys } from "../../base/options.ts";
-import type { Right } from "../../base/rights.ts";
+import type { Right } from "../../base/security/rights.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import type { ManyProgress } from "../../task/query/act-on-many.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { App } from "../app.ts";
-import type { InputFields } from "./fields.ts";
+import { DELAY_FIELDS, type InputFields } from "./fields.ts";
 
 /** The input of an operation: one object with its arguments and options. */
 export type OperationInput = Readonly<Record<string, unknown>>;
@@ -46,6 +47,11 @@ export interface Operation<Args extends string = string, Result = unknown> {
 /** Whether an operation changes nothing. */
 export function onlyReads({ right }: Operation): boolean {
   return right === "read" || right === "payloads";
+}
+
+/** Whether an operation creates tasks with limits that its caller chooses. */
+export function takesLimits({ options }: Operation): boolean {
+  return options?.limit === DELAY_FIELDS.limit;
 }
 
 /** All fields of an operation's input. */

@@ -5,12 +5,14 @@
  * `etask noun verb`, the route `POST api/noun.verb` and a part of the OpenAPI document. A new
  * operation needs nothing but its entry; {@link TaskOperations} can give its method a type, and
  * `cli/commands/` its command a text for people in place of JSON.
+ *
+ * The schema of an answer comes from the return type of `run`: `npx vitest run openapi.long -u`.
  */
 import type { TaskTree } from "../../backend/task-tree.ts";
 import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
-import { inLanes } from "../../base/lanes.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { whyOf } from "../../broker/why/why.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
@@ -30,6 +32,7 @@ import {
   FAILED_FILTER,
   field,
   NOTED,
+  onlyFields,
   PAGING,
   PAST,
   payloadField,
@@ -79,6 +82,7 @@ const SENT = {
   value: payloadField("signal value"),
   signalId: textField("text", "idempotency key: a signal with this id is accepted only once"),
 };
+const PLAN = { dryRun: field("boolean", "show the plan without changing anything") };
 const KEY = { key: textField("key", "only tasks with this key") };
 
 const PAGE = "A page: { items, cursor, revision }.";
@@ -99,7 +103,10 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "tasks.enqueueMany": operation({
     help: "Enqueues tasks of one type, in order. If one is invalid, none is enqueued.",
     right: "enqueue",
-    args: { ...KIND, items: field("json", "the tasks", { list: true, fields: ENQUEUE }) },
+    args: {
+      ...KIND,
+      items: field("json", "the tasks", { list: true, itemsMax: 10_000, fields: ENQUEUE }),
+    },
     options: taskFields("delay"),
     returns: "{ items }, each as from tasks.enqueue.",
     run: async ({ tasks }, { name, items, ...options }) => ({
@@ -267,11 +274,15 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: {
       from: textField("step", "run this step again, and all later ones"),
+      rerun: textField("step", "rerun this step: a failure, or work that the plan warns of", {
+        list: true,
+      }),
+      ...PLAN,
       ...CHANGE,
       ...SEEN,
     },
-    returns: "{ id, revision, generation }",
-    run: ({ tasks }, { id, ...options }) => tasks.retry(id, options),
+    returns: "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings }.",
+    run: ({ tasks }, { id, ...options }) => tasks.retry(id, planOptions(options)),
   }),
   "tasks.retryMany": operation({
     help: "Retries the failed tasks that match a filter.",
@@ -279,9 +290,29 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: {
       filter: field("json", "which tasks; {} for all failed ones", { fields: ENDED_FILTER }),
     },
-    options: { ...CHANGES, ...BULK },
-    returns: "{ retried, skipped, ids, more, cursor }",
+    options: {
+      ...CHANGES,
+      ...BULK,
+      skipWarnings: field("boolean", "skip the tasks whose plans have warnings"),
+    },
+    returns: "{ retried, skipped, ids, more, cursor }; with skipWarnings, also warned.",
     run: ({ tasks }, { filter, ...options }) => tasks.retryMany({ ...Object(filter), ...options }),
+  }),
+  "tasks.resolve": operation({
+    help: "Makes a failed task, or the step that has failed it, succeed with a given result.",
+    right: "retry",
+    // It writes a result, even if that is empty.
+    args: { id: { ...TASK.id, right: "edit" } },
+    options: {
+      step: textField("step", "resolve this step, and resume the workflow"),
+      result: payloadField("what the task or step would have returned, or null"),
+      rerun: textField("step", "also rerun this step, as in a retry", { list: true }),
+      ...NOTED,
+      ...PLAN,
+      ...SEEN,
+    },
+    returns: "{ id, revision, resumed, reruns, keeps, warnings }",
+    run: ({ tasks }, { id, ...options }) => tasks.resolve(id, planOptions(options)),
   }),
   "tasks.remove": operation({
     help: "Removes tasks with their results, logs and history.",
@@ -588,6 +619,14 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     returns: PAGE,
     run: ({ agents }, options) => agents.nodes(options),
   }),
+  "agents.get": operation({
+    help: "Shows a node with its calls, waiting tasks and permits.",
+    // The agent of a task follows from its input.
+    right: "payloads",
+    args: AGENT,
+    returns: "The node, with calls, waiting and permits.",
+    run: ({ agents }, { name }) => agents.get(name),
+  }),
   "agents.drain": operation({
     help: "Stops new calls to a node, even across reboots. Running calls finish.",
     right: "pause",
@@ -610,11 +649,19 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     run: async ({ agents }, { name }) => ({ name, changed: await agents.resume(name) }),
   }),
   "agents.forget": operation({
-    help: "Removes a permanently offline node from the list.",
+    help: "Removes a permanently offline node from the list, and cancels its tasks.",
     right: "configure",
     args: AGENT,
-    returns: "{ name, changed }",
-    run: ({ agents }, { name }) => agents.forget(name).then(() => ({ name, changed: true })),
+    options: {
+      keepTasks: field("boolean", "leave its tasks waiting for the next node of this name"),
+      ...onlyFields(NOTED, ["by"]),
+    },
+    returns: "{ name, changed, cancelled, kept, ids }",
+    run: async ({ agents }, { name, ...options }) => ({
+      name,
+      changed: true,
+      ...(await agents.forget(name, options)),
+    }),
   }),
 };
 
@@ -628,6 +675,11 @@ function operation<Args extends string = never>(entry: Operation<Args>): Operati
 
 function receiptFor({ id, created, enqueued, revision }: TaskHandle) {
   return { id, created, enqueued, revision };
+}
+
+/** The methods take `rerun` only as a list. `dryRun` decides the type of their answer. */
+function planOptions(options: { readonly rerun?: string | string[]; readonly dryRun?: boolean }) {
+  return { ...options, rerun: [options.rerun ?? []].flat() };
 }
 
 function followed({ clock: _clock, redact: _redact, ...rest }: CallContext) {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { systemClock } from "../../base/clock.ts";
-import { createIdSource } from "../../base/ids.ts";
-import { systemRandom } from "../../base/random.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { createIdSource } from "../../base/time/ids.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
 import { bulkSequences } from "./bulk-sequences.ts";

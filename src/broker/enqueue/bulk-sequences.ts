@@ -1,4 +1,4 @@
-import type { IdSource } from "../../base/ids.ts";
+import type { IdSource } from "../../base/time/ids.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
 

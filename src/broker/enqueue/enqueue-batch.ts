@@ -1,8 +1,9 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
+import { isOtherRequest, TaskCancellingError } from "../../task/cancelling.ts";
 import { claimOf } from "../../task/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
@@ -10,7 +11,7 @@ import { EnqueuedTally, type EnqueueReceipt, enqueuePart, receiptOf } from "./en
 import type { EncodedSpec } from "./spec.ts";
 
 /** The environment of an {@link EnqueueBatch}. */
-export interface EnqueueBatchWorld {
+export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
   /** Enqueues one task, whatever its claim. */
   readonly one: (encoded: EncodedSpec) => Promise<EnqueueReceipt>;
@@ -19,7 +20,7 @@ export interface EnqueueBatchWorld {
 /** Calls `act` with a store whose calls are bounded by `wait`. */
 export type Sending = <T>(
   wait: WaitOptions | undefined,
-  act: (world: EnqueueBatchWorld) => Promise<T>,
+  act: (deps: EnqueueBatchDeps) => Promise<T>,
 ) => Promise<T>;
 
 /** Why some tasks were not confirmed. */
@@ -69,11 +70,11 @@ export class EnqueueBatch {
   }
 
   /** Sends all tasks that are not confirmed. */
-  async send(world: EnqueueBatchWorld): Promise<EnqueueFailure> {
-    return (await this.#sendTogether(world)) ?? (await this.#sendSingly(world));
+  async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
+    return (await this.#sendTogether(deps)) ?? (await this.#sendSingly(deps));
   }
 
-  async #sendTogether({ store }: EnqueueBatchWorld): Promise<EnqueueFailure> {
+  async #sendTogether({ store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     const open = this.#open().filter((index) => {
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
@@ -87,11 +88,11 @@ export class EnqueueBatch {
       if (outcome.kind === "missing") this.#note(index, outcome.applied);
       else failure = this.#read(index, outcome.result) ?? failure;
     }
-    this.#tally.tell();
+    this.#tally.flush();
     return failure;
   }
 
-  async #sendSingly({ one }: EnqueueBatchWorld): Promise<EnqueueFailure> {
+  async #sendSingly({ one }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
     await inLanes(this.#open(), async (index) => {
       if (failure) return;
@@ -100,6 +101,7 @@ export class EnqueueBatch {
         this.#unknown.delete(index);
       } catch (error) {
         failure ??= { error };
+        if (error instanceof TaskCancellingError) return;
         this.#note(index, error instanceof StoreError ? error.applied : "unknown");
       }
     });
@@ -113,9 +115,13 @@ export class EnqueueBatch {
 
   #read(index: number, result: PartResult): EnqueueFailure {
     const { spec } = this.#encoded(index);
-    this.#unknown.delete(index);
+    // The first copy of a part that was sent again may still arrive.
+    if (result.resent && !result.applied) this.#unknown.add(index);
+    else this.#unknown.delete(index);
     // The holder of the claim is found when the task is sent by itself.
     if (!result.applied && !result.reads[0] && claimOf(spec) !== undefined) return undefined;
+    // So is whether the task with its id is being cancelled.
+    if (isOtherRequest(spec, result.reads[0])) return undefined;
     try {
       const receipt = receiptOf(spec, result);
       this.#receipts.set(index, receipt);

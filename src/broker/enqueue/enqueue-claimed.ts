@@ -3,21 +3,24 @@
  *
  * One part creates the task and its claim, and is refused if the claim has an entry. That entry is
  * read in the same commit. If the task that it names holds the claim, the caller gets that task: a
- * debounce moves it, and its priority is raised to that of the most urgent caller. If the entry is
- * obsolete, the next try replaces it, guarded by its revision. The entry of a `unique` task is
- * deleted with the task, so one without a task is damage, which is repaired here.
+ * debounce postpones it, and its priority is raised to that of the most urgent caller. If the entry
+ * is obsolete, the next try replaces it, guarded by its revision. The entry of a `unique` task is
+ * deleted with the task, so an entry without a task means that the data is damaged. That is
+ * repaired here.
  *
- * If the process dies, what was committed stands. If an answer is lost, the part's witness shows
- * whether it was applied.
+ * If the process dies, whatever was committed remains valid. If an answer is lost, the part's
+ * witness shows whether it was applied. If it was not, the first copy may still arrive, so every
+ * later store error has `applied: "unknown"`, even that of a read.
  */
 
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
-import { StoreBusyError } from "../../store/store-errors.ts";
+import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
+import { requireJoinableById } from "../../task/cancelling.ts";
 import { claimOf } from "../../task/claim.ts";
 import { requireSameName } from "../../task/same-name.ts";
-import { holderOf } from "../moves/claim-holder.ts";
+import { holderOf, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";
 import { type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
@@ -31,16 +34,19 @@ import type { EncodedSpec } from "./spec.ts";
  */
 export async function enqueueClaimed(
   store: Store,
-  clock: LoopWorld["clock"],
+  clock: Runtime["clock"],
   encoded: EncodedSpec,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
   let seen = 0;
+  let copyInFlight = false;
   const enqueue = async () => {
     const [result] = await store.commit([enqueuePart(spec, bytes, seen)]);
-    const { applied, revision, reads } = result as PartResult;
+    const { applied, revision, reads, resent = false } = result as PartResult;
+    copyInFlight ||= resent;
     const [same, entry] = reads;
     if (same) requireSameName(spec, same);
+    if (same) await requireJoinableById(store, spec, same);
     if (applied || same) return { id: spec.id, revision, created: applied };
     if ((entry?.modRevision ?? 0) === seen) throw nearlyFull(spec.id);
     const joined = entry && (await join(store, clock.now(), encoded, { entry, revision }));
@@ -49,7 +55,11 @@ export async function enqueueClaimed(
     return AGAIN;
   };
   const busy = `The claim ${claimOf(spec)} kept changing, so task ${spec.id} was not accepted.`;
-  return untilHeld(enqueue, () => new StoreBusyError(`${busy} Try again later.`));
+  try {
+    return await untilHeld(enqueue, () => new StoreBusyError(`${busy} Try again later.`));
+  } catch (error) {
+    throw copyInFlight ? asUnknown(error) : error;
+  }
 }
 
 /** Joins the task that holds the claim; `undefined` when no task does. */
@@ -61,6 +71,7 @@ async function join(
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
   const holder = await holderOf(store, entry, now);
   if (!holder) return undefined;
+  await requireJoinable(store, holder);
   const { id, task } = holder;
   if (!debounce || !task) {
     const part = task && raisedPart(task, spec.priority, now);

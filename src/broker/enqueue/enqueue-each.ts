@@ -5,7 +5,7 @@
  * batches, and a slow one without delay. Only a bounded number of tasks is buffered; until there is
  * room, the source is not asked for more. If the process dies, tasks written by then stay.
  */
-import { onAbort } from "../../base/aborted.ts";
+import { onAbort } from "../../base/async/aborted.ts";
 import { givenUp } from "../../store/bounded-store.ts";
 import {
   EnqueueCutError,
@@ -15,7 +15,7 @@ import {
 import type { WaitOptions } from "../../task/define/handle.ts";
 import {
   EnqueueBatch,
-  type EnqueueBatchWorld,
+  type EnqueueBatchDeps,
   type EnqueueFailure,
   type Sending,
 } from "./enqueue-batch.ts";
@@ -23,7 +23,7 @@ import { BATCH_BYTES, BATCH_TASKS } from "./enqueue-many.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /** The environment of {@link enqueueEach}. */
-interface EnqueueEachWorld {
+interface EnqueueEachDeps {
   /** For `resume()`. */
   readonly sending: Sending;
   readonly encode: (request: EnqueueRequest, index: number) => EncodedSpec;
@@ -36,16 +36,16 @@ interface EnqueueEachWorld {
  *   did not take all tasks; it says how many were accepted.
  */
 export function enqueueEach(
-  world: EnqueueEachWorld,
+  deps: EnqueueEachDeps,
   source: AsyncIterator<EnqueueRequest>,
-  first: EnqueueBatchWorld,
+  first: EnqueueBatchDeps,
 ): Promise<EnqueuedCount> {
-  const stream = new EnqueueStream(world, source);
-  const run = async (batches: EnqueueBatchWorld): Promise<EnqueuedCount> => {
+  const stream = new EnqueueStream(deps, source);
+  const run = async (batches: EnqueueBatchDeps): Promise<EnqueuedCount> => {
     try {
       await stream.run(batches);
     } catch (error) {
-      const resume = (wait?: WaitOptions) => world.sending(wait, run);
+      const resume = (wait?: WaitOptions) => deps.sending(wait, run);
       throw new EnqueueCutError(stream.count, error, resume);
     }
     return stream.count;
@@ -54,7 +54,7 @@ export function enqueueEach(
 }
 
 class EnqueueStream {
-  readonly #world: EnqueueEachWorld;
+  readonly #deps: EnqueueEachDeps;
   readonly #source: AsyncIterator<EnqueueRequest>;
   /** The pending call of the source's `next()`. */
   #next: Promise<IteratorResult<EnqueueRequest>> | undefined;
@@ -74,8 +74,8 @@ class EnqueueStream {
   #interrupt: () => void = () => {};
   #written: EnqueuedCount = { accepted: 0, created: 0 };
 
-  constructor(world: EnqueueEachWorld, source: AsyncIterator<EnqueueRequest>) {
-    this.#world = world;
+  constructor(deps: EnqueueEachDeps, source: AsyncIterator<EnqueueRequest>) {
+    this.#deps = deps;
     this.#source = source;
   }
 
@@ -90,14 +90,14 @@ class EnqueueStream {
   }
 
   /** Enqueues the rest of the source, from where an earlier call stopped. */
-  async run(world: EnqueueBatchWorld): Promise<void> {
-    const { signal } = world.store;
+  async run(deps: EnqueueBatchDeps): Promise<void> {
+    const { signal } = deps.store;
     if (signal) onAbort(signal, () => this.#interrupt());
     this.#failure = undefined;
-    this.#write(world);
+    this.#write(deps);
     while (!this.#ended && !this.#failure && !signal?.aborted) {
       await this.#take();
-      this.#write(world);
+      this.#write(deps);
       if (this.#waiting.length >= BATCH_TASKS || this.#bytes >= BATCH_BYTES) await this.#writing;
     }
     await this.#writing;
@@ -120,7 +120,7 @@ class EnqueueStream {
       if (!step) return;
       this.#next = undefined;
       this.#ended = step.done === true;
-      if (!step.done) this.#gather(this.#world.encode(step.value, this.#read));
+      if (!step.done) this.#gather(this.#deps.encode(step.value, this.#read));
     } catch (error) {
       this.#broken = { error };
       this.#ended = true;
@@ -139,20 +139,20 @@ class EnqueueStream {
   /**
    * Writes the collected tasks, and those that follow meanwhile, unless this is under way already.
    */
-  #write(world: EnqueueBatchWorld): void {
+  #write(deps: EnqueueBatchDeps): void {
     if (this.#writing || (!this.#batch && this.#waiting.length === 0)) return;
-    this.#writing = this.#flush(world).finally(() => {
+    this.#writing = this.#flush(deps).finally(() => {
       this.#writing = undefined;
     });
   }
 
-  async #flush(world: EnqueueBatchWorld): Promise<void> {
+  async #flush(deps: EnqueueBatchDeps): Promise<void> {
     while (this.#batch || this.#waiting.length > 0) {
       if (!this.#batch) {
         this.#batch = new EnqueueBatch(this.#waiting.splice(0));
         this.#bytes = 0;
       }
-      this.#failure = await this.#batch.send(world);
+      this.#failure = await this.#batch.send(deps);
       if (this.#failure) return this.#interrupt();
       this.#written = this.count;
       this.#batch = undefined;

@@ -7,19 +7,20 @@
  * store keeps the spec under `refused/`, and the Beat decides what that means (`settleDeposit`).
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { inLanes } from "../../base/lanes.ts";
 import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
 import { type Deposit, type NewValue, type StoreInbox, unwritten } from "../../store/inbox.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
+import { ID_ADVICE, isOtherRequest, requireNotCancelling } from "../../task/cancelling.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { failureOf } from "../../task/failure.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
-import { readOr } from "../../task/read/task-reader.ts";
+import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
+import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { clashWith, requireSameName } from "../../task/same-name.ts";
 import { moveWrites } from "../moves/move-writes.ts";
@@ -74,8 +75,16 @@ export async function depositTasks(
   tasks: readonly DepositedSpec[],
 ): Promise<EnqueueReceipt[]> {
   const named = tasks.filter(({ spec }) => spec.sequence !== undefined);
-  const found = await inLanes(named, ({ spec }) => store.get(taskKey(spec.id, "spec")));
-  const known = new Map(found.flatMap((entry) => (entry ? [[entry.key, entry]] : [])));
+  const keys = named.map(({ spec }) => taskKey(spec.id, "spec"));
+  const found = keys.length > 0 ? await store.until(() => inbox.read(tx, keys)) : [];
+  const known = new Map(found.map((each) => [each.key, unwritten(each)]));
+  for (const { spec } of named) {
+    const there = known.get(taskKey(spec.id, "spec"));
+    if (!there || !isOtherRequest(spec, there)) continue;
+    const own = [taskKey(spec.id, "state"), taskKey(spec.id, "cancel")];
+    const records = (await store.until(() => inbox.read(tx, own))).map((each) => unwritten(each));
+    requireNotCancelling(joinTask([there, ...records], 0), ID_ADVICE);
+  }
   const fresh = new Set<DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
@@ -113,6 +122,7 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const writes = [del(entry.key)];
   const spec = readOr(entry, decodeSpec);
+  if (!spec && isNewerRecord(entry.value)) return;
   let failure: unknown = new Error("A row of the inbox does not describe a task.");
   if (spec) {
     const part = enqueuePart(spec, entry.value);

@@ -5,9 +5,9 @@
  * little more memory than the requests and the handles. An id that occurs twice makes one task, as
  * it would in two calls, and so does a claim.
  */
-import { Breather } from "../../base/breather.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { IdSource } from "../../base/ids.ts";
+import { Breather } from "../../base/async/breather.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { IdSource } from "../../base/time/ids.ts";
 import {
   EnqueuePartialError,
   type EnqueueRequest,
@@ -18,7 +18,7 @@ import { bulkSequences } from "./bulk-sequences.ts";
 import type { EnqueueReceipt } from "./enqueue.ts";
 import {
   EnqueueBatch,
-  type EnqueueBatchWorld,
+  type EnqueueBatchDeps,
   type EnqueueFailure,
   type Sending,
 } from "./enqueue-batch.ts";
@@ -33,7 +33,7 @@ export const BATCH_BYTES: number = 8 * 1_048_576;
 export type HandleMaker = (receipt: EnqueueReceipt) => TaskHandle;
 
 /** The environment of {@link enqueueMany}. */
-interface EnqueueManyWorld {
+interface EnqueueManyDeps {
   /** For `resume()`. */
   readonly sending: Sending;
   readonly clock: Clock;
@@ -53,36 +53,36 @@ interface EnqueueManyWorld {
  *   `resume()` sends those again, and may be called repeatedly.
  */
 export function enqueueMany(
-  world: EnqueueManyWorld,
+  deps: EnqueueManyDeps,
   requests: readonly EnqueueRequest[],
-  first: EnqueueBatchWorld,
+  first: EnqueueBatchDeps,
 ): Promise<TaskHandle[]> {
-  const list = new EnqueueList(world, requests);
-  const run = async (batches: EnqueueBatchWorld): Promise<TaskHandle[]> => {
+  const list = new EnqueueList(deps, requests);
+  const run = async (batches: EnqueueBatchDeps): Promise<TaskHandle[]> => {
     const failure = await list.send(batches);
-    const { landed, missing } = await list.report(new Breather(world.clock));
+    const { landed, missing } = await list.report(new Breather(deps.clock));
     if (missing.length === 0) return landed;
-    const resume = (wait?: WaitOptions) => world.sending(wait, run);
+    const resume = (wait?: WaitOptions) => deps.sending(wait, run);
     throw new EnqueuePartialError(landed, missing, failure?.error, resume);
   };
   return run(first);
 }
 
 class EnqueueList {
-  readonly #world: EnqueueManyWorld;
+  readonly #deps: EnqueueManyDeps;
   readonly #requests: readonly EnqueueRequest[];
   /** The sequences of the first requests, generated when needed; they determine ids and places. */
   readonly #sequences: string[] = [];
   /** The handle of each task that was sent, or whether it may have been applied. */
   readonly #known: (TaskHandle | MissingTask["applied"])[] = [];
 
-  constructor(world: EnqueueManyWorld, requests: readonly EnqueueRequest[]) {
-    this.#world = world;
+  constructor(deps: EnqueueManyDeps, requests: readonly EnqueueRequest[]) {
+    this.#deps = deps;
     this.#requests = requests;
   }
 
   /** Sends all tasks that are not confirmed, up to the first failure. */
-  async send(world: EnqueueBatchWorld): Promise<EnqueueFailure> {
+  async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let sending: Promise<EnqueueFailure> | undefined;
     for (let from = 0; from < this.#requests.length; ) {
       const places: number[] = [];
@@ -91,7 +91,7 @@ class EnqueueList {
       for (; from < this.#requests.length && places.length < BATCH_TASKS; from += 1) {
         if (bytes >= BATCH_BYTES) break;
         if (typeof this.#known[from] === "object") continue;
-        const encoded = this.#world.encode(this.#request(from), this.#sequence(from));
+        const encoded = this.#deps.encode(this.#request(from), this.#sequence(from));
         places.push(from);
         specs.push(encoded);
         bytes += encoded.bytes.byteLength;
@@ -99,7 +99,7 @@ class EnqueueList {
       // Each batch is encoded while the one before it is being written.
       const failure = await sending;
       if (failure) return failure;
-      sending = this.#sendBatch(places, new EnqueueBatch(specs), world);
+      sending = this.#sendBatch(places, new EnqueueBatch(specs), deps);
     }
     return sending;
   }
@@ -107,14 +107,14 @@ class EnqueueList {
   async #sendBatch(
     places: readonly number[],
     batch: EnqueueBatch,
-    world: EnqueueBatchWorld,
+    deps: EnqueueBatchDeps,
   ): Promise<EnqueueFailure> {
-    const failure = await batch.send(world);
+    const failure = await batch.send(deps);
     for (const [at, place] of places.entries()) {
       const outcome = batch.outcome(at);
       // An earlier try may have applied it.
       if (outcome === "no" && this.#known[place] === "unknown") continue;
-      this.#known[place] = typeof outcome === "string" ? outcome : this.#world.handleOf(outcome);
+      this.#known[place] = typeof outcome === "string" ? outcome : this.#deps.handleOf(outcome);
     }
     return failure;
   }
@@ -144,7 +144,7 @@ class EnqueueList {
     while (this.#sequences.length <= index) {
       const from = this.#sequences.length;
       const some = this.#requests.slice(from, from + BATCH_TASKS);
-      this.#sequences.push(...bulkSequences(some, this.#world.nextSequence));
+      this.#sequences.push(...bulkSequences(some, this.#deps.nextSequence));
     }
     return this.#sequences[index] as string;
   }

@@ -1,13 +1,15 @@
-import { type Events, isHeard, publish } from "../../base/events.ts";
+import { type Events, hasListeners, publish } from "../../base/events/events.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
-import type { PartResult, Revision } from "../../store/store.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
 import {
+  asUnknown,
   isUnavailable,
   StoreClosedError,
   StoreFullError,
   StoreNearlyFullError,
   StoreUnavailableError,
 } from "../../store/store-errors.ts";
+import { requireJoinableById } from "../../task/cancelling.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -15,6 +17,8 @@ import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { requireSameName } from "../../task/same-name.ts";
 import { claimAddition } from "../moves/claim-part.ts";
+
+const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
 
 /** Commits a new task, and lets a worker of this process begin it at once if one is free. */
 export type BeginNew = (
@@ -80,6 +84,25 @@ export function receiptOf(
   return { id, revision, created: applied };
 }
 
+/**
+ * Joins the task that has the id, after {@link enqueuePart} was refused. Throws like
+ * {@link receiptOf}, or `TASK_CANCELLING`.
+ */
+export async function joinById(
+  store: Store,
+  spec: SpecRecord,
+  refusal: PartResult,
+): Promise<EnqueueReceipt> {
+  try {
+    const receipt = receiptOf(spec, refusal);
+    await requireJoinableById(store, spec, refusal.reads[0]);
+    return receipt;
+  } catch (error) {
+    // The first copy of a part that was sent again may still arrive, and then be applied.
+    throw refusal.resent ? asUnknown(error) : error;
+  }
+}
+
 /** The error for a task that was refused although neither its id nor its claim was taken. */
 export function nearlyFull(id: string): StoreNearlyFullError {
   return new StoreNearlyFullError(
@@ -93,7 +116,11 @@ export function nearlyFull(id: string): StoreNearlyFullError {
  * enqueue it again with that id. For a debounce there is no id: its key makes one task of several
  * calls. Any other error is returned unchanged.
  */
-export function unconfirmed(error: unknown, { claim }: EnqueueRequest, id: string): unknown {
+export function unconfirmed(
+  error: unknown,
+  { claim, signal }: EnqueueRequest,
+  id: string,
+): unknown {
   if (!isUnavailable(error) && !(error instanceof StoreClosedError)) return error;
   const { applied, code, cause } = error;
   const joins = claim?.kind === "debounce";
@@ -103,8 +130,8 @@ export function unconfirmed(error: unknown, { claim }: EnqueueRequest, id: strin
   const known =
     applied === "no"
       ? "was not accepted by this call."
-      : `may have been accepted, or may still be. ${again}`;
-  const text = `Task ${id} ${known} ${error.message}`;
+      : `may have been accepted, or may still be. ${signal ? SIGNAL_AGAIN : again}`;
+  const text = `${signal ? "The signal for task" : "Task"} ${id} ${known} ${error.message}`;
   const same = {
     STORE_CLOSED: () => new StoreClosedError(text, applied),
     STORE_FULL: () => new StoreFullError(text, applied, cause),
@@ -120,18 +147,18 @@ export class EnqueuedTally {
 
   /** Counts one task, if the event has listeners. */
   add({ name, queue }: SpecRecord, { created }: EnqueueReceipt): void {
-    if (!isHeard("etask:task:enqueued")) return;
+    if (!hasListeners("etask:task:enqueued")) return;
     const how = created ? "created" : "joined";
     const before = this.#kind;
     if (before?.name !== name || before.queue !== queue || before.how !== how) {
-      this.tell();
+      this.flush();
       this.#kind = { name, queue, how };
     }
     this.#count += 1;
   }
 
   /** Publishes what was counted. */
-  tell(): void {
+  flush(): void {
     if (this.#kind) publish("etask:task:enqueued", { ...this.#kind, count: this.#count });
     this.#kind = undefined;
     this.#count = 0;

@@ -1,6 +1,6 @@
-import { TEN_YEARS_MS } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { shown } from "../../base/values/options.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
@@ -30,7 +30,7 @@ export interface SpecFacts {
 /**
  * Checks a request and copies its input, for {@link encodeSpec}.
  *
- * @throws NotJsonError (`NOT_JSON`) naming the member of the input that JSON cannot represent.
+ * @throws NotJsonError (`NOT_JSON`) naming the field of the input that JSON cannot represent.
  * @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when the input is larger than allowed.
  */
 export function takenRequest(
@@ -140,7 +140,7 @@ export function idOf({ options }: EnqueueRequest, sequence: string): string {
   return options.id ?? `${options.idPrefix}${sequence}`;
 }
 
-/** The members of a spec that describe the task's claim. */
+/** The fields of a spec that describe the task's claim. */
 function claimMembers(
   claim: ResolvedClaim,
   now: number,

@@ -10,8 +10,9 @@
  * stored one as far as possible (`PermitBook.inForce`). All take their permits from one pool, so
  * there are never more than the higher number.
  */
-import { digestOf } from "../../base/digest.ts";
-import { publish } from "../../base/events.ts";
+
+import { publish } from "../../base/events/events.ts";
+import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord, PermitRecord } from "../../task/limit-record.ts";

@@ -1,5 +1,5 @@
 /** Limits as shown to people: their settings, who holds their permits, and how many tasks wait. */
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -19,6 +19,7 @@ import type {
   LimitSettings,
   PermitRecord,
 } from "../../task/limit-record.ts";
+import { listNodePermits, type NodePermit } from "../../task/read/node-permits.ts";
 import type { Page } from "../../task/read/page.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
@@ -28,6 +29,7 @@ import { readLimit, type StoredLimit } from "./limit-settings.ts";
 import { type LineKind, lineKinds, sampleKinds } from "./line-sample.ts";
 
 export { numberText } from "../../task/define/limit-options.ts";
+export { nodePermitText } from "../../task/read/node-permits.ts";
 
 /** Most keys shown of a limit, and most tasks of each key. */
 const KEYS_MAX = 100;
@@ -76,6 +78,8 @@ export interface LimitDetail extends LimitView {
   readonly perKey: readonly LimitKeyView[];
   /** Whether there are more keys in use. */
   readonly moreKeys: boolean;
+  /** The first 100 of its permits that have passed to nodes, if there are any. */
+  readonly nodes?: readonly NodePermit[];
 }
 
 /** One key of a limit, or all of a limit without keys. */
@@ -122,7 +126,7 @@ export async function viewLimit(
   return settings && viewDetail(store, name, { settings, revision }, now);
 }
 
-/** When time alone next makes room for a task that waits for a limit; `undefined`: never. */
+/** When the next pause or rate-limit permit expires, among limits with waiting tasks. */
 export async function nextRoomAt(store: Store, now: number): Promise<number | undefined> {
   const times = await inLanes([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
@@ -176,8 +180,11 @@ async function viewDetail(
     };
   });
   const first = perKey.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
+  const isHeld = !complete || permits.some(({ worker }) => worker === "");
+  const nodes = isHeld ? (await listNodePermits(store)).filter(({ limit }) => limit === name) : [];
   return {
     ...view,
+    ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
     perKey: first.slice(0, KEYS_MAX),
     moreKeys: first.length > KEYS_MAX || !complete || !lines.complete,
   };

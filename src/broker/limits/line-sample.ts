@@ -7,7 +7,7 @@
  * some are read from each of the buckets over which lines are spread, and most from the fullest
  * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
  */
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";

@@ -1,11 +1,11 @@
 /**
- * The settings and permits of limits, as far as the owner of the book has recorded them.
+ * A local, possibly stale cache of limit settings and permits.
  *
  * A limit of three has the permits 0, 1 and 2 for each key. A task gets one in the commit that
  * takes it, guarded by the permit being free. So there is never a fourth, whatever the book says:
  * if it is out of date, the take is refused. A permit is deleted in the commit by which its task
- * stops running, or ends. The permit of a start stores the time of the start, and is taken over
- * once it no longer counts.
+ * stops running, or ends. A rate-limit permit stores its task's start time, and is reused when its
+ * period is over.
  *
  * After a limit was lowered, permits above its number may still be held. Each of them blocks one
  * below, which must be free and is not issued meanwhile.
@@ -25,17 +25,17 @@ import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
 
-/** Most permits held above a lowered number with which others are still issued. */
+/** No permit is issued while more than this many are held above a lowered limit. */
 const ABOVE_MAX = 8;
 /** Workers keep no permits of smaller limits, so that people can see which task has one. */
 const LENT_COUNT_MIN = 16;
-/** Share in use below which workers get own permits, and above which they keep no spare ones. */
+/** Workers take permits to lend below the first usage, and keep no spares above the second. */
 const QUIET_SHARE = 0.5;
 const CROWDED_SHARE = 0.75;
 
 /** The permits with which a task is taken. */
 export interface Permits {
-  /** Hold while the limits are unchanged, and the permits that must stay free are free. */
+  /** Check that the limits are unchanged and that blocked permits are still free. */
   readonly guards: readonly Guard[];
   readonly wanted: readonly PermitWanted[];
   /** Permits that the worker has already, and lends to the task. */
@@ -54,8 +54,8 @@ export interface PermitWanted {
   readonly kind: LimitRecord["kind"];
   /** Set if the permit goes to the worker, which lends it to tasks with this limit. */
   readonly lentFor: LimitRecord | undefined;
-  /** The start that its record tells beside the holder. */
-  readonly says: { readonly at: number; readonly perMs: number } | undefined;
+  /** For a rate limit: the start time and period to store in the permit. */
+  readonly startRecord: { readonly at: number; readonly perMs: number } | undefined;
 }
 
 /** The spare permits of a worker; see `worker/take/limits/lent-permits.ts`. */
@@ -80,7 +80,7 @@ export interface Supply {
   readonly givenBack: readonly GivenBack[];
 }
 
-/** The pool that has no permit for a task, and until when; `Infinity` if no time ends that. */
+/** The pool that blocks a task, and until when (`Infinity` if no end is known). */
 export interface PermitLack {
   readonly pool: string;
   readonly until: number;
@@ -93,7 +93,7 @@ export class PermitBook {
   readonly #settings = new KnownSettings();
   readonly #pools = new Map<string, PermitPool>();
   readonly #preemptible = new Set<string>();
-  /** Where the search for a free permit starts: if workers differ in it, they rarely collide. */
+  /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   readonly #from: number;
   /** The book has all permits up to this revision. */
   #permitsSeen: Revision = 0;
@@ -258,15 +258,15 @@ export class PermitBook {
       if (spare) lent.push(spare);
       if (typeof number !== "number") continue;
       if (perMs !== undefined) startBy = now + leadMs;
-      const says = perMs === undefined ? undefined : { at: now + leadMs, perMs };
+      const startRecord = perMs === undefined ? undefined : { at: now + leadMs, perMs };
       const key = permitKey(pool, number);
       const lentFor = lender && this.#isQuiet(limit) ? limit : undefined;
-      wanted.push({ key, revision, pool, number, kind: limit.kind, lentFor, says });
+      wanted.push({ key, revision, pool, number, kind: limit.kind, lentFor, startRecord });
     }
-    for (const { pool, number, revision, says } of wanted) {
+    for (const { pool, number, revision, startRecord } of wanted) {
       const { at: past = 0 } = this.#pools.get(pool)?.held.get(number) ?? {};
       const held = { revision, reserved: true, past } as const;
-      this.#hold(pool, number, says ? { ...held, at: says.at } : held);
+      this.#hold(pool, number, startRecord ? { ...held, at: startRecord.at } : held);
     }
     return startBy === undefined ? { guards, wanted, lent } : { guards, wanted, lent, startBy };
   }
@@ -277,7 +277,7 @@ export class PermitBook {
     return permits.running > this.numberOf(limit).count * CROWDED_SHARE;
   }
 
-  /** Whether a worker takes several permits at once of a limit that is mostly free. */
+  /** Whether to take permits for lending: the limit is mostly free, and a take is in flight. */
   #isQuiet(limit: LimitRecord): boolean {
     const { count } = this.numberOf(limit);
     if (limit.kind !== "running" || count < LENT_COUNT_MIN) return false;
@@ -287,13 +287,13 @@ export class PermitBook {
 
   /** Ends a reservation: the permits were taken at `revision`, or not at all if that is absent. */
   settle({ wanted }: Permits, revision?: Revision): void {
-    for (const { pool, number, says } of wanted) {
+    for (const { pool, number, startRecord } of wanted) {
       const held = this.#pools.get(pool)?.held.get(number);
       if (!held?.reserved) continue;
       if (revision !== undefined) {
-        this.#hold(pool, number, says ? { revision, at: says.at } : { revision });
+        this.#hold(pool, number, startRecord ? { revision, at: startRecord.at } : { revision });
       } else if (held.revision === 0) this.#drop(pool, number);
-      // The past start may count again, if starts count for longer by now.
+      // Restore the previous start time, in case the rate limit's period has grown.
       else this.#hold(pool, number, { revision: held.revision, at: held.past ?? 0 });
     }
   }
@@ -364,7 +364,7 @@ interface Choice {
   readonly number?: number | "spare";
   readonly revision: Revision;
   readonly perMs?: number | undefined;
-  /** Hold while those permits are free that are blocked by permits above the limit's number. */
+  /** After a limit was lowered: guards that the blocked permits are still free. */
   readonly above: readonly Guard[];
 }
 

@@ -18,7 +18,7 @@ export class PermitPool {
   readonly #held = new Map<number, HeldPermit>();
   /** Highest number held so far. */
   #highest = -1;
-  /** Where the search for a free permit starts: if workers differ in it, they rarely collide. */
+  /** Offset of the search for a free permit. Workers use different ones to avoid collisions. */
   #next: number;
   #reserved = 0;
   #preemptible = 0;
@@ -91,7 +91,7 @@ export class PermitPool {
     return this.#held.get(number)?.revision ?? 0;
   }
 
-  /** Whether a permit counts. */
+  /** Whether a permit currently counts against the limit. */
   isOut(number: number, perMs: number | undefined, now: number): boolean {
     const held = this.#held.get(number);
     if (held === undefined) return false;

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
@@ -32,7 +32,7 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
 
 /**
  * Reserves the permits to take a single task; `undefined` if the task must wait. For takers that do
- * not follow the permits all the time, such as `Broker.dequeue`.
+ * not follow the permits all the time, such as `app.tasks.take`.
  */
 export async function permitsFor(
   store: Store,

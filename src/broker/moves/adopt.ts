@@ -4,7 +4,7 @@
  */
 import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import { type Acceptance, decides, isUnderWay } from "../../task/acceptances.ts";
+import { type Acceptance, decides, isDown, isUnderWay } from "../../task/acceptances.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { stateAsRead } from "../../task/change.ts";
 import { handKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -17,8 +17,8 @@ import { encodeState } from "./move-writes.ts";
 import { permitsIn } from "./permits.ts";
 
 /**
- * Most workers that may vanish with a task whose method has ended. Then the rest of its handler may
- * be why, and it is rescued like other tasks (`suspects.ts`).
+ * Maximum adoptions after the remote method has ended. Beyond that, the handler may be crashing its
+ * workers, so the task is rescued like any other (`suspects.ts`).
  */
 const ADOPTIONS_MAX = 3;
 
@@ -44,8 +44,9 @@ export function atNode(
   all: readonly Acceptance[],
 ): AtNode | undefined {
   const attempt = { edition: editionOf(task.spec, state), outcomes: outcomesOf(state) };
+  const isLost = (call: Acceptance) => call.record.end?.is === "lost" && !isDown(call);
   const accepted = all.filter(
-    ({ id, record }) => id === task.id && record.end?.is !== "lost" && decides(record, attempt),
+    (call) => call.id === task.id && !isLost(call) && decides(call.record, attempt),
   );
   const isSuspect = (state.adopted ?? 0) >= ADOPTIONS_MAX && !accepted.some(isUnderWay);
   // With `began`, it has also begun something of which there is no record.
@@ -75,7 +76,7 @@ export function adoption(
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
   const form = formOf(spec, state);
   const taken = form.encode({ queues: { [position.queue]: [id] } });
-  const told = cancel && [
+  const cancelWrites = cancel && [
     put(cancelKey, encodeRecord(cancel)),
     put(signalKey(worker, id), encodeRecord({ kind: "cancel" })),
   ];
@@ -85,7 +86,7 @@ export function adoption(
       put(stateKey, encodeState(spec, state)),
       put(handKey(worker, hand), taken),
       ...permitsIn(state).map((key) => put(key, form.encodePermit({ id, worker }))),
-      ...(told ?? []),
+      ...(cancelWrites ?? []),
     ],
     witness: stateKey,
   };

@@ -7,7 +7,6 @@
  * tasks does it sleep for {@link NO_ROOM_MS} first.
  */
 import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.ts";
-import type { Entry } from "../../store/store.ts";
 import { type Attempt, withSteps } from "../../task/attempt.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -119,28 +118,15 @@ function briefTask(spec: SpecRecord): BriefTask {
   };
 }
 
-/**
- * The keys to read when the part is refused, in the order in which {@link sleepless} expects them.
- */
-export function sleeplessKeys({ id }: Attempt, { starts }: Sleep): readonly string[] {
+/** The keys that `endRefusal` needs if a sleep is refused. */
+export function sleepRefusalKeys({ id }: Attempt, { starts }: Sleep): readonly string[] {
   const specs = starts.map(({ specKey }) => specKey);
   return [taskKey(id, "cancel"), ...(starts.length === 0 ? [] : [ADMISSION_KEY]), ...specs];
 }
 
-/** What to do with a task whose sleep was refused, according to the entries read then. */
-export function sleepless(
-  sleep: Sleep,
-  [_cancel, noRoom, ...specs]: readonly (Entry | undefined)[],
-  at: number,
-): Sleep | { readonly kind: "released"; readonly writes: readonly Write[] } {
-  const { starts } = sleep;
-  if (noRoom) {
-    const waitsFor = "room in the store for its steps";
-    // No step can start, so none of them wakes the task. Its timers and signals still do.
-    const { next: _cannotStart, ...rest } = sleep;
-    const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_ROOM_MS);
-    return { ...rest, on: [], starts: [], waitsFor, until };
-  }
-  const taken = starts.filter((_, index) => specs[index] !== undefined);
-  return { kind: "released", writes: [...sleep.writes, ...taken.map((start) => start.taken)] };
+/** The sleep for a full store. It starts no steps; timers and signals still end it. */
+export function sleepUntilRoom(sleep: Sleep, at: number): Sleep {
+  const { next: _cannotStart, ...rest } = sleep;
+  const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_ROOM_MS);
+  return { ...rest, on: [], starts: [], waitsFor: "room in the store for its steps", until };
 }

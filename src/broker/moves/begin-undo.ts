@@ -9,16 +9,19 @@ import { del, type Write } from "../../store/part.ts";
 import { UndoFailedError } from "../../task/define/steps.ts";
 import { failureOf } from "../../task/failure.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { PRIORITY_MAX } from "../../task/keys/names.ts";
+import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
 import { overWrite } from "../../task/over.ts";
-import { positionOf } from "../../task/records/position.ts";
+import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
+import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import {
   type Counts,
   countsOf,
   type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
-import type { TaskState } from "../../task/records/state.ts";
-import { UNDO } from "../../task/undo.ts";
+import { isFinal, type TaskState } from "../../task/records/state.ts";
+import { isUndoing, UNDO } from "../../task/undo.ts";
 
 /** Whether a task with these counts undoes its steps before it ends in that state. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
@@ -35,7 +38,7 @@ export function beginUndo(
   const { at, generation = 1, error, reason, cancel } = end;
   const ending = {
     ...(end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } }),
-    ...{ at, generation },
+    ...{ at, generation, priority: positionOf(spec, from).priority },
   };
   // The undo continues the last attempt, with all retries of the task's policy.
   const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
@@ -48,6 +51,23 @@ export function beginUndo(
     state: { ...counts, state: "pending", at, ...positionOf(spec, from) },
     also: [...also, ...open.map(del), overWrite(spec.id, at)],
   };
+}
+
+/**
+ * Puts a task first in line when its undo begins or is retried: it gets the highest priority, and
+ * the age of its enqueue. At its end it gets its own priority back.
+ */
+export function placedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
+  if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
+  if (isFinal(to.state)) return { ...to, priority: task.ending.priority };
+  const begins = !isUndoing(from) || isFinal(from.state);
+  return begins ? { ...to, priority: PRIORITY_MAX, sequence: sequenceOf(task) } : to;
+}
+
+/** The place of an ended task. A 0.3.0 worker ends an undo without giving the priority back. */
+export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
+  const position = positionOf(spec, ended);
+  return { ...position, priority: spec.ending?.priority ?? position.priority };
 }
 
 /** The spec of a task that no deadline ends. */

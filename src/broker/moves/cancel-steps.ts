@@ -9,8 +9,8 @@
  * Each part is guarded by the state of the ended task, so nothing is cancelled after that task was
  * retried.
  */
-import { inLanes } from "../../base/lanes.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
@@ -22,6 +22,7 @@ import { currentState } from "../../task/records/current.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
 import type { ParentSeen } from "./parent-news.ts";
@@ -38,7 +39,7 @@ export type OverTask = Pick<TaskRecords, "id" | "state" | "stateRevision">;
  */
 export async function* cancelSteps(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   ended: OverTask,
 ): AsyncGenerator<void, readonly string[]> {
   const { id, stateRevision: since } = ended;
@@ -52,15 +53,16 @@ export async function* cancelSteps(
     if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
     else if (task.spec.parent?.id === id && !isFinal(state)) waiting.push(task);
     seen += 1;
-    if (seen === CHUNK) await stopRunning(store, world, ended);
+    if (seen === CHUNK) await stopRunning(store, runtime, ended);
     if (waiting.length < CHUNK) continue;
-    left.push(...(await endWaiting(store, world, ended, waiting)));
+    left.push(...(await endWaiting(store, runtime, ended, waiting)));
     waiting = [];
     yield;
   }
-  const goOn = await cancelBelow(store, world, ended, running);
+  const goOn = await cancelBelow(store, runtime, ended, running);
   left.push(...goOn.filter((step) => !step.includes("/", id.length + 1)));
-  left.push(...(await endWaiting(store, world, ended, waiting)));
+  left.push(...(await endWaiting(store, runtime, ended, waiting)));
+  if (seen > 0) await releaseHolds(store, id, since);
   return left;
 }
 
@@ -71,7 +73,7 @@ export async function* cancelSteps(
  */
 export async function cancelBelow(
   store: Store,
-  world: Pick<LoopWorld, "clock">,
+  runtime: Pick<Runtime, "clock">,
   { id: top, stateRevision }: Pick<OverTask, "id" | "stateRevision">,
   ids: readonly string[],
 ): Promise<readonly string[]> {
@@ -86,32 +88,32 @@ export async function cancelBelow(
     // The revision at which their parents ended is not known for the levels below.
     const since = level === 0 ? stateRevision : 0;
     await inLanes([...steps], async (step) => {
-      if (await cancelOrphan(store, world, step, since)) ended.add(step);
+      if (await cancelOrphan(store, runtime, step, since)) ended.add(step);
     });
   }
   return ids.filter((id) => !ended.has(id));
 }
 
 /** Tells all running tasks below an ended one to stop. */
-async function stopRunning(store: Store, world: LoopWorld, ended: OverTask): Promise<void> {
+async function stopRunning(store: Store, runtime: Runtime, ended: OverTask): Promise<void> {
   const { entries } = await listAll(store, handRange());
   const taken = entries.flatMap((entry) => {
     const { queues = {} } = readOr(entry, decodeHand) ?? {};
     return Object.values(queues).flat();
   });
   const below = new Set(taken.filter((id) => id.startsWith(`${ended.id}/`)));
-  await cancelBelow(store, world, ended, [...below]);
+  await cancelBelow(store, runtime, ended, [...below]);
 }
 
 /** Ends waiting steps; returns those that have changed meanwhile and go on. */
 async function endWaiting(
   store: Store,
-  world: Pick<LoopWorld, "clock">,
+  runtime: Pick<Runtime, "clock">,
   { id, state, stateRevision }: OverTask,
   tasks: readonly StoredTask[],
 ): Promise<readonly string[]> {
   const parent: ParentSeen = { id, state, revision: stateRevision };
-  const facts = orphaned(id, world.clock.now());
+  const facts = orphaned(id, runtime.clock.now());
   const kept = new Map<string, ReturnType<typeof readRetention>>();
   const parts = await inLanes(tasks, async (task) => {
     const { queue } = positionOf(task.spec, task.state);
@@ -120,9 +122,9 @@ async function endWaiting(
     if (!task.spec.retention) kept.set(queue, retention);
     const { failedMs } = await retention;
     const current = currentState(task.spec, task.state);
-    return cancelledPart(task, current, facts, { failedMs, parent });
+    return holdingPermits(store, task, cancelledPart(task, current, facts, { failedMs, parent }));
   });
   const applied = await commitEach(store, parts);
   const orphans = tasks.filter((_, index) => !applied[index]).map((task) => task.id);
-  return cancelBelow(store, world, { id, stateRevision }, orphans);
+  return cancelBelow(store, runtime, { id, stateRevision }, orphans);
 }

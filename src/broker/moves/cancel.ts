@@ -12,9 +12,10 @@
  * worker dies, its rescuer finds the request and ends the task as cancelled. If Beat dies, the next
  * one finds the deadline.
  */
-import { durationMs } from "../../base/duration.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { requireKnownKeys, requireText } from "../../base/options.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys, requireText } from "../../base/values/options.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -36,6 +37,7 @@ import {
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { hasClosed, isUndoing } from "../../task/undo.ts";
+import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { move } from "./move.ts";
@@ -61,15 +63,15 @@ type Answer = Omit<CancelReceipt, "revision">;
  */
 export async function cancelTask(
   store: Store,
-  { clock }: Pick<LoopWorld, "clock">,
+  { clock }: Pick<Runtime, "clock">,
   id: string,
   options: CancelOptions = {},
 ): Promise<CancelReceipt> {
-  const { graceMs, said } = resolveCancel(options);
+  const { graceMs, author } = resolveCancel(options);
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     const current = currentState(task.spec, task.state);
     const { state } = current;
-    const facts: CancelFacts = { ...said, at: clock.now() };
+    const facts: CancelFacts = { ...author, at: clock.now() };
     if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
     if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
     if (state !== "running") return cancelWaiting(store, task, current, facts);
@@ -87,7 +89,7 @@ export async function cancelTask(
  */
 export async function cancelOrphan(
   store: Store,
-  { clock }: Pick<LoopWorld, "clock">,
+  { clock }: Pick<Runtime, "clock">,
   id: string,
   since: Revision,
 ): Promise<boolean> {
@@ -102,12 +104,12 @@ export async function cancelOrphan(
     const isRunning = current.state === "running";
     // The parent may have been retried, and then goes on with its steps.
     const goesOn = parent.state && !hasClosed(parent.state);
-    const wish = taskKey(parent.id, "cancel");
-    const ends = !goesOn || (isRunning && (await store.get(wish)) !== undefined);
+    const cancelRequest = taskKey(parent.id, "cancel");
+    const ends = !goesOn || (isRunning && (await store.get(cancelRequest)) !== undefined);
     if (!ends) return { answer: false };
     const guards = [
       keyUnchanged(taskKey(parent.id, "state"), parent.revision),
-      ...(goesOn ? [keyPresent(wish)] : []),
+      ...(goesOn ? [keyPresent(cancelRequest)] : []),
     ];
     const facts = orphaned(parent.id, clock.now());
     const { part, answer } = isRunning
@@ -134,11 +136,11 @@ export function orphaned(parent: string, at: number): CancelFacts {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function resolveCancel(options: CancelOptions): {
   readonly graceMs: number;
-  readonly said: ReturnType<typeof whoAndWhy>;
+  readonly author: ReturnType<typeof whoAndWhy>;
 } {
   requireKnownKeys("cancel", options, ["reason", "by", "grace", "ifRevision"]);
   const graceMs = durationMs("grace", options.grace ?? GRACE_MS_DEFAULT, 0, GRACE_MS_MAX);
-  return { graceMs, said: whoAndWhy(options) };
+  return { graceMs, author: whoAndWhy(options) };
 }
 
 /**
@@ -166,8 +168,9 @@ async function cancelWaiting(
   const { queue } = positionOf(spec, task.state);
   const { failedMs } = await readRetention(store, spec, queue);
   const parent = await readParent(store, spec);
+  const part = cancelledPart(task, current, cancel, { failedMs, parent });
   return {
-    part: cancelledPart(task, current, cancel, { failedMs, parent }),
+    part: await holdingPermits(store, task, part),
     answer: undoesFirst(current, "cancelled")
       ? { id: spec.id, outcome: "requested", state: "pending" }
       : { id: spec.id, outcome: "cancelled", state: "cancelled" },

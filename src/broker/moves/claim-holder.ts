@@ -1,10 +1,13 @@
 /**
  * Finds the task that holds a claim, by the claim's entry and the state of the task that it names.
  */
+
+import { RecordMalformedError } from "../../base/errors.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { requireNotCancelling } from "../../task/cancelling.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/claim.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
@@ -12,10 +15,16 @@ import { type ClaimKind, claimKey, parseClaimKey } from "../../task/keys/claim-k
 import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
-import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import {
+  mustKeepEntries,
+  readOr,
+  readRecords,
+  type StoredTask,
+} from "../../task/read/task-reader.ts";
 import { currentState, hasBegun } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
+import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 
@@ -26,6 +35,8 @@ import { isFinal } from "../../task/records/state.ts";
 export interface Holder {
   readonly id: string;
   readonly task: StoredTask | undefined;
+  /** Names what could not be read. The claim then counts as held, and `task` is `undefined`. */
+  readonly unreadable?: string;
 }
 
 /**
@@ -42,14 +53,34 @@ export async function holderOf(
 ): Promise<Holder | undefined> {
   const kind = parseClaimKey(entry.key)?.kind;
   const record = readOr(entry, decodeClaim);
+  if (!record && isNewerRecord(entry.value)) {
+    return { id: "unknown", task: undefined, unreadable: `the record ${entry.key}` };
+  }
   if (kind === undefined || !record) return undefined;
   const { id } = record;
   if (kind === "throttle") return isWithinPeriod(record, now) ? { id, task: undefined } : undefined;
-  const { task, readRevision } = await readRecords(store, id);
+  const read = await readRecords(store, id);
+  const { task, readRevision } = read;
   // The task was created in the same commit as the entry, so an older read would not show it.
   requireSince(entry.modRevision, readRevision);
+  if (mustKeepEntries(read)) return { id, task: undefined, unreadable: `task ${id}` };
   if (!task || claimOf(task.spec) !== entry.key) return undefined;
   return holds(kind, task) ? { id, task } : undefined;
+}
+
+/** @throws TaskCancellingError or RecordMalformedError when a request must not join the holder. */
+export async function requireJoinable(
+  store: Store,
+  { id, task, unreadable }: Holder,
+): Promise<void> {
+  if (unreadable) {
+    throw new RecordMalformedError(
+      `The task was not enqueued: its key is held by ${unreadable}, which is damaged or was ` +
+        "written by a newer etask. Run: etask doctor",
+    );
+  }
+  const when = task ? "it has ended and released its key" : "the period of its throttle is over";
+  requireNotCancelling(task ?? (await readRecords(store, id)).task, `Enqueue again when ${when}.`);
 }
 
 /**

@@ -1,10 +1,11 @@
-import { type Instant, instantMs } from "../../base/date.ts";
-import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/duration.ts";
+import { isDeepStrictEqual } from "node:util";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, requireText, shown } from "../../base/options.ts";
+import { type Instant, instantMs } from "../../base/time/date.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/change.ts";
-import type { EditOptions, ManualRetryOptions, Reschedule } from "../../task/define/control.ts";
+import type { EditOptions, Reschedule, RetryPlanOptions } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import type { IfRevision } from "../../task/if-revision.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
@@ -14,29 +15,37 @@ import { storedInput } from "../../task/records/canvas-input.ts";
 import { currentState } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { RetryChoice } from "../../task/retry-decision.ts";
+import { withInputSince, withOwnLimits } from "./inherit-permits.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 
-/** The new queue and priority of a waiting task; members left out stay. */
+/** The new queue and priority of a waiting task; fields left out stay. */
 export interface MoveOptions {
   readonly queue?: string;
   readonly priority?: number;
 }
 
+/** The new input of a task, and what depends on it. */
+export interface NewInput {
+  readonly value: unknown;
+  /** All limits of the task. Default: they stay. */
+  readonly limits?: readonly LimitRecord[] | undefined;
+  /** Default: unknown until a worker computes it. */
+  readonly agent?: string | undefined;
+  /** As in the spec: a worker has to complete the limits. */
+  readonly byName?: readonly string[];
+}
+
 /** Changes to a waiting task. */
-export interface Edit extends MoveOptions, IfRevision {
-  /** Its new input. */
-  readonly input?: {
-    readonly value: unknown;
-    /** The limits that depend on the input. Default: they stay. */
-    readonly limits?: readonly LimitRecord[] | undefined;
-  };
+export interface Edit extends MoveOptions, IfRevision, RetryChoice {
+  readonly input?: NewInput;
   /** When the task becomes ready, in milliseconds since the epoch; a past time means now. */
   readonly dueAt?: number;
   /** Whether that was given as a date, not as a delay. */
   readonly dated?: boolean;
-  /** For a retry: the step from which it runs again. */
-  readonly from?: string;
+  /** For a retry: its part will not be committed, so nothing is removed for it. */
+  readonly dryRun?: boolean;
 }
 
 const OPTIONS = ["input", "queue", "priority", "in", "at", "ifRevision"];
@@ -59,16 +68,27 @@ export function resolveEdit(what: string, given: EditOptions, now: number): Edit
   };
 }
 
-/** The same for a retry. */
-export function resolveManualRetry(given: ManualRetryOptions, now: number): Edit {
-  requireKnownKeys("retry", given, [...OPTIONS, "from"]);
-  const { from, ...changes } = given;
+/** Validates the options of a manual retry. */
+export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
+  requireKnownKeys("retry", given, [...OPTIONS, "from", "rerun", "dryRun"]);
+  const { from, rerun = [], dryRun = false, ...changes } = given;
   const edit = resolveEdit("retry", changes, now);
-  if (from === undefined) return edit;
-  if (!edit.input) return { ...edit, from: requireText("from", from, 1_000) };
-  throw new InvalidOptionsError(
-    "A retry with another input starts at the first step. Pass either from or input.",
-  );
+  requireBoolean("dryRun", dryRun);
+  if (!Array.isArray(rerun)) {
+    throw new InvalidOptionsError(`rerun must be a list of step names; got ${shown(rerun)}.`);
+  }
+  if (edit.input && (from !== undefined || rerun.length > 0)) {
+    const option = from === undefined ? "rerun" : "from";
+    throw new InvalidOptionsError(
+      `A retry with another input starts at the first step. Pass either ${option} or input.`,
+    );
+  }
+  return {
+    ...edit,
+    dryRun,
+    ...(from !== undefined && { from: requireText("from", from, 1_000) }),
+    ...(rerun.length > 0 && { rerun: rerun.map((name) => requireText("rerun", name, 1_000)) }),
+  };
 }
 
 /**
@@ -90,14 +110,18 @@ export function editPart(task: StoredTask, edit: Edit, at: number): Part {
         "changed. Cancel it and enqueue a new task; nothing was changed.",
     );
   }
-  const spec = editedSpec(task.spec, edit);
+  const spec = withInputSince(task, editedSpec(task.spec, edit));
   const place = { ...positionOf(spec, task.state), ...movedTo(edit) };
-  const { calls, ...rest } = current;
+  const { calls, kept, ...counts } = current;
+  // Permits that the task has kept may belong to another key now, or to the node of its old input.
+  const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
+  const keeps = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
+  const rest = keeps ? { ...counts, kept } : counts;
   if (calls && edit.dueAt === undefined && edit.input === undefined) {
     return move(task, waitingState({ ...current, ...place }, current.dueAt, at, true), { spec });
   }
   // Another input may need another agent.
-  const waits: StateRecord = calls ? { ...rest, state: "pending" } : current;
+  const waits: StateRecord = calls ? { ...rest, state: "pending" } : rest;
   const dueAt = requireInTime(task.spec, dueAfter(waits, edit.dueAt, at), current.attempt);
   const dated = edit.dueAt === undefined || edit.dated;
   return move(task, waitingState({ ...waits, ...place }, dueAt, at, dated), { spec });
@@ -118,18 +142,25 @@ export function raisedPart(task: StoredTask, priority: number, at: number): Part
 /** The spec with the input of an edit. */
 export function editedSpec(spec: SpecRecord, { input }: Edit): SpecRecord {
   if (input === undefined) return spec;
-  const { value, limits } = input;
-  return { ...specWith(spec, storedInput(spec, value)), ...(limits && { limits }) };
+  const { limits: before = [], requestRevision: _outdated, ...unlimited } = withOwnLimits(spec);
+  const { value, limits = before, agent, byName } = input;
+  return {
+    ...specWith(unlimited, storedInput(spec, value)),
+    ...(limits.length > 0 && { limits }),
+    ...(agent !== undefined && { agent }),
+    ...(byName && { byName }),
+  };
 }
 
-/** The spec with another input, its members in their usual order. */
+/** The spec with another input, its fields in their usual order. */
 export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
+  if (spec.agent !== undefined && isDeepStrictEqual(input, spec.input)) return spec;
   // Another input may need another agent.
   const { id, name, queue, priority, input: _before, agent: _unknown, ...rest } = spec;
   return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
 
-/** The members that are defined. */
+/** The fields that are defined. */
 export function movedTo({ queue, priority }: MoveOptions): MoveOptions {
   return {
     ...(queue === undefined ? undefined : { queue }),
@@ -157,6 +188,7 @@ export function resolveReschedule(
       `The start time must be { in: "5m" }, { at: date } or "now"; got ${both}.`,
     );
   }
+  requireKnownKeys("reschedule", times, ["in", "at"]);
   if (delay !== undefined) {
     return { dueAt: now + durationMs("in", delay, 0, TEN_YEARS_MS), dated: false };
   }

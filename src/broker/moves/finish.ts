@@ -8,7 +8,7 @@
  * guarded by the state of its parent; see `parent-news.ts`.
  */
 
-import type { IdSource } from "../../base/ids.ts";
+import type { IdSource } from "../../base/time/ids.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
@@ -30,24 +30,24 @@ import {
 } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import { UNDO } from "../../task/undo.ts";
-import { deadlinesWithSteps, type Sleep, sleepless } from "./asleep.ts";
+import { deadlinesWithSteps, type Sleep, sleepUntilRoom } from "./asleep.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
+import { endRefusal, stepRefusalKeys } from "./end-refusal.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
 import { type AttemptEnd, finalState } from "./next-state.ts";
-import { toldKeys, whyNotNext } from "./next-steps.ts";
 import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
 import {
+  type NextRound,
   nextRound,
   redefined,
   released,
   retried,
   sleeps,
-  snoozeAgain,
   snoozed,
 } from "./wait-again.ts";
 
@@ -74,8 +74,10 @@ export type Outcome =
       readonly kind: "snoozed";
       readonly delayMs: number;
       readonly waitsFor?: string;
+      /** The error of a replay that pauses its workflow. */
+      readonly pausedBy?: TaskFailure;
       /** It starts over with this input. */
-      readonly again?: { readonly input?: unknown };
+      readonly again?: NextRound;
       /** It waits for an agent, and resumes earlier if one has room. */
       readonly calls?: AgentWait;
       /** Its agent has stopped. */
@@ -107,9 +109,7 @@ export interface FinishFacts {
   readonly also: readonly Write[];
   /** Needed for steps: the states of their parents. */
   readonly parents?: Parents;
-  /** The next steps could not be created by this part, so it must wake the parent. */
-  readonly mustWake?: true;
-  /** All of its steps that are tasks have ended. */
+  /** All child tasks have ended. */
   readonly stepsEnded?: boolean;
   /** Its handler still runs, so its permits stay taken. */
   readonly leavesPermits?: boolean;
@@ -119,64 +119,80 @@ export interface FinishFacts {
 export interface Ended {
   /** The recorded outcome: a requested cancellation replaces one that lets the task wait again. */
   readonly kind: Outcome["kind"];
-  /** The parent of a step, as it was then. */
+  /** For a step: its parent's state just before the commit. */
   readonly parent: ParentSeen | undefined;
   /** Removes an ended task that is not kept, once those who wait for it have seen its end. */
   readonly sweep: Part | undefined;
 }
 
-/** Commits a part with its entry under `expire/`; retries while the store is away. */
+/** Commits a part with its entry under `expire/`; retries while the store is unavailable. */
 export type EndingCommit = (ending: Ending) => Promise<PartResult>;
 
 /**
- * Ends an attempt. `undefined` if it no longer holds its task, and nothing was written.
+ * Ends an attempt. After a refusal, it adapts the part to the cause and commits again. Returns
+ * `undefined` if the attempt no longer holds its task; then nothing was written.
  *
  * @throws what `commit` throws.
  */
 export async function endAttempt(
   commit: EndingCommit,
-  attempt: Attempt,
-  outcome: Outcome,
-  facts: FinishFacts,
+  running: Attempt,
+  decided: Outcome,
+  known: FinishFacts,
 ): Promise<Ended | undefined> {
-  const { parent: of } = facts.spec ?? attempt.ready;
-  const seen =
-    of && ENDS.has(outcome.kind) ? await facts.parents?.of(of.id, attempt.id) : undefined;
-  const parent = seen && facts.mustWake ? { ...seen, mustWake: facts.mustWake } : seen;
-  const finish = finishPart(attempt, outcome, facts, parent);
-  const { applied, reads, revision } = await commit(finish);
-  if (applied) {
-    if (outcome.kind === "asleep") facts.parents?.wrote(attempt.id, finish.part, revision);
-    const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;
-    return { kind, parent, sweep: finish.sweep };
-  }
-  if (parent) {
-    const [now, ...rest] = reads;
-    if ((now?.modRevision ?? 0) === parent.revision) {
-      const why = parent.mustWake ? undefined : whyNotNext(parent, attempt.id, rest);
-      if (!why) return undefined;
-      const again = why === "later" ? facts : { ...facts, mustWake: true as const };
-      return endAttempt(commit, attempt, outcome, again);
+  let attempt = running;
+  let outcome = decided;
+  let facts = known;
+  let mustWake = false;
+  const { id } = attempt;
+  const { parents, spec, at } = facts;
+  const parentId = (spec ?? attempt.ready).parent?.id;
+  for (;;) {
+    const endsStep = parentId !== undefined && ENDS.has(outcome.kind);
+    let parent = endsStep ? await parents?.of(parentId, id) : undefined;
+    if (parent && mustWake) parent = { ...parent, mustWake: true };
+    const finish = finishPart(attempt, outcome, facts, parent);
+    const result = await commit(finish);
+    if (result.applied) {
+      if (outcome.kind === "asleep") parents?.wrote(id, finish.part, result.revision);
+      const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;
+      return { kind, parent, sweep: finish.sweep };
     }
-    facts.parents?.saw(parent.id, now);
-    return endAttempt(commit, attempt, outcome, facts);
+    const refusal = endRefusal(id, outcome, parent, result);
+    switch (refusal.is) {
+      case "task-lost":
+        return undefined;
+      case "cancel-requested":
+        outcome = { kind: "cancelled", cancel: factsIn(refusal.request, at) };
+        break;
+      case "parent-changed":
+        parents?.saw(refusal.id, refusal.state);
+        break;
+      case "sibling-changed":
+        // The next iteration reads the siblings again.
+        break;
+      case "next-step-blocked":
+        mustWake = true;
+        break;
+      case "agent-changed":
+        outcome = refusal.snooze;
+        break;
+      case "store-full":
+        outcome = sleepUntilRoom(refusal.sleep, at);
+        break;
+      case "sleep-outdated": {
+        const records = [...refusal.sleep.writes, ...refusal.existing.map(({ taken }) => taken)];
+        const also = [...facts.also, ...records, ...deadlinesWithSteps(attempt, spec)];
+        facts = { ...facts, also };
+        // The next attempt must know that the task has steps.
+        attempt = { ...attempt, state: { ...attempt.state, steps: 1 } };
+        outcome = { kind: "released" };
+        break;
+      }
+      default:
+        return refusal satisfies never;
+    }
   }
-  const [cancel] = reads;
-  if (cancel) {
-    const cancelled: Outcome = { kind: "cancelled", cancel: factsIn(cancel, facts.at) };
-    return endAttempt(commit, attempt, cancelled, facts);
-  }
-  if (outcome.kind === "snoozed") {
-    const again = snoozeAgain(outcome, reads[1]);
-    return again && endAttempt(commit, attempt, again, facts);
-  }
-  if (outcome.kind !== "asleep") return undefined;
-  const next = sleepless(outcome, reads, facts.at);
-  if (next.kind === "asleep") return endAttempt(commit, attempt, next, facts);
-  // The next attempt must know that the task has steps.
-  const asked = { ...attempt, state: { ...attempt.state, steps: 1 } };
-  const also = [...facts.also, ...next.writes, ...deadlinesWithSteps(attempt, facts.spec)];
-  return endAttempt(commit, asked, { kind: "released" }, { ...facts, also });
 }
 
 const ENDS: ReadonlySet<Outcome["kind"]> = new Set(["succeeded", "failed", "cancelled"]);
@@ -189,7 +205,7 @@ export interface FinishPart extends Ending {
 /**
  * Builds the part that ends an attempt: it writes the new state and its index entries. It applies
  * if the attempt still holds its task and, for a task that waits again, no cancellation was
- * requested. If one was, it is the first read of the result.
+ * requested. If the part is refused, the result has the entries that `endRefusal` needs.
  */
 export function finishPart(
   attempt: Attempt,
@@ -219,7 +235,7 @@ export function finishPart(
       return retried(attempt, outcome, facts);
     case "snoozed":
       return outcome.again
-        ? nextRound(attempt, outcome.again.input, facts)
+        ? nextRound(attempt, outcome.again, facts)
         : snoozed(attempt, outcome, facts);
     case "released":
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);
@@ -230,8 +246,8 @@ export function finishPart(
 
 /** The facts in a `#cancel` entry; for a damaged one, only the time. */
 function factsIn(entry: Entry, now: number): CancelFacts {
-  const wish = readOr(entry, decodeCancel);
-  return wish ? cancelFacts(wish) : { at: now };
+  const cancelRequest = readOr(entry, decodeCancel);
+  return cancelRequest ? cancelFacts(cancelRequest) : { at: now };
 }
 
 function ended(
@@ -249,7 +265,7 @@ function ended(
   const part = movePart(task, state, final, {
     guards: [attemptHolds(attempt)],
     also: [...answers, ...also],
-    ...(parent && { parent, otherwise: [taskKey(parent.id, "state"), ...toldKeys(parent, id)] }),
+    ...(parent && { parent, otherwise: stepRefusalKeys(parent, id) }),
     stepsEnded,
     leavesPermits,
   });

@@ -5,7 +5,7 @@
  * something was lost, for example when a store was restored from a backup. Then the task does not
  * sleep for ever. The longer it sleeps, the rarer the checks.
  */
-import { publish } from "../../base/events.ts";
+import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";

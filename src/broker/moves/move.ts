@@ -16,7 +16,7 @@ import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isUndoing } from "../../task/undo.ts";
-import { beginUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
+import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";
 import { withoutPermits } from "./permits.ts";
@@ -53,7 +53,8 @@ export function movePart(
     const { state, ...undoing } = beginUndo(task, from, wanted, also);
     return movePart(task, from, state, { ...facts, ...undoing });
   }
-  const to = isUndoing(wanted) && isFinal(wanted.state) ? undoFailed(id, wanted) : wanted;
+  const placed = placedForUndo(spec, from, wanted);
+  const to = isUndoing(placed) && isFinal(placed.state) ? undoFailed(id, placed) : placed;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;

@@ -20,10 +20,10 @@ export function waitingState(
 /** The state of an ended task. */
 export type FinalRecord = StateRecord & { readonly expireAt: number };
 
-/** Setting members to `undefined` is faster than removing them. */
+/** Setting fields to `undefined` is faster than removing them. */
 const NO_PERMITS = { permits: undefined, kept: undefined };
 
-/** The members of a state record that describe how the last attempt ended. */
+/** The fields of a state record that describe how the last attempt ended. */
 export type AttemptEnd = Pick<StateRecord, "result" | "error" | "reason" | "cancel" | "undo">;
 
 /** The record of an ended task that is kept for `keepMs`. */

@@ -19,7 +19,7 @@ import type { Joined, NextStep, StateRecord } from "../../task/records/records.t
 /** Largest spec of a step that is created this way; for larger ones, the parent is woken. */
 const INPUT_BYTES_MAX = 65_536;
 
-/** The members of a state's entry that are needed here. */
+/** The fields of a state's entry that are needed here. */
 export type StateSeen = Pick<Entry, "key" | "value" | "modRevision">;
 
 /** A parent, and the states that its next steps depend on. */
@@ -45,33 +45,10 @@ export function othersOf(sleeper: Sleeper, id: string): string[] {
   return others;
 }
 
-/**
- * The keys to read if the end of `id` is refused, in the order in which {@link whyNotNext} expects
- * them.
- */
-export function toldKeys(sleeper: Sleeper, id: string): string[] {
-  const next = stepsAfter(sleeper, id);
-  if (next.length === 0) return [];
-  const others = othersOf(sleeper, id).map((other) => taskKey(other, "state"));
-  return [...others, ADMISSION_KEY, ...next.map(({ spec }) => taskKey(spec.id, "spec"))];
-}
-
-/**
- * Why the end of a step was refused although its parent is unchanged. `"later"`: another step has
- * changed, so try again. `"never"`: the next step cannot be created by this part. `undefined`: for
- * another reason.
- */
-export function whyNotNext(
-  sleeper: Sleeper,
-  id: string,
-  reads: readonly (Entry | undefined)[],
-): "later" | "never" | undefined {
-  const others = othersOf(sleeper, id);
-  if (reads.slice(others.length).some((entry) => entry !== undefined)) return "never";
-  const changed = others.some(
-    (other, at) => reads[at]?.modRevision !== sleeper.others?.get(other)?.modRevision,
-  );
-  return changed ? "later" : undefined;
+/** The keys that must be absent for the steps after `id` to be created. */
+export function blockingKeys(sleeper: Sleeper, id: string): string[] {
+  const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
+  return specs.length === 0 ? [] : [ADMISSION_KEY, ...specs];
 }
 
 /**

@@ -7,7 +7,7 @@
  * not done so within {@link FORCE_MS} is the task taken from it: the attempt loses its fence, and
  * all its further writes are refused.
  */
-import { publish } from "../../base/events.ts";
+import { publish } from "../../base/events/events.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/change.ts";
@@ -17,6 +17,7 @@ import { currentState, hasBegun } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
+import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
@@ -31,7 +32,7 @@ export const FORCE_MS = 5_000;
 export interface Overdue {
   readonly to: FinalState;
   readonly why: string;
-  /** Further members of the final state. */
+  /** Further fields of the final state. */
   readonly facts: Pick<StateRecord, "error" | "reason" | "cancel">;
 }
 
@@ -98,7 +99,7 @@ export async function endOverdue(
   const { failedMs } = await readRetention(store, task.spec, queue);
   const parent = await readParent(store, task.spec);
   const part = overduePart(task, overdue, { at, failedMs, parent }, also);
-  const [result] = await store.commit([part]);
+  const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
   publish("etask:task:overdue", { id: task.spec.id, state: overdue.to, why: overdue.why });
   return true;

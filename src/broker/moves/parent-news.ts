@@ -73,8 +73,8 @@ export function parentNews(
     const wakes = isAwaited || stepsAfter(parent, id).length > 0;
     return { guards, writes: wakes ? wakeWrites(state, state.asleep, to.at) : [] };
   }
-  const rings = isUrgent && state?.state === "running";
-  return { guards, writes: rings ? [ring(parent.id, to.at)] : [] };
+  const needsBell = isUrgent && state?.state === "running";
+  return { guards, writes: needsBell ? [bellWrite(parent.id, to.at)] : [] };
 }
 
 /** Makes a task that sleeps on its steps ready, at its old place in the queue. */
@@ -83,6 +83,6 @@ export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: numbe
 }
 
 /** Tells a running task to read again before it sleeps. */
-export function ring(id: string, at: number): Write {
+export function bellWrite(id: string, at: number): Write {
   return put(bellKey(id), WITH_STEPS.encode({ at }));
 }

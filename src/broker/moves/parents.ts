@@ -1,4 +1,4 @@
-import { TurnByKey } from "../../base/turn-by-key.ts";
+import { TurnByKey } from "../../base/async/turn-by-key.ts";
 import type { Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";

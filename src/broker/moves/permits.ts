@@ -5,7 +5,7 @@
  * (`task/records/index-entries.ts`). There is one exception: an attempt that took too long or did
  * not obey a cancellation may be ended while its handler still runs. Its permits stay taken until
  * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
- * running handlers, not records. The same goes for a method that still runs at an agent.
+ * running handlers, not records. A permit that a node needs is held (`limits/held-permits.ts`).
  */
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -21,8 +21,9 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { Form } from "../../task/records/form.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import type { ParentRecord, StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { holdingPermits } from "../limits/held-permits.ts";
 import { givesBack } from "./take.ts";
 
 /** Frees all permits of an ended task. */
@@ -67,6 +68,7 @@ export function freePart(key: string, revision: Revision): Part {
 /** The task and the worker whose permits to free. */
 export interface PermitsOf {
   readonly id: string;
+  readonly parent?: ParentRecord | undefined;
   readonly worker: string;
   /** A revision at which the task had the permits. It has moved on since then. */
   readonly since: Revision;
@@ -79,7 +81,7 @@ export interface PermitsOf {
  */
 export async function freePermits(
   store: Store,
-  { id, worker, since }: PermitsOf,
+  { id, parent, worker, since }: PermitsOf,
   keys: readonly string[],
 ): Promise<void> {
   const stateKey = taskKey(id, "state");
@@ -91,6 +93,7 @@ export async function freePermits(
       if (!entry || !isIts || (permit.fence ?? entry.modRevision) > since) return true;
       const found = await getSince(store, stateKey, since);
       const state = found && readOr(found, decodeState);
+      if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
@@ -99,7 +102,10 @@ export async function freePermits(
         keyUnchanged(key, entry.modRevision),
         keyUnchanged(stateKey, found?.modRevision ?? 0),
       ];
-      const [result] = await store.commit([{ guards, writes: [del(key)] }]);
+      const stateRevision = Math.max(since, found?.modRevision ?? 0);
+      const owner = { spec: { id, ...(parent && { parent }) }, state, stateRevision };
+      const part = await holdingPermits(store, owner, { guards, writes: [del(key)] });
+      const [result] = await store.commit([part]);
       return result?.applied ? true : AGAIN;
     };
     await untilHeld(free, () => new StoreBusyError(`The permit ${key} kept changing.`));
@@ -111,13 +117,13 @@ export async function freePermits(
  * which expire as usual. It reads the permits themselves, because a task may have been removed
  * while its handler still ran.
  *
- * The tasks in `atNodes` keep theirs. Returns whether there were none of these.
+ * The permits that are `inUse` stay. Returns whether there were none of these.
  */
 export async function freePermitsOf(
   store: Store,
   worker: string,
   goneAt: Revision,
-  atNodes: ReadonlySet<string>,
+  inUse: { readonly tasks: ReadonlySet<string>; isLent(key: string): boolean },
 ): Promise<boolean> {
   const { entries, revision } = await listAll(store, PERMITS_RANGE);
   requireSince(goneAt, revision);
@@ -127,8 +133,8 @@ export async function freePermitsOf(
     const permit = readOr(entry, decodePermit);
     if (permit?.worker !== worker || permit.at !== undefined) continue;
     const { id } = permit;
-    if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
-    else if (atNodes.has(id)) isAll = false;
+    if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) isAll = false;
+    else if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
   await commitEach(store, lent);

@@ -30,7 +30,7 @@ export function promotePart(
  * if the due entry and the task are unchanged since they were read.
  */
 export function failDuePart(
-  due: Entry,
+  due: Pick<Entry, "key" | "modRevision">,
   read: TaskRecords,
   state: StateRecord,
   { at, failedMs }: { at: number; failedMs: number },
@@ -49,6 +49,6 @@ export function dropDuePart(due: Entry, read: TaskRecords): Part {
   return { guards: asRead(due, read), writes: [del(due.key)] };
 }
 
-function asRead(due: Entry, read: TaskRecords): Guard[] {
+function asRead(due: Pick<Entry, "key" | "modRevision">, read: TaskRecords): Guard[] {
   return [keyUnchanged(due.key, due.modRevision), ...taskAsRead(read)];
 }

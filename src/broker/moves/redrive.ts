@@ -5,15 +5,15 @@
  * queue. Its attempts, its total timeout and its count of lost workers start afresh; attempt
  * numbers go on, and the records of earlier attempts stay. If several callers retry a task, one
  * succeeds, and the others find that it has not ended. A workflow keeps its steps, unless it gets
- * another input; see {@link beginsAnew} and `forget.ts`. A unique task takes its key again, if no
- * other task has it. A cancellation that came too late for the old generation does not affect the
- * new one.
+ * another input; see {@link beginsAnew} and `task/retry-decision.ts`. A unique task takes its key
+ * again, if no other task has it. A cancellation that came too late for the old generation does not
+ * affect the new one.
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { Clock } from "../../base/clock.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { decodeJson } from "../../base/json.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { decodeJson } from "../../base/values/json.ts";
 import {
   del,
   type Guard,
@@ -27,13 +27,13 @@ import {
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/change.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
+import { readEndedRun } from "../../task/ended-run.ts";
 import { TaskHasParentError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
 import { scheduleKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey, removingKey } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, editionOf } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
-import { positionOf } from "../../task/records/position.ts";
 import {
   type AttemptOutcome,
   countsOf,
@@ -44,11 +44,13 @@ import {
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeSteps } from "../../task/remove-steps.ts";
+import { decideRetry } from "../../task/retry-decision.ts";
 import { isUndoing, UNDO } from "../../task/undo.ts";
-import { withoutDeadlines } from "./begin-undo.ts";
+import { ownPosition, withoutDeadlines } from "./begin-undo.ts";
 import { requireFree } from "./claim-holder.ts";
 import { type Edit, editedSpec, movedTo } from "./edit.ts";
-import { forgetting } from "./forget.ts";
+import { inheritPermits, withInputSince, withOwnLimits } from "./inherit-permits.ts";
+import { lateCallsPart } from "./late-calls.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 import { attemptWrite } from "./wait-again.ts";
@@ -60,6 +62,8 @@ export interface RedriveFacts {
   readonly sequence: string;
   /** For a step: the expiry that its workflow gives it now. */
   readonly expiresAt?: number | undefined;
+  /** For a step: where in its history the workflow has requested it again. */
+  readonly askedAfter?: SpecRecord["askedAfter"];
 }
 
 /**
@@ -76,7 +80,7 @@ export async function redrivePart(
   store: Store,
   task: StoredTask,
   edit: Edit,
-  { clock, sequence, expiresAt }: RedriveFacts,
+  { clock, sequence, expiresAt, askedAfter }: RedriveFacts,
   parent?: ParentRecord,
 ): Promise<Part> {
   const resumesUndo = isUndoing(task.state);
@@ -94,31 +98,37 @@ export async function redrivePart(
     );
   }
   const dueAt = edit.dueAt !== undefined && edit.dueAt > at ? edit.dueAt : undefined;
-  const next = nextSpec(task.spec, edit, dueAt ?? at);
-  const anew = beginsAnew(task, next);
-  if (resumesUndo && (anew || edit.from !== undefined)) {
+  const next = {
+    ...nextSpec(withOwnLimits(task.spec), edit, dueAt ?? at),
+    ...(askedAfter && { askedAfter }),
+  };
+  const anew = beginsAnew(task, edit);
+  if (resumesUndo && (anew || edit.from !== undefined || edit.rerun)) {
     throw new InvalidOptionsError(
-      `Task ${id} could not undo its steps, and that comes first. Retry it without from and ` +
-        "input; nothing was changed.",
+      `Task ${id} could not undo its steps, and that comes first. Retry it without from, ` +
+        "rerun and input; nothing was changed.",
     );
   }
-  if (anew) await forgetRun(store, clock, task);
+  if (anew && !edit.dryRun) await forgetRun(store, clock, task);
   const removing = removingKey(id);
   const kept = ended.steps === 1 ? [anew ? keyPresent(removing) : keyAbsent(removing)] : [];
   if (ended.steps === 1 && !anew && (await store.get(removing))) throw new TaskNotFoundError(id);
   const own = { ...next, ...(parent && { parent }), ...(parent && expiresAt && { expiresAt }) };
-  const spec = resumesUndo ? withoutDeadlines(own) : await runsAgain(store, task, own, edit, anew);
+  const planned = resumesUndo
+    ? withoutDeadlines(own)
+    : await runsAgain(store, task, own, edit, anew);
   const undo = resumesUndo ? UNDO.running : ended.undo && !anew ? UNDO.declared : 0;
-  const place = { ...positionOf(task.spec, ended), ...movedTo(edit), sequence };
+  const place = { ...ownPosition(task.spec, ended), ...movedTo(edit), sequence };
   const state = waitingState(
     { ...nextCounts(ended, anew, undo), state: "pending", at, ...place },
     dueAt,
     at,
     edit.dated,
   );
+  const { spec, ...left } = await inheritance(store, task, planned, state, edit);
   return move(task, state, {
     spec,
-    guards: [...taskAsRead(task), ...kept, ...free, ...run.guards],
+    guards: [...taskAsRead(task), ...kept, ...free, ...run.guards, ...left.guards],
     also: [
       ...deadlineWrites(spec, formOf(spec, state)),
       ...lastAttempt(task, ended),
@@ -127,8 +137,25 @@ export async function redrivePart(
       // Its remaining steps may start again.
       ...(ended.steps === 1 ? [del(overKey(id))] : []),
       ...run.writes,
+      ...left.writes,
     ],
   });
+}
+
+/** The permits and calls that the last run has left at nodes, and the spec that uses them. */
+async function inheritance(
+  store: Store,
+  task: StoredTask,
+  next: SpecRecord,
+  state: StateRecord,
+  { from }: Edit,
+): Promise<Part & { readonly spec: SpecRecord }> {
+  const isSameInput = isDeepStrictEqual(next.input, task.spec.input);
+  const marked = withInputSince(task, next);
+  const { spec, guards, writes } = await inheritPermits(store, task, marked, isSameInput);
+  const retriedAs = isSameInput && from === undefined ? editionOf(spec, state) : undefined;
+  const calls = await lateCallsPart(store, task, retriedAs);
+  return { spec, guards: [...guards, ...calls.guards], writes: [...writes, ...calls.writes] };
 }
 
 /** The spec of a task whose handler runs again, with the steps that it forgets. */
@@ -136,11 +163,18 @@ async function runsAgain(
   store: Store,
   task: StoredTask,
   { ending: _past, ...spec }: SpecRecord,
-  { from }: Edit,
+  edit: Edit,
   anew: boolean,
 ): Promise<SpecRecord> {
-  if (!anew) return { ...spec, ...(await forgetting(store, task, from)) };
-  const { round: _round, forgot: _steps, origin: _input, ...first } = spec;
+  if (!anew) return { ...spec, ...decideRetry(await readEndedRun(store, task), edit).spec };
+  const {
+    round: _round,
+    forgot: _steps,
+    retried: _kept,
+    origin: _input,
+    signalsRead: _count,
+    ...first
+  } = spec;
   return first;
 }
 
@@ -166,14 +200,14 @@ function nextCounts(
  */
 function nextSpec(spec: SpecRecord, edit: Edit, readyAt: number): SpecRecord {
   const { dueAt: _due, expiresAt: _expires, deadlineAt: _deadline, ...kept } = spec;
-  const { throttle: _throttle, debounce: _debounce, ...rest } = kept;
+  const { throttle: _throttle, debounce: _debounce, requestRevision: _outdated, ...rest } = kept;
   const next = editedSpec(rest, edit);
   const { totalMs } = next;
   return totalMs === undefined ? next : { ...next, deadlineAt: readyAt + totalMs };
 }
 
 /** Records the last attempt, which until now only the state described. */
-function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord): Write[] {
+export function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord): Write[] {
   const { attempt, worker, takenAt, error } = ended;
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
   if (attempts.at(-1)?.attempt === attempt) return [];
@@ -195,9 +229,9 @@ function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
 const WAIT_MS = 10_000;
 const POLL_MS = 100;
 
-/** Whether the next run, with the spec `next`, has to start without the steps of the last one. */
-function beginsAnew({ spec, state }: StoredTask, next: SpecRecord): boolean {
-  return state?.steps === 1 && !isDeepStrictEqual(next.input, spec.input);
+/** Whether the next run has to start without the steps of the last one. */
+export function beginsAnew({ spec, state }: StoredTask, edit: Edit): boolean {
+  return state?.steps === 1 && !isDeepStrictEqual(editedSpec(spec, edit).input, spec.input);
 }
 
 /**
@@ -239,7 +273,7 @@ interface ScheduledRun {
 /**
  * Reads the schedule of a task. Empty if the task has none, or the schedule has not stored its end.
  */
-async function runAgain(store: Store, { id, schedule }: SpecRecord): Promise<ScheduledRun> {
+export async function runAgain(store: Store, { id, schedule }: SpecRecord): Promise<ScheduledRun> {
   const entry = schedule && (await store.get(scheduleKey(schedule.name)));
   const record = entry && withoutEnd(entry, id);
   if (!record) return { guards: [], writes: [] };
@@ -248,7 +282,7 @@ async function runAgain(store: Store, { id, schedule }: SpecRecord): Promise<Sch
 }
 
 /**
- * Copies the record without the end of this run. The other members are left as they are, because
+ * Copies the record without the end of this run. The other fields are left as they are, because
  * only `schedule/` knows them.
  */
 function withoutEnd(entry: Entry, id: string): object | undefined {

@@ -10,8 +10,8 @@
  * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
  * are freed here. They are recognised by the batch that they name.
  */
-import { inLanes } from "../../base/lanes.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
@@ -53,7 +53,7 @@ export interface VoidTakes {
  */
 export async function voidTakes(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   { worker, alive, refusedAt = 0 }: TakerFacts,
   lost: AbortSignal,
 ): Promise<VoidTakes | undefined> {
@@ -64,7 +64,7 @@ export async function voidTakes(
     writes: [put(key, encodeRecord(NO_TASKS))],
     otherwise: [key],
   };
-  const [result] = await commitUntilKnown(store, [part], world, lost);
+  const [result] = await commitUntilKnown(store, [part], runtime, lost);
   const { applied, revision, reads } = result as PartResult;
   const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
   return writtenAt > refusedAt ? { refusedAt: writtenAt, revision } : undefined;
@@ -77,16 +77,16 @@ export async function voidTakes(
  */
 export async function settleRefused(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   taker: TakerFacts,
   { take, held, lost }: { take: TakeBatch; held: readonly HeldBack[]; lost: AbortSignal },
 ): Promise<RefusedTakes> {
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
   if (held.length === 0) return { ...nothing, isGone: false };
-  const voided = await voidTakes(store, world, taker, lost);
+  const voided = await voidTakes(store, runtime, taker, lost);
   if (!voided) return { ...nothing, isGone: true };
   const { refusedAt, revision } = voided;
-  const read = (key: string) => untilAnswered(() => getSince(store, key, revision), world, lost);
+  const read = (key: string) => untilAnswered(() => getSince(store, key, revision), runtime, lost);
   const attempts = await inLanes(held, async ({ entry, mayHavePermits }) => {
     const state = await read(taskKey(entry.record.id, "state"));
     const attempt = take.attemptIn(entry, state);
@@ -94,7 +94,7 @@ export async function settleRefused(
     for (const key of unclaimedPermits(entry, state)) {
       const permit = await read(key);
       if (!permit || !take.wrote(permit)) continue;
-      await commitUntilKnown(store, [freePart(key, permit.modRevision)], world, lost);
+      await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, lost);
     }
     return [];
   });
@@ -109,6 +109,7 @@ export async function settleRefused(
 /** The permits that the take of a task writes, without those that the task has in `found`. */
 function unclaimedPermits({ record, permits }: ReadyEntry, found: Entry | undefined): string[] {
   const state = found && readOr(found, decodeState);
+  if (found && !state) return [];
   const claimed = state ? permitsIn(state) : [];
   const written = [...(record.kept ?? []), ...(permits?.wanted ?? []).map(({ key }) => key)];
   return written.filter((key) => !claimed.includes(key));

@@ -12,20 +12,20 @@
  *
  * A task that a node has is not returned. The rescuer adopts it (`adopt.ts`), or else leaves it and
  * the list to the next one. An agent accepts nothing for a worker that is gone, so its records are
- * complete, too.
+ * complete, too. A task with `atMostOnce` may be left to its worker (`rescue-grace.ts`).
  *
  * Finding that a task is done relies on a read alone, and a read may be old: it may show the task
  * as it was before the worker took it. So a guarded commit first proves a revision at which the
  * worker was gone, and reads older than that do not count.
  */
 
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { isUnderWay, listAcceptances } from "../../task/acceptances.ts";
+import { listAcceptances } from "../../task/acceptances.ts";
 import {
   handRange,
   lostKey,
@@ -42,6 +42,7 @@ import { stoppingKey, strayKey } from "../../task/stopping-key.ts";
 import type { Adopter } from "./adopt.ts";
 import { freePermitsOf } from "./permits.ts";
 import { forgetHandPart } from "./rescue.ts";
+import { RescueGrace } from "./rescue-grace.ts";
 import type { Remains } from "./suspects.ts";
 import { TaskRescue } from "./task-rescue.ts";
 
@@ -59,6 +60,10 @@ export interface RescueOf {
   readonly known?: WorkerRecord | undefined;
   /** Set if the rescuer runs tasks. */
   readonly adopter?: Adopter;
+  /** Time since the store may last have been unreachable. Default: it never was. */
+  readonly sinceOutageMs?: () => number;
+  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
+  readonly isAfterOutage?: boolean;
 }
 
 /**
@@ -90,46 +95,50 @@ async function* workersUnder(
 
 /**
  * Returns the tasks that a vanished worker still held; does nothing while the worker's key exists.
- * Publishes `etask:task:rescued` for each task.
+ * Publishes `etask:task:rescued` for each task. Resolves to {@link RescueGrace.retryInMs}.
  *
  * @throws what the store throws.
  */
 export async function rescueWorker(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   who: RescueOf,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<number | undefined> {
   const goneAt = await goneRevision(store, who.worker);
-  if (goneAt === undefined) return;
+  if (goneAt === undefined) return undefined;
   const { entries, revision } = await listAll(store, handRange(who.worker));
   requireSince(goneAt, revision);
   const hands = readHands(entries);
   const remains = remainsOf(who.worker, hands);
   const accepted = hands.length > 0 ? await listAcceptances(store, { since: goneAt }) : [];
   const from = keyAbsent(workerKey(who.worker));
-  const rescue = new TaskRescue(store, world, { ...who, since: goneAt, from, remains, accepted });
+  const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
+  const facts = { ...who, since: goneAt, from, remains, accepted, grace };
+  const rescue = new TaskRescue(store, runtime, facts);
   // If the worker took a task twice, after a failure, two batches list it. The tasks taken last are
   // returned first: if one of them is accused, workers should find it before the others.
   const ids = [...new Set(hands.toReversed().flatMap((hand) => hand.ids))];
   let done = true;
   for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
-    if (signal.aborted) return;
+    if (signal.aborted) return undefined;
     const some = ids.slice(index, index + TASKS_AT_ONCE);
     const rescues = await rescue.judge(some);
     // A worker that stops in good order leaves its tasks at their nodes.
     const lost = rescues.filter((each) => "part" in each || !remains.stopping).map(({ id }) => id);
     if (index === 0 && lost.length > 0) {
       const count = lost.length + ids.length - some.length;
-      await noteLoss(store, { ...who, remains, at: world.clock.now(), ids: lost, count });
+      await noteLoss(store, { ...who, remains, at: runtime.clock.now(), ids: lost, count });
     }
     done = (await rescue.perform(rescues)) && done;
   }
-  const atNodes = new Set([...rescue.left, ...accepted.filter(isUnderWay).map(({ id }) => id)]);
-  if (done && hands.length > 0) done = await freePermitsOf(store, who.worker, goneAt, atNodes);
+  const inUse = { tasks: rescue.left, isLent: (key: string) => grace.needsPermit(key) };
+  if (done && hands.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
   // What remains is left to the next rescuer, which needs the whole list.
   if (done && rescue.left.size === 0) await forgetHands(store, who.worker, hands);
-  if (!signal.aborted) await clearSignals(store, who.worker);
+  // A spared task can still be cancelled.
+  if (!signal.aborted && grace.retryInMs === undefined) await clearSignals(store, who.worker);
+  return grace.retryInMs;
 }
 
 /** A batch of a live worker, as it was listed at `since`. */
@@ -146,7 +155,7 @@ export interface OwnBatch {
  */
 export async function rescueOwn(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   own: OwnBatch,
   ids: readonly string[],
 ): Promise<boolean> {
@@ -154,7 +163,7 @@ export async function rescueOwn(
   const accepted = await listAcceptances(store, { since });
   const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
   const from = keyPresent(workerKey(worker));
-  const rescue = new TaskRescue(store, world, { ...own, by: worker, from, remains, accepted });
+  const rescue = new TaskRescue(store, runtime, { ...own, by: worker, from, remains, accepted });
   return (await rescue.perform(await rescue.judge(ids))) && rescue.left.size === 0;
 }
 

@@ -52,6 +52,8 @@ export interface RescueFacts {
   readonly parent?: ParentSeen | undefined;
   /** The lost attempt has recorded a step, so earlier losses no longer count. */
   readonly gotOn?: boolean;
+  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
+  readonly isAfterOutage?: boolean;
 }
 
 /**
@@ -101,7 +103,7 @@ export function rescuePart(
       state: ends("cancelled"),
     };
   }
-  if (guilty || state.began) {
+  if ((guilty && !facts.isAfterOutage) || state.began) {
     const error = state.began
       ? outcomeUnknown(spec, `its worker ${from} was lost`)
       : workerLost([...losses.map(({ worker }) => worker), from], lost);

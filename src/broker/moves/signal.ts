@@ -10,11 +10,12 @@
  * Unread signals are deleted with the task. If the task has no steps, nothing shows that it has
  * mail, so Beat checks from time to time whether the mail is still needed.
  */
-import type { Clock } from "../../base/clock.ts";
-import { digestOf } from "../../base/digest.ts";
+
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { IdSource } from "../../base/ids.ts";
-import { requireKnownKeys, shown } from "../../base/options.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { IdSource } from "../../base/time/ids.ts";
+import { digestOf } from "../../base/values/digest.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
@@ -25,15 +26,17 @@ import { deadlineWrite } from "../../task/deadline-entries.ts";
 import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
+import { startKey } from "../../task/keys/signal-keys.ts";
 import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { NEWEST, WITH_STEPS } from "../../task/records/form.ts";
 import type { MailRecord } from "../../task/records/mail.ts";
+import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireSignalName } from "../../task/step-names.ts";
-import { ring, wakeWrites } from "./parent-news.ts";
+import { bellWrite, wakeWrites } from "./parent-news.ts";
 
 const POLL_MS = 300_000;
 const ID_LENGTH_MAX = 200;
@@ -45,6 +48,8 @@ export interface SentSignal {
   readonly id: string | undefined;
   /** Its sender waits for an answer, so it has an id. */
   readonly asks?: true;
+  /** It comes from `signalOrStart`. */
+  readonly starts?: true;
 }
 
 /** The key of the record that a signal with an id leaves. */
@@ -93,15 +98,13 @@ export async function sendSignal(
   id: string,
   signal: SentSignal,
 ): Promise<Revision> {
-  const { name, value, id: signalId, asks } = signal;
-  const own = nextSequence();
+  const { name, id: signalId } = signal;
+  const sequence = nextSequence();
   const sent = signalId === undefined ? undefined : keyOfSent(id, signal);
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
     const before = sent === undefined ? undefined : await getSince(store, sent, task.readRevision);
     // An earlier task with the same id may have left the record.
-    if (before && before.modRevision > task.createRevision) return { answer: before.modRevision };
-    // Signals are ordered by when they were accepted, whatever the clocks of their senders.
-    const key = mailKey(id, name, sequenceWithin(sequenceFloor(task.readRevision), own));
+    if (before && before.modRevision >= task.createRevision) return { answer: before.modRevision };
     const state = currentState(task.spec, task.state);
     const at = clock.now();
     if (isFinal(state.state)) {
@@ -109,15 +112,8 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
-    const ask = asks && { ask: digestOfSent(signal) };
-    const mail: MailRecord = { ...(value !== undefined && { value }), at, ...ask };
-    const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
-    if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
-    else if (state.state === "running") writes.push(ring(id, at));
-    // An older Beat would delete the mail of a task that it can no longer read by then.
-    if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
+    const { key, writes } = signalWrites(task, state, signal, { at, sequence });
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
-    if (sent !== undefined) writes.push(put(sent, WITH_STEPS.encode({ at, key })));
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
     return { part, answer: undefined };
   };
@@ -125,9 +121,37 @@ export async function sendSignal(
   return answer ?? revision;
 }
 
+/** The writes that store a signal for a task in this state, and the key of the signal. */
+export function signalWrites(
+  { id, readRevision }: Pick<TaskRecords, "id" | "readRevision">,
+  state: StateRecord,
+  signal: SentSignal,
+  { at, sequence }: { readonly at: number; readonly sequence: string },
+): { readonly key: string; readonly writes: readonly Write[] } {
+  const { name, value, asks, starts } = signal;
+  // Signals are ordered by when they were accepted, whatever the clocks of their senders.
+  const key = mailKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
+  const mail: MailRecord = {
+    ...(value !== undefined && { value }),
+    at,
+    ...(asks && { ask: digestOfSent(signal) }),
+    ...(starts && { starts: 1 }),
+  };
+  const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
+  if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
+  else if (state.state === "running") writes.push(bellWrite(id, at));
+  // An older Beat would delete the mail of a task that it can no longer read by then.
+  if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
+  if (signal.id !== undefined) {
+    writes.push(put(keyOfSent(id, signal), WITH_STEPS.encode({ at, key })));
+  }
+  return { key, writes };
+}
+
 /**
  * Checks the mail of a task that may have no steps. Returns when to check again; `undefined` means
- * never. If the task has ended without steps, its mail is deleted.
+ * never. If the task has ended without steps, its mail is deleted, unless `signalOrStart` may
+ * start it again.
  */
 export async function wakeForMail(
   store: Store,
@@ -141,6 +165,7 @@ export async function wakeForMail(
   const found = await Promise.all(own.map((range) => store.range(range, { limit: 1 })));
   if (found.every(({ entries }) => entries.length === 0)) return undefined;
   if (state && !isFinal(state.state)) return now + POLL_MS;
+  if (task && (await getSince(store, startKey(id), read.readRevision))) return now + POLL_MS;
   for (const range of own) await deleteRange(store, range, taskAsRead(read));
   return undefined;
 }

@@ -13,6 +13,7 @@ import { isId } from "../../task/keys/names.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeExpire } from "../../task/records/decode.ts";
+import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ExpireRecord } from "../../task/records/records.ts";
 
 /**
@@ -29,8 +30,8 @@ export function sweepPart(expireKey: string, id: string, record: ExpireRecord): 
 /**
  * Removes an expire entry and its tasks, in one commit. The first part deletes the entry, and the
  * task if the entry is for a single one. For a shared entry, each further part removes one task.
- * Empty if the key is not an expire entry of etask, or the entry is damaged and lists no tasks,
- * which is reported.
+ * Empty if the key is not an expire entry of etask, if a newer etask wrote the entry, or if it is
+ * damaged and lists no tasks, which is reported.
  *
  * The first part is guarded by the entry as it was read, the others by the task's state still being
  * the one written with the entry. So an old entry never removes a task that was retried, or created
@@ -43,8 +44,10 @@ export function sweepParts(entry: Entry): Part[] {
   const guards = [keyUnchanged(key, modRevision)];
   if (!id.startsWith("#")) {
     if (!isId(id)) return [];
+    const own = readExpire(value);
+    if (!own && isNewerRecord(value)) return [];
     const note = mayHaveSteps(key) ? [del(removingKey(id))] : [];
-    return [{ guards, writes: [del(key), ...note, ...taskDeletes(id, readExpire(value))] }];
+    return [{ guards, writes: [del(key), ...note, ...taskDeletes(id, own)] }];
   }
   // Only this entry lists its tasks, so a damaged one is left for an operator.
   const record = readOr(entry, decodeExpire);

@@ -62,32 +62,3 @@ export function endWithNext(
     attemptIn: (state) => take.attemptIn(next, state),
   };
 }
-
-/** An attempt that ends in the commit that makes its task ready, so that no worker holds it. */
-export interface PassingTake {
-  readonly attempt: Attempt;
-  /** The whole part, with `end`, which ends the attempt. */
-  endedBy(end: Part): Part;
-}
-
-/** Like {@link endWithNext}, for an attempt that ends at once. It needs no entry under `hand/`. */
-export function passingTake(
-  before: Part,
-  next: ReadyEntry,
-  taker: TakerFacts,
-  at: number,
-): PassingTake {
-  const take = takeBatch(taker, 0, [next], at);
-  const result = { applied: true, revision: 0, reads: [] };
-  const { guards, witness: stateKey } = take.parts[1] as Part;
-  const endedBy = (end: Part): Part => {
-    // These two would guard what the part itself writes. `before` guards the task's state.
-    const more = [...guards, ...end.guards].filter(
-      ({ key }) => key !== next.key && key !== stateKey,
-    );
-    const replaced = new Set([next.key, ...end.writes.map(({ key }) => key)]);
-    const writes = [...before.writes.filter(({ key }) => !replaced.has(key)), ...end.writes];
-    return { ...before, guards: [...before.guards, ...more], writes };
-  };
-  return { attempt: take.attempts([result, result])[0] as Attempt, endedBy };
-}

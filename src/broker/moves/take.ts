@@ -355,11 +355,11 @@ function addPermits(
   if (!permits) return;
   for (const guard of permits.guards) guards.push(guard);
   const preempt = givesBack(entry) && { preempt: true };
-  for (const { key, revision, says, lentFor, kind } of permits.wanted) {
+  for (const { key, revision, startRecord, lentFor, kind } of permits.wanted) {
     guards.push(keyUnchanged(key, revision));
     const its = lentFor ? { worker } : { id, worker, ...(kind === "running" && preempt) };
     // No state lists a start or a permit of the worker, so all versions may read those.
-    const encode = says || lentFor ? encodeRecord : encodePermit;
-    writes.push(put(key, encode(says ? { ...its, ...says } : { ...its, hand })));
+    const encode = startRecord || lentFor ? encodeRecord : encodePermit;
+    writes.push(put(key, encode(startRecord ? { ...its, ...startRecord } : { ...its, hand })));
   }
 }

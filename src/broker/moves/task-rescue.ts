@@ -1,7 +1,8 @@
 /** Decides and commits what happens to running tasks that their worker does not run any more. */
-import { publish } from "../../base/events.ts";
-import { inLanes } from "../../base/lanes.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { publish } from "../../base/events/events.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import type { Guard, Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
@@ -12,11 +13,13 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { RetentionRecord, StateRecord } from "../../task/records/records.ts";
-import { remembersSince } from "../../task/step-record.ts";
+import { hasStoredStepSince } from "../../task/step-record.ts";
+import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type Adopter, type AtNode, atNode } from "./adopt.ts";
 import { readParent } from "./parent-news.ts";
 import { orphanPart, rescuePart } from "./rescue.ts";
+import type { RescueGrace } from "./rescue-grace.ts";
 import { isSuspect, type Remains } from "./suspects.ts";
 
 const PARTS_AT_ONCE = 40;
@@ -37,6 +40,10 @@ export interface TaskRescueFacts {
   readonly remains: Remains;
   /** The calls that agents had accepted at `since`. */
   readonly accepted: readonly Acceptance[];
+  /** Absent if the worker rescues its own tasks. */
+  readonly grace?: RescueGrace;
+  /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
+  readonly isAfterOutage?: boolean;
 }
 
 /** A task that is put back or ended. */
@@ -51,15 +58,15 @@ export type Rescue = Returned | { readonly id: string; readonly atNode: AtNode }
 
 /** The rescue of one worker's tasks. */
 export class TaskRescue {
-  /** The tasks that nodes have, and that this rescuer cannot adopt. They stay as they are. */
+  /** The tasks that stay: spared or unreadable ones, and those at nodes that it cannot adopt. */
   readonly left: Set<string> = new Set();
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #facts: TaskRescueFacts;
 
-  constructor(store: Store, world: LoopWorld, facts: TaskRescueFacts) {
+  constructor(store: Store, runtime: Runtime, facts: TaskRescueFacts) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#facts = facts;
   }
 
@@ -88,24 +95,41 @@ export class TaskRescue {
 
   async #judge(id: string): Promise<Rescue | undefined> {
     const store = this.#store;
-    const { worker, batch, by, since, from, remains, accepted } = this.#facts;
-    const { task, state, stateRevision: modRevision, readRevision } = await readRecords(store, id);
+    const { worker, batch, by, since, from, remains, accepted, grace } = this.#facts;
+    const read = await readRecords(store, id);
+    const { task, state, stateRevision: modRevision, readRevision } = read;
     requireSince(since, readRevision);
+    if (read.unreadable === "newer" || read.unreadable === "damaged-state") {
+      this.left.add(id);
+      return undefined;
+    }
     if (state?.state !== "running" || state.worker !== worker) return undefined;
     if (batch !== undefined && state.hand !== batch) return undefined;
-    const at = this.#world.clock.now();
-    const facts = { at, by, from, failedMs: DEFAULT_RETENTION.failedMs, remains };
+    const at = this.#runtime.clock.now();
+    const { isAfterOutage = false } = this.#facts;
+    const facts = { at, by, from, failedMs: DEFAULT_RETENTION.failedMs, remains, isAfterOutage };
     const entry = { key: taskKey(id, "state"), modRevision };
-    // A task with an unreadable spec may still have a state.
+    // A task with a damaged spec may still have a state.
     if (!task) return { id, part: orphanPart(entry, id, state, facts), state: "failed" };
     const held = atNode(task, state, accepted);
     if (held) return { id, atNode: held };
+    if (state.began && (await grace?.spares(task, state.began))) {
+      this.left.add(id);
+      return undefined;
+    }
     facts.failedMs = (await retentionOf(store, task)).failedMs;
     const parent = await readParent(store, task.spec);
     // The state was last written when the attempt took the task or recorded its first step, so
     // steps recorded since then are this attempt's.
-    const gotOn = hasCounted(state) && (await remembersSince(store, id, modRevision, since));
-    return { id, ...rescuePart(entry, state, task, { ...facts, parent, gotOn }) };
+    const gotOn = hasCounted(state) && (await hasStoredStepSince(store, id, modRevision, since));
+    const { part: moved, state: next } = rescuePart(entry, state, task, {
+      ...facts,
+      parent,
+      gotOn,
+    });
+    const calls = accepted.some((call) => call.id === id) ? undefined : "none";
+    const part = await holdingPermits(store, { ...task, stateRevision: since, calls }, moved);
+    return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };
   }
 
   /** Returns the id if the task has changed. */

@@ -4,8 +4,8 @@
  * cancellation.
  */
 
-import { digestOf } from "../../base/digest.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
+import { digestOf } from "../../base/values/digest.ts";
 import {
   type Guard,
   keyAbsent,
@@ -33,7 +33,7 @@ import {
   type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
-import { asleep, deadlinesWithSteps, type Sleep, sleeplessKeys } from "./asleep.ts";
+import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import { specWith } from "./edit.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./finish.ts";
 import { movePart } from "./move.ts";
@@ -80,8 +80,8 @@ export function retried(
     error,
     ...(attempt.state.stopped && { stopped: 0 }),
   };
-  const told = attemptWrite(attempt.id, attempt.state, at, outcome, error);
-  const also = [told, ...facts.also];
+  const history = attemptWrite(attempt.id, attempt.state, at, outcome, error);
+  const also = [history, ...facts.also];
   if (step) {
     also.push(step, ...deadlinesWithSteps(attempt, facts.spec));
     Object.assign(state, withSteps(attempt), { spent: (state.spent ?? 0) + 1 });
@@ -103,15 +103,30 @@ export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts
   return waitsWith(attempt, spec, waits, facts);
 }
 
-/** The task starts over with an input, behind all waiting ones (rule 12). */
-export function nextRound(attempt: Attempt, input: unknown, facts: FinishFacts): FinishPart {
-  const { forgot: _steps, expiresAt: _start, ...last } = requireSpec(attempt, facts);
+/** The input of a round. With `signalsRead`, the round is a new run for unread signals. */
+export type NextRound = Pick<SpecRecord, "input" | "signalsRead">;
+
+/** The spec of the next round. A new run has its whole `totalTimeout`, from `at`. */
+export function nextRoundSpec(
+  before: SpecRecord,
+  { input, signalsRead }: NextRound,
+  at: number,
+): SpecRecord {
+  const { forgot: _steps, expiresAt: _start, ...last } = before;
   const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
   const spec = { ...specWith(last, input), ...origin, round: (last.round ?? 1) + 1 };
+  if (signalsRead === undefined) return spec;
+  const { totalMs } = spec;
+  return { ...spec, signalsRead, ...(totalMs !== undefined && { deadlineAt: at + totalMs }) };
+}
+
+/** The task starts over with an input, behind all waiting ones (rule 12). */
+export function nextRound(attempt: Attempt, again: NextRound, facts: FinishFacts): FinishPart {
+  const spec = nextRoundSpec(requireSpec(attempt, facts), again, facts.at);
   // A round uses up no attempt, and none of its failures counts against the next one.
   const spent = attempt.state.attempt - 1;
   const fresh = { spent, lost: 0, accused: 0, stopped: 0, snoozed: 1, undo: 0, told: 0, toldAt: 0 };
-  const counts = countsOf({ ...attempt.state, ...fresh, attempt: spent });
+  const counts = countsOf({ ...attempt.state, ...fresh, attempt: spent, pausedAt: 0 });
   const place = { ...attempt.position, sequence: placeAgain(attempt, facts.nextSequence()) };
   return waitsWith(attempt, spec, { ...counts, state: "pending", at: facts.at, ...place }, facts);
 }
@@ -146,7 +161,7 @@ type Snoozed = Outcome & { kind: "snoozed" };
 
 /** The task waits as if it had not been taken, but becomes ready later. */
 export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
-  const { delayMs, waitsFor, calls, stopped, unbegun, unguarded } = outcome;
+  const { delayMs, waitsFor, calls, stopped, unbegun, unguarded, pausedBy } = outcome;
   const { at } = facts;
   const { refused = 0, snoozed = 0 } = attempt.state;
   const waits = waiting(attempt, attempt.state.attempt - 1, at);
@@ -155,6 +170,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...acquitted(attempt.state),
     ...(unbegun ? { refused: refused + 1 } : { snoozed: snoozed + 1 }),
     ...(waitsFor === undefined ? undefined : { waitsFor }),
+    ...(pausedBy && { error: pausedBy, pausedAt: attempt.state.pausedAt ?? at }),
     ...(calls && { calls: calls.choice }),
     ...(stopped && { stopped: (attempt.state.stopped ?? 0) + 1 }),
   };
@@ -184,15 +200,19 @@ function agentAsSeen({ choice, seen, unreachable }: AgentWait): Guard[] {
 const CALL_AGAIN_MS = 200;
 
 /**
- * What to try after a snooze was refused, given the agent's entry as of then; `undefined` if the
+ * What to try after a snooze was refused, given the entries read then; `undefined` if the
  * attempt has lost its task.
  */
-export function snoozeAgain(outcome: Snoozed, entry: Entry | undefined): Snoozed | undefined {
+export function snoozeAgain(
+  outcome: Snoozed,
+  found: ReadonlyMap<string, Entry>,
+): Snoozed | undefined {
   const { calls, unguarded } = outcome;
   if (typeof calls?.choice !== "string" || unguarded) return undefined;
+  const entry = found.get(agentKey(calls.choice));
   const seen = entry?.modRevision ?? 0;
   const agent = entry && agentIn(entry);
-  const hasRoom = agent && agent.free !== 0 && !agent.leaving;
+  const hasRoom = agent && (agent.free !== 0 || agent.freeWhileDrained) && !agent.leaving;
   if (seen !== calls.seen && !hasRoom) return { ...outcome, calls: { choice: calls.choice, seen } };
   return { ...outcome, delayMs: CALL_AGAIN_MS, unguarded: true };
 }
@@ -201,14 +221,14 @@ export function snoozeAgain(outcome: Snoozed, entry: Entry | undefined): Snoozed
 export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): FinishPart {
   const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
   const { state, guards, also } = asleep(attempt, requireSpec(attempt, facts), waits, sleep);
-  const keys = sleeplessKeys(attempt, sleep);
+  const keys = sleepRefusalKeys(attempt, sleep);
   return waitsAgain(attempt, state, { ...facts, also: [...also, ...facts.also] }, guards, keys);
 }
 
 /** The state of a task that waits again, at its old position unless the caller changes it. */
 function waiting({ state, position }: Attempt, attempt: number, at: number): StateRecord {
   // An older version may have left the agent for which the task had waited.
-  const { calls: _past, began: _over, adopted: _too, ...rest } = state;
+  const { calls: _past, began: _over, adopted: _too, pausedAt: _resumed, ...rest } = state;
   return { ...rest, state: "pending", attempt, at, ...position };
 }
 

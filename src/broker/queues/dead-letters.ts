@@ -1,12 +1,18 @@
-import { type Clock, systemClock } from "../../base/clock.ts";
-import type { Instant } from "../../base/date.ts";
-import type { Duration } from "../../base/duration.ts";
-import { requireKnownKeys } from "../../base/options.ts";
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import type { Instant } from "../../base/time/date.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { type DeadLetter, readLetter } from "../../task/query/dead-letter.ts";
 import { selectionOf } from "../../task/query/filter.ts";
 import type { Listed } from "../../task/query/listing.ts";
-import { pagingOf, type Query, type QueryPage, queryIndex } from "../../task/query/query.ts";
+import {
+  matchOf,
+  pagingOf,
+  type Query,
+  type QueryPage,
+  queryIndex,
+} from "../../task/query/query.ts";
 import type { AtOption } from "../../task/read/as-of.ts";
 import type { FailReason } from "../../task/records/records.ts";
 
@@ -21,6 +27,8 @@ export interface DeadLetterFilter {
   readonly error?: string;
   /** The name of the task. */
   readonly name?: string;
+  /** The agent that they were meant for, or one of these. */
+  readonly agent?: string | readonly string[];
   /** The prefix of their ids. */
   readonly prefix?: string;
   /** Earliest time of failure: an instant, or how long ago, as in `"10m"`. */
@@ -48,18 +56,20 @@ export interface DeadLetterPage {
 
 /** The options of {@link DeadLetterFilter}. */
 export const FILTER_OPTIONS: readonly string[] = [
-  ...["queue", "reason", "error", "name", "prefix", "since", "until"],
+  ...["queue", "reason", "error", "name", "prefix", "since", "until", "agent"],
 ];
 
-/** Lists failed tasks by queue, the oldest failure first. Reads only their index. */
+/** Lists failed tasks by queue, the oldest failure first. Only `agent` makes it read the tasks. */
 export async function listDeadLetters(
   store: Store,
   clock: Clock,
   options: DeadLetterListOptions,
 ): Promise<DeadLetterPage> {
-  requireKnownKeys("deadLetters", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
+  requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
   const query = { store, clock, ...selectionOf(options, clock.now()), ...pagingOf(options) };
-  const { items, cursor, revision } = await lettersOf(query);
+  const { items, cursor, revision } = await (options.agent === undefined
+    ? lettersOf(query)
+    : checkedLettersOf(query));
   return { letters: items, cursor, revision };
 }
 
@@ -80,4 +90,11 @@ function lettersOf(
   const letterOf = ({ entry }: Listed) =>
     entry && entry.modRevision <= until ? readLetter(entry) : undefined;
   return queryIndex({ ...query, order: "letters" }, letterOf, 0);
+}
+
+/** The same for a filter that needs the whole task. */
+function checkedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+  const letterOf = async (listed: Listed) =>
+    listed.entry && (await matchOf(query, listed)) && readLetter(listed.entry);
+  return queryIndex({ ...query, order: "letters" }, letterOf);
 }

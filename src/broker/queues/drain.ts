@@ -6,8 +6,9 @@
  * task is found running, only that one is polled until it has ended, so a long wait reads one key
  * per poll. If the store is away, polling goes on once it is back.
  */
-import { backoffMs } from "../../base/backoff.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { backoffMs } from "../../base/time/backoff.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
@@ -31,7 +32,7 @@ interface Held {
  */
 export async function untilDrained(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   queue: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -39,12 +40,12 @@ export async function untilDrained(
   const look = async () =>
     last && (await isRunning(store, last)) ? last : await firstRunning(store, queue);
   for (let looks = 0; ; looks += 1) {
-    const found = await untilAnswered(look, world, signal);
+    const found = await untilAnswered(look, runtime, signal);
     signal.throwIfAborted();
     if (!found) return;
     if (found !== last) looks = 0;
     last = found;
-    await world.clock.sleep(backoffMs(looks, POLL_MS_FIRST, POLL_MS_MAX, world.random), signal);
+    await runtime.clock.sleep(backoffMs(looks, POLL_MS_FIRST, POLL_MS_MAX, runtime.random), signal);
   }
 }
 

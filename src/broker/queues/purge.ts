@@ -9,9 +9,9 @@
  * change meanwhile, are read one by one.
  */
 
-import { CLOCKS_APART_MS, type Clock } from "../../base/clock.ts";
-import { INSTANT_MS_MAX } from "../../base/date.ts";
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { CLOCKS_APART_MS, type Clock } from "../../base/time/clock.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";

@@ -1,6 +1,6 @@
-import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
-import type { Duration } from "../../base/duration.ts";
-import { requireInteger, requireKnownKeys, requireOneOf } from "../../base/options.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { type ByteSize, wholeBytes } from "../../base/values/byte-size.ts";
+import { requireInteger, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import {
@@ -128,7 +128,7 @@ function resolved<In, Out>(
   return resolve(given);
 }
 
-/** Members of `changes` replace those of `before`; `null` removes one, `undefined` keeps it. */
+/** Fields of `changes` replace those of `before`; `null` removes one, `undefined` keeps it. */
 function laidOver<T extends object>(
   before: T,
   changes: { readonly [Member in keyof T]?: T[Member] | null | undefined },

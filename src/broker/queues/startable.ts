@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -14,9 +14,9 @@ import { type LineSeen, sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import type { QueueView } from "./queue-view.ts";
 
-/** Most scheduled tasks that are read, of all queues. */
+/** Maximum number of scheduled tasks to read, across all queues. */
 const SOON_READS_MAX = 50_000;
-/** Counting stops here: this is more than all slots of any fleet of workers. */
+/** Counting stops here, because no fleet of workers has this many slots. */
 const STARTABLE_MAX = 10_000;
 
 /** How many tasks could start. */
@@ -27,9 +27,8 @@ export interface Startable {
 }
 
 /**
- * How many waiting tasks of a queue could start if there were a slot for each, without those that
- * wait for an idle host. At least 1 if some wait for limits, so that a worker is there when they
- * may start.
+ * Counts the waiting tasks that could start now given enough slots, excluding idle tasks. Returns
+ * at least 1 if any task is blocked by a limit, so that a worker stays available for it.
  */
 export async function startableNow(
   store: Store,
@@ -69,10 +68,7 @@ export async function startableSoon(
   return { count, exact: true };
 }
 
-/**
- * How many tasks in the lines of a queue could start at once if there were a slot for each: as many
- * as their limits have permits for, without those that wait for an idle host.
- */
+/** Counts the tasks with limits that could get their permits now, excluding idle tasks. */
 async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
   const { lines, complete } = await sampleLines(store, queue);
   const waiting = await inLanes(lines, async (line) => {
@@ -100,8 +96,8 @@ function lengthOf(store: Store, { range, heads, long }: LineSeen): Promise<numbe
 }
 
 /**
- * The running tasks of a queue without those that wait for steps, which need no slot. Workers
- * report these every few seconds, so it is an estimate while their number changes.
+ * Counts the running tasks that occupy a slot; a workflow that is waiting for steps does not. This
+ * is an estimate, because workers report their waiting workflows only every few seconds.
  */
 export async function runningInSlots(
   store: Store,

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import type { Random } from "../../base/random.ts";
+import { Broker } from "../../app/deprecated.ts";
+import type { Random } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { keyPresent, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -11,7 +12,6 @@ import { encodeRecord } from "../../task/records/records.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clock.ts";
 import { readReady } from "../../worker/take/read-ready.ts";
-import { Broker } from "../broker.ts";
 import { takeBatch } from "../moves/take.ts";
 import { listQueues } from "./queue-view.ts";
 import { listWorkers } from "./worker-view.ts";

@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { requireKnownKeys } from "../../base/options.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import { parseReadyKey } from "../../task/keys/ready-keys.ts";

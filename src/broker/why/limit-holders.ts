@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
@@ -40,6 +40,8 @@ export async function holdersOf(
 }
 
 async function hangs(store: Store, { id = "", worker }: PermitRecord): Promise<boolean> {
+  // The permit is held for a node or a map.
+  if (worker === "") return false;
   const { state } = await readRecords(store, id);
   return state?.state !== "running" || state.worker !== worker;
 }

@@ -21,6 +21,7 @@ export type WhyCode =
   // It waits for a time.
   | "due-later"
   | "retry-later"
+  | "replay-failed"
   | "put-off"
   | "agent-away"
   | "agent-busy"
@@ -44,7 +45,9 @@ export type WhyCode =
   | "failed"
   | "cancelled"
   | "expired"
+  | "outcome-unknown"
   | "late-result"
+  | "signals-unread"
   | "removed"
   | "unknown";
 

@@ -2,7 +2,7 @@
  * When a reason of `why` needs attention. Each way in which work can fail to get done is a reason,
  * so the compiler asks for a row here whenever one is added. `diagnosis/` applies the table.
  */
-import { ageText } from "../../base/duration.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import { stalled, type WhyCode, type WhyReason } from "./reason.ts";
 
@@ -19,7 +19,7 @@ export const STALL_MS = 45_000;
 export interface Rule {
   /** The check of `etask doctor` that reports them. */
   readonly check: string;
-  /** They never start unless somebody adds a worker. */
+  /** They never start unless somebody adds a worker, or fixes its code. */
   readonly isError?: true;
   /** How long they may be like this, unless the reason is stalled. */
   readonly afterMs: number;
@@ -94,12 +94,23 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,
-  "agent-busy": { ...AGENT, afterMs: BACKLOG_MS, advice: "Raise the agent's concurrency." },
+  "agent-busy": {
+    ...AGENT,
+    afterMs: BACKLOG_MS,
+    advice: "Raise the agent's callsMax, or end the calls that occupy it.",
+  },
   "retry-later": {
     check: "retries",
     afterMs: GRACE_MS,
     waitFor: () => "a retry",
     advice: "Fix the cause, and the retries succeed. For the stack, run:",
+  },
+  "replay-failed": {
+    check: "retries",
+    isError: true,
+    afterMs: 0,
+    waitFor: () => "a fix of the workflow's code",
+    advice: "After the fix, they resume within 5 minutes, or at once with:",
   },
   due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },
   "no-beat": OVERDUE,
@@ -131,7 +142,10 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "told-to-stop": undefined,
   succeeded: undefined,
   cancelled: undefined,
+  "outcome-unknown": undefined,
   "late-result": undefined,
+  // Only those from `signalOrStart` are a finding, see `diagnosis/signals.ts`.
+  "signals-unread": undefined,
   removed: undefined,
   unknown: undefined,
 };

@@ -1,8 +1,9 @@
-import { ageText } from "../../base/duration.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { type Acceptance, listAcceptances } from "../../task/acceptances.ts";
+import { type Acceptance, isDown, listAcceptances } from "../../task/acceptances.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
+import { downNodeAdvice } from "../../task/read/node-permits.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { because, type WhyReason } from "./reason.ts";
@@ -19,14 +20,22 @@ export async function whyAtNode(
 ): Promise<readonly WhyReason[]> {
   const named = task.state?.agent ?? task.progress?.agent;
   const isRunning = task.state?.state === "running";
-  if (named === undefined && !isRunning) return [];
+  if (named === undefined && !isRunning) {
+    const text = "Its handler returned after the task had ended, so a retry would repeat its work";
+    return seen.lateResult ? [because("late-result", text, `etask tasks get ${task.id}`)] : [];
+  }
   const all = await listAcceptances(store, named === undefined ? {} : { agent: named });
   const call = all.find(({ id, record }) => id === task.id && record.end?.is !== "lost");
   // The name of the agent is hidden from readers who may not see the task's input.
   const name = seen.agent === undefined ? "its agent" : `agent ${seen.agent}`;
   if (call && (isRunning || !call.record.end)) {
     const permits = !isRunning && task.spec.limits ? "; the task keeps its permits meanwhile" : "";
-    return [because("at-node", `${await textOf(store, now, call, name)}${permits}`, REMEDY)];
+    const remedy = seen.agent === undefined ? REMEDY : `etask agents get ${seen.agent}`;
+    return [because("at-node", `${await textOf(store, now, call, name)}${permits}`, remedy)];
+  }
+  if (all.some((each) => each.id === task.id && isDown(each))) {
+    const text = `Its method stopped ${name}, which counts as down until it is back or forgotten`;
+    return [because("at-node", `${text}. ${downNodeAdvice(seen.agent ?? "NAME")}`, REMEDY)];
   }
   if (seen.lateResult) {
     const text = `Its method returned on ${name} after the task had ended`;
@@ -48,6 +57,6 @@ async function textOf(store: Store, now: number, call: Acceptance, name: string)
   if (restart?.edition !== record.edition) {
     return `Its method has been running on ${name} for ${ageText(now - record.at)}`;
   }
-  const left = ageText(Math.max(0, restart.by - now));
+  const left = ageText(Math.max(0, restart.withinMs ?? restart.by - now));
   return `Its method stopped ${name}, which must be back within ${left}`;
 }

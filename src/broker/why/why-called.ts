@@ -1,5 +1,6 @@
-import { byWhom } from "../../base/by-whom.ts";
-import { ageText } from "../../base/duration.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { type AgentChoice, restartKey } from "../../task/keys/call-keys.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
@@ -14,7 +15,8 @@ import {
   decodeUnreachable,
 } from "../../task/records/decode-members.ts";
 import type { AgentRecord } from "../../task/records/member-records.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
+import { because, stalled, type WhyReason } from "./reason.ts";
 
 const REMEDY = "etask agents list";
 
@@ -43,8 +45,11 @@ export async function whyCalled(
     store.get(drainKey(calls)),
     store.get(unreachableKey(calls)),
   ]);
-  if (drain && (!agent || agent.records)) {
-    const text = `It is waiting for ${name}, which is drained${byWhom(readOr(drain, decodeDrain) ?? {})}`;
+  const isTooOld = seen.whileDrained && agent?.drained && agent.freeWhileDrained === undefined;
+  if (drain && (!agent || agent.records) && (!seen.whileDrained || isTooOld)) {
+    const old = isTooOld ? "is too old for whileDrained, and " : "";
+    const by = byWhom(readOr(drain, decodeDrain) ?? {});
+    const text = `It is waiting for ${name}, which ${old}is drained${by}`;
     return because("agent-drained", text, `etask agents resume ${shows ? calls : "NAME"}`);
   }
   const cut = report && readOr(report, decodeUnreachable);
@@ -53,8 +58,13 @@ export async function whyCalled(
     const text = `It is waiting for ${name}, which is registered but unreachable${why}`;
     return because("agent-unreachable", text, REMEDY);
   }
-  if (agent)
-    return because("agent-busy", `It is waiting for ${name}, which ${busyText(agent, seen)}`);
+  if (agent) {
+    const free = drain && seen.whileDrained ? (agent.freeWhileDrained ?? 0) : agent.free;
+    const text = `It is waiting for ${name}, which ${busyText(agent, free, seen)}`;
+    const occupants = await readRecordedCalls(store, calls);
+    const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
+    return whyBusy(text, inTheWay, `etask agents get ${shows ? calls : "NAME"}`, now);
+  }
   const [away, restart] = await Promise.all([
     store.get(awayKey(calls)),
     store.get(restartKey(calls, seen.id)),
@@ -70,7 +80,26 @@ export async function whyCalled(
   return because("agent-away", `It is waiting for ${name}, ${where}${until}`, REMEDY);
 }
 
-function busyText({ leaving, free, room }: AgentRecord, { when }: TaskView): string {
+/** Names the calls that are in the way, first of all one that should have stopped. */
+function whyBusy(text: string, calls: readonly NodeCall[], remedy: string, now: number): WhyReason {
+  if (calls.length === 0) return because("agent-busy", text);
+  const hung = calls.find(({ status }) => status === "abandoned");
+  if (!hung) {
+    return because("agent-busy", `${text}: it runs ${firstFew(calls.map(({ id }) => id))}`, remedy);
+  }
+  const age = ageText(now - hung.startedAt.getTime());
+  return stalled(
+    because("agent-busy", text, remedy),
+    `The method of task ${hung.id} has been running for ${age}, ` +
+      "although its attempt has ended. End it on the node, or restart the agent",
+  );
+}
+
+function busyText(
+  { leaving, room }: AgentRecord,
+  free: number | undefined,
+  { when }: TaskView,
+): string {
   if (leaving) return "is stopping";
   if (free === 0) return "is at its concurrency limit";
   if (when === "idle" && room?.idle === false) {

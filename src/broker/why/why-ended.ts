@@ -1,12 +1,13 @@
-import { byWhom } from "../../base/by-whom.ts";
-import { counted } from "../../base/counted.ts";
-import { ageText } from "../../base/duration.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { counted } from "../../base/text/counted.ts";
+import { ageText } from "../../base/time/duration.ts";
 import { failureText } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { FailReason } from "../../task/records/records.ts";
 import { because, type WhyReason } from "./reason.ts";
+import { isOutcomeUnknown } from "./why-unknown.ts";
 
 const FAILED: Record<FailReason, string> = {
   error: "no attempts are left",
@@ -24,6 +25,8 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
   const again = `etask tasks retry ${id}`;
   switch (end.state) {
     case "succeeded":
+      if (end.resolved)
+        return because("succeeded", `It was resolved ${ago}${byWhom(seen.resolved ?? {})}`);
       return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
     case "cancelled":
       return because("cancelled", `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`, again);
@@ -34,7 +37,7 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
       const why = isUnknown ? "it was interrupted" : FAILED[end.reason ?? "error"];
       const error = seen.error ? `: ${failureText(seen.error)}` : "";
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}${error}`;
-      return because("failed", text, isUnknown ? `etask tasks get ${id}` : again);
+      return because("failed", text, isOutcomeUnknown(end.error) ? `etask tasks get ${id}` : again);
     }
   }
 }

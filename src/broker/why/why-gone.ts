@@ -2,7 +2,7 @@
  * Tells what happened to a task that no longer exists. Its last records are in the history of the
  * store, which reaches back some minutes.
  */
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { replay } from "../../store/replay.ts";
 import type { Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
@@ -46,10 +46,10 @@ export async function whyGone(
 async function lastSeen(store: Store, clock: Clock, id: string): Promise<StoredTask | undefined> {
   try {
     const until = await currentRevision(store);
-    const told = await replay(store, clock, taskRange(id), {
+    const replayed = await replay(store, clock, taskRange(id), {
       ...{ after: 0, until, silenceMs: SILENCE_MS },
     });
-    const removed = told.events.findLast(
+    const removed = replayed.events.findLast(
       ({ type, key }) => type === "delete" && key === taskKey(id, "spec"),
     );
     if (!removed) return undefined;

@@ -1,11 +1,12 @@
-import { byWhom } from "../../base/by-whom.ts";
-import { ageText, durationText } from "../../base/duration.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { shellWord } from "../../base/shell-word.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
+import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/limit-record.ts";
+import { listNodePermits, nodePermitText } from "../../task/read/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
@@ -46,6 +47,8 @@ export async function whyLimited(
       const facts = { before, leftMs: lack.until - now };
       const full = fullReason(book.inForce(limit), book.numberOf(limit), holders, facts);
       if (limit.kind === "starts") return full;
+      const atNodes = await nodeReason(store, limit, full);
+      if (atNodes) return atNodes;
       if (limit.kind === "unfinished" && (await circle.closes(id, holders))) {
         return stalled(full, DEADLOCK);
       }
@@ -55,6 +58,22 @@ export async function whyLimited(
   );
   const found = reasons.filter((reason) => reason !== undefined);
   return found.toSorted((a, b) => Number(isPaused(b)) - Number(isPaused(a)));
+}
+
+/** If nodes hold permits, a higher limit is no remedy: it would take down more of them. */
+async function nodeReason(
+  store: Store,
+  { name, key }: LimitRecord,
+  full: WhyReason,
+): Promise<WhyReason | undefined> {
+  const about = aboutOf(name, key);
+  const permits = (await listNodePermits(store))
+    .filter((permit) => permit.limit === name && permit.key === about.key)
+    .toSorted((a, b) => Number(b.overdue) - Number(a.overdue));
+  const [first] = permits;
+  if (!first) return undefined;
+  const text = [full.text, ...permits.slice(0, 3).map(nodePermitText)].join(". ");
+  return because("limit", text, `etask agents get ${first.node}`, about);
 }
 
 function isPaused({ code }: WhyReason): boolean {

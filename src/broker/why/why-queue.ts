@@ -4,7 +4,7 @@
  * judged as `why` judges it, so a queue and its tasks never give different reasons.
  */
 
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";

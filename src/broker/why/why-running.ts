@@ -1,5 +1,5 @@
-import { byWhom } from "../../base/by-whom.ts";
-import { ageText } from "../../base/duration.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";

@@ -1,7 +1,8 @@
-import { ageText } from "../../base/duration.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
+import { isPaused } from "../../task/paused.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -37,9 +38,20 @@ export async function whyScheduled(
   }
   if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
   const leftMs = dueAt - now;
+  if (isPaused(task.state)) return [whyPaused(seen, now), ...untimed];
   if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
+}
+
+/** Why a workflow waits for a fix of its code. */
+export function whyPaused({ id, error, dueAt }: TaskView, now: number): WhyReason {
+  const leftMs = (dueAt?.getTime() ?? now) - now;
+  const text =
+    "It is paused, because a replay threw at a point that the workflow had already passed" +
+    `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +
+    (leftMs > 0 ? `in ${ageText(leftMs)}` : "due");
+  return because("replay-failed", text, `etask tasks retry ${id}`);
 }
 
 /** Why no Beat will make the task ready, if that is so. */

@@ -1,4 +1,4 @@
-import { firstFew } from "../../base/first-few.ts";
+import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import { takeForgotten } from "../../task/forgotten-steps.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";

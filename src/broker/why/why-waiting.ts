@@ -1,8 +1,8 @@
-import { byWhom } from "../../base/by-whom.ts";
-import { counted } from "../../base/counted.ts";
-import { ageText } from "../../base/duration.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { counted } from "../../base/text/counted.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { ageText } from "../../base/time/duration.ts";
 import { inRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";

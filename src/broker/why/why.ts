@@ -5,8 +5,9 @@
  * Nothing is stored for this. The store may change during the reads, so the task is read again at
  * the end. If its state has changed, the reads are repeated.
  */
-import type { Clock } from "../../base/clock.ts";
-import { firstFew } from "../../base/first-few.ts";
+
+import { firstFew } from "../../base/text/first-few.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
@@ -18,9 +19,12 @@ import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
+import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
 import { whyUndo } from "./why-undo.ts";
+import { whyUnknown } from "./why-unknown.ts";
+import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
 /** Most steps within steps whose reasons are read. */
@@ -37,11 +41,14 @@ export async function whyOf(
 ): Promise<TaskWhy> {
   for (let look = 1; ; look += 1) {
     const task = await readTask(store, id);
+    const now = clock.now();
     const reasons = task
       ? [
-          ...(await reasonsOf(store, clock.now(), task, see)),
+          ...(await withRetryAdvice(store, now, task, await reasonsOf(store, now, task, see))),
+          ...(await whyUnknown(store, task)),
           ...(await whyUndo(store, task)),
           ...(await whyPassed(store, task)),
+          ...(await whyUnread(store, task)),
         ]
       : [await whyGone(store, clock, id, see)];
     const after = await readTask(store, id);

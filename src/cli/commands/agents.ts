@@ -1,12 +1,13 @@
 import type { Command } from "commander";
-import { ageText } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { shown } from "../../base/options.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { ageText } from "../../base/time/duration.ts";
+import { shown } from "../../base/values/options.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../tasks/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
+import { printForgotten, printNode } from "../node-text.ts";
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
@@ -51,23 +52,20 @@ export function addAgents(program: Command, cli: Cli): void {
   addOperations(agents, cli, {
     // `list` shows them.
     nodes: false,
+    get: { examples: ["node-7"], render: printNode },
     drain: {
       examples: ["node-7 --wait 1h"],
-      say: ({ output }, { name }: NodeView, { wait }: DrainNodeOptions) => {
+      render: ({ output }, { name }: NodeView, { wait }: DrainNodeOptions) => {
         const calls = `${wait === undefined ? "is draining" : "is drained"} and accepts no new calls`;
         output.line(`Node ${name} ${calls}. To resume: etask agents resume ${name}`);
       },
     },
     resume: {
       examples: ["node-7"],
-      say: ({ output }, { name, changed }: { name: string; changed: boolean }) =>
+      render: ({ output }, { name, changed }: { name: string; changed: boolean }) =>
         output.line(`Node ${name} ${changed ? "accepts calls again" : "was not drained"}`),
     },
-    forget: {
-      examples: ["node-7"],
-      say: ({ output }, { name }: NodeView) =>
-        output.line(`Node ${name} was removed from the list`),
-    },
+    forget: { examples: ["node-7", "node-7 --keep-tasks"], render: printForgotten },
   });
 }
 
@@ -93,10 +91,15 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
   const cells = rows.map(({ node, agent }) => rowOf(node, agent, now));
   output.table(titles, cells, withOff ? "No matching nodes." : "No live agents.");
-  sayMore(output, nodes, withOff, now);
+  printMore(output, nodes, withOff, now);
 }
 
-function sayMore(output: Output, nodes: readonly NodeView[], withOff: boolean, now: number): void {
+function printMore(
+  output: Output,
+  nodes: readonly NodeView[],
+  withOff: boolean,
+  now: number,
+): void {
   for (const { name, unreachable } of nodes) {
     if (unreachable) output.note(`Workers cannot reach ${name}. ${unreachable}`);
   }

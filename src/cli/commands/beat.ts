@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { field } from "../../app/operations/fields.ts";
-import { aborted } from "../../base/aborted.ts";
+import { aborted } from "../../base/async/aborted.ts";
 import type { AppFlags } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
@@ -63,7 +63,8 @@ async function runBeat(cli: Cli, options: Options, read: FlagReader): Promise<vo
   beat.start();
   await using _http = await serveHttp(app, address, log);
   log.info("joining the leader election");
-  await aborted(stop.signal);
+  const running = beat.run({ signal: stop.signal });
+  await Promise.race([aborted(stop.signal), running]);
   log.info({ signal: stop.signal.reason, leading: beat.leading }, "stopping");
-  await beat.stop();
+  await running;
 }

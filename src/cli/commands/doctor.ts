@@ -1,19 +1,21 @@
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
 import { messageOf } from "../../base/errors.ts";
-import { printable } from "../../base/printable.ts";
+import { printable } from "../../base/text/printable.ts";
 import { error, type Finding, warning } from "../../diagnosis/finding.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { checkEtcd } from "../../doctor/etcd.ts";
 import { examineStore, examineWork } from "../../doctor/examine.ts";
+import { checkPostgres } from "../../doctor/postgres.ts";
 import { probeStore } from "../../doctor/probe.ts";
 import type { Store } from "../../index.ts";
 import { openStore } from "../../store/open-store.ts";
-import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
+import { redactStoreUrl, type StoreConfig, storeLocationOf } from "../../store/store-url.ts";
 import {
   type Cli,
   type GlobalOptions,
   isMissing,
+  type StoreUse,
   storeAlone,
   storeUrlOf,
   withStore,
@@ -62,13 +64,14 @@ export function addDoctor(program: Command, cli: Cli): void {
 
 async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): Promise<void> {
   const { output } = cli;
-  const options = typeof tried === "string" ? { store: tried } : await storeAlone(cli, given);
+  const options: StoreUse =
+    typeof tried === "string" ? { store: tried } : await storeAlone(cli, given);
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!tried && isMissing(url)) {
     const advice =
       "The first worker or task creates it. If you expected data, check --store or ETASK_STORE.";
-    say(cli, warning("store", "the store does not exist yet", advice));
+    printFinding(cli, warning("store", "the store does not exist yet", advice));
     return;
   }
   let opened = false;
@@ -77,15 +80,17 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
       opened = true;
       const findings = tried ? tryStore(store, url, cli) : examine(store, url, cli);
       for await (const finding of findings) {
-        say(cli, finding);
+        printFinding(cli, finding);
         if (finding.level === "error") cli.exitCode = EXIT.failed;
       }
     });
   } catch (thrown) {
     const remedy = remedyOf(thrown);
     if (remedy?.exit !== EXIT.away) throw thrown;
-    if (!opened) for (const finding of await checkServers(url)) say(cli, finding);
-    say(cli, error("store", messageOf(thrown), remedy.hint));
+    if (!opened)
+      for (const finding of await checkServers(options.storeConfig ?? url))
+        printFinding(cli, finding);
+    printFinding(cli, error("store", messageOf(thrown), remedy.hint));
     cli.exitCode = remedy.exit;
   }
 }
@@ -97,8 +102,10 @@ async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Fin
 }
 
 /** Checks the servers of a store that cannot be opened. */
-async function checkServers(url: string): Promise<Finding[]> {
-  const location = parseStoreUrl(url);
+async function checkServers(store: string | StoreConfig): Promise<Finding[]> {
+  const location = storeLocationOf(store);
+  // If the server does not answer at all, the error of opening says so.
+  if (location.driver === "postgres") return checkPostgres(location).catch(() => []);
   return location.driver === "etcd" ? checkEtcd(location) : [];
 }
 
@@ -114,13 +121,13 @@ async function* tryStore(store: Store, url: string, cli: Cli): AsyncGenerator<Fi
   using stop = catchStopSignals(cli.clock);
   // Abandoned cases leave promises that nothing awaits.
   process.on("unhandledRejection", () => {});
-  const open = () => openStore(url, { inline: true });
+  const open = () => openStore(store.config ?? url, { inline: true });
   const { clock, random } = cli;
   yield* selftest({ clock, random, open, signal: stop.signal });
   if (stop.signal.aborted) cli.exitCode = EXIT.failed;
 }
 
-function say({ output }: Cli, finding: Finding): void {
+function printFinding({ output }: Cli, finding: Finding): void {
   if (output.json) {
     output.record(finding);
     return;

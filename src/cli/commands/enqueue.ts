@@ -1,12 +1,12 @@
 import { type Command, Option } from "commander";
 import { onlyFields } from "../../app/operations/fields.ts";
-import { durationMs } from "../../base/duration.ts";
+import { WAIT_MS_MAX } from "../../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { WAIT_MS_MAX } from "../../base/wait-limit.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { durationMs } from "../../base/time/duration.ts";
 import type { TaskHandle, WaitOptions } from "../../index.ts";
 import { EnqueuePartialError } from "../../task/define/enqueuer.ts";
-import { durationArgument, readLines } from "../arguments.ts";
+import { durationArgument, type EachInputs, readEach } from "../arguments.ts";
 import type { Cli } from "../cli.ts";
 import { actOnEach } from "../failure.ts";
 import { addFlags } from "../flags.ts";
@@ -17,8 +17,8 @@ const EXAMPLES = `
 Prints the task's id, and with --wait also its result as JSON. The exit code is 1 if the task
 fails or --wait-timeout expires. With --app, the task's definition overrides the defaults above.
 
---each reads JSON Lines: one input per line, up to 256 MiB. If a line is invalid, nothing is
-enqueued. The ids are printed in the order of the lines.
+--each reads a JSON array of inputs, or JSON Lines with one input per line, up to 256 MiB. If an
+input is invalid, nothing is enqueued. The ids are printed in the order of the inputs.
 
 Examples:
   $ etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/
@@ -26,7 +26,7 @@ Examples:
   $ etask enqueue mail.send --each mails.jsonl --queue mail
   $ etask enqueue disk.scan --unique sdb
   $ etask enqueue mail.send --in 2h --expires-in 1d --timeout 30s --total-timeout 1h
-  $ etask enqueue disk.scrub --when idle --preempt --queue slow --id scrub/sdb
+  $ etask enqueue disk.scrub --when idle --preempt --queue slow --id ticket-82
   $ etask enqueue report.build --at 2030-01-31T09:00:00Z
   $ echo '[1,2,3]' | etask enqueue sum --input - --priority 9 --header trace=abc
 `;
@@ -41,7 +41,10 @@ export function addEnqueue(program: Command, cli: Cli): void {
   const own = ["input", "id", "idPrefix", "in", "at", "expiresAt"];
   const readFields = addFlags(command, onlyFields(operationOf("tasks.enqueue").options ?? {}, own));
   const readOptions = addTaskOptions(command);
-  const each = new Option("--each <file>", "enqueue one task per line of JSON; - for stdin");
+  const each = new Option(
+    "--each <file>",
+    "enqueue one task per array item or line of JSON; - for stdin",
+  );
   command
     .addOption(each.conflicts(["input", "id", "unique"]))
     .option("--wait", "wait for the task to finish and print its result")
@@ -51,43 +54,43 @@ export function addEnqueue(program: Command, cli: Cli): void {
       const given = command.optsWithGlobals();
       const wait = waitOptionsOf(given);
       const input = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
-      const lines = given.each === undefined ? undefined : await readLines(given.each, cli.stdin);
+      const list = given.each === undefined ? undefined : await readEach(given.each, cli.stdin);
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
         if (given.app !== undefined) run.app.registry.get(name);
         const { input: one, ...options } = run.input;
-        const tasks = lines
-          ? await enqueueLines(run, name, lines)
+        const tasks = list
+          ? await enqueueList(run, name, list)
           : [await run.app.tasks.enqueue(name, one, options)];
-        for (const task of tasks) sayEnqueued(run, task);
+        for (const task of tasks) printEnqueued(run, task);
         if (given.wait) await waitFor(run, tasks, wait);
       });
     });
 }
 
-/** Errors name a task by its index in the list; the user needs its line. */
-async function enqueueLines(
+/** Errors name a task by its index in the list; the user needs its line or item number. */
+async function enqueueList(
   run: CommandRun,
   name: string,
-  lines: readonly { readonly line: number; readonly value: unknown }[],
+  { unit, inputs }: EachInputs,
 ): Promise<TaskHandle[]> {
   const { cli, app, input } = run;
-  if (lines.length === 0) cli.output.note("The --each input is empty; no task was enqueued.");
-  const items = lines.map(({ value }) => ({ input: value }));
+  if (inputs.length === 0) cli.output.note("The --each input is empty; no task was enqueued.");
+  const items = inputs.map(({ value }) => ({ input: value }));
   return app.tasks.enqueueMany(name, items, input).catch((error: Error) => {
     if (error instanceof EnqueuePartialError) {
-      const missing = error.missing.map(({ index }) => String(lines[index]?.line));
-      for (const task of error.landed) sayEnqueued(run, task);
-      error.message = `The store did not confirm the tasks of lines ${firstFew(missing)}.`;
+      const missing = error.missing.map(({ index }) => String(inputs[index]?.number));
+      for (const task of error.landed) printEnqueued(run, task);
+      error.message = `The store did not confirm the tasks of ${unit}s ${firstFew(missing)}.`;
     }
     error.message = error.message.replace(
       /input\[(\d+)\]/,
-      (_, index) => `input (line ${lines[index]?.line})`,
+      (_, index) => `input (${unit} ${inputs[index]?.number})`,
     );
     throw error;
   });
 }
 
-function sayEnqueued(run: CommandRun, { id, created, revision }: TaskHandle): void {
+function printEnqueued(run: CommandRun, { id, created, revision }: TaskHandle): void {
   const { output } = run.cli;
   print(run, { id, created, revision }, () => output.line(id));
   if (!created) output.note(`task ${id} already exists; no new task was created`, { id });

@@ -1,13 +1,13 @@
 import type { Command } from "commander";
-import { byWhom } from "../../base/by-whom.ts";
-import { ageText } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { numberText } from "../../broker/limits/limit-view.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { ageText } from "../../base/time/duration.ts";
+import { nodePermitText, numberText } from "../../broker/limits/limit-view.ts";
 import type { LimitDetail, LimitKind, LimitPauseView, LimitView, Page } from "../../index.ts";
 import type { Cli } from "../cli.ts";
 import type { GivenFlags } from "../flags.ts";
-import { addOperations, sayChanged } from "../operation-commands.ts";
+import { addOperations, printChanged } from "../operation-commands.ts";
 
 const SET_NOTES = `
 A limit's type is defined in code. Use the option for that type, which etask limits list shows.
@@ -31,8 +31,8 @@ export function addLimits(program: Command, cli: Cli): void {
     .description("Manages concurrency limits and rate limits.")
     .addHelpText("after", EXAMPLES);
   addOperations(limits, cli, {
-    list: { examples: [""], say: sayLimits },
-    get: { examples: ["stripe"], say: sayLimit },
+    list: { examples: [""], render: printLimits },
+    get: { examples: ["stripe"], render: printLimit },
     set: {
       notes: SET_NOTES,
       examples: [
@@ -44,15 +44,15 @@ export function addLimits(program: Command, cli: Cli): void {
         command.option("--reset", "with --key: remove the override for that key");
         return async (given) => resetIn(given);
       },
-      say: sayChanged("is configured"),
+      render: printChanged("is configured"),
     },
     pause: {
       notes: "Running tasks continue. An existing pause that ends later is not shortened.",
       examples: ["stripe --for 30s --reason 'too many requests'"],
-      say: sayChanged("is paused"),
+      render: printChanged("is paused"),
     },
-    resume: { examples: ["stripe"], say: sayChanged("is active") },
-    remove: { examples: ["stripe"], say: sayChanged("is removed") },
+    resume: { examples: ["stripe"], render: printChanged("is active") },
+    remove: { examples: ["stripe"], render: printChanged("is removed") },
   });
 }
 
@@ -69,7 +69,7 @@ function resetIn({ running, unfinished, ready, starts, reset, key }: GivenFlags)
   return { running: null };
 }
 
-function sayLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
+function printLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
   const rows = items.map((view) => [
     view.limit,
     allAllowText(view),
@@ -81,7 +81,7 @@ function sayLimits({ output, clock }: Cli, { items }: Page<LimitView>): void {
   output.table(["LIMIT", "ALLOWS", "IN USE", "WAITING", "PAUSED"], rows, none);
 }
 
-function sayLimit({ output, clock }: Cli, view: LimitDetail): void {
+function printLimit({ output, clock }: Cli, view: LimitDetail): void {
   const now = clock.now();
   const { perKey } = view;
   const paused = view.paused.find(({ key }) => key === undefined);
@@ -97,6 +97,7 @@ function sayLimit({ output, clock }: Cli, view: LimitDetail): void {
   };
   output.facts(facts, 10);
   output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], keyRows(view, now));
+  for (const permit of view.nodes ?? []) output.line(nodePermitText(permit));
   if (view.moreKeys) output.note("Not all keys are shown.");
 }
 

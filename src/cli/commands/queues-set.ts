@@ -1,9 +1,9 @@
 import { field, textField } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
-import { typedSize } from "../../base/byte-size.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { typedSize } from "../../base/values/byte-size.ts";
 import { addFlags, type FlagField, type FlagFields } from "../flags.ts";
-import { type Presentation, sayChanged } from "../operation-commands.ts";
+import { type Presentation, printChanged } from "../operation-commands.ts";
 
 const RETRY: FlagFields = {
   attempts: orNone(field("integer", "total attempts, for tasks without their own retry policy")),
@@ -58,7 +58,7 @@ export const SET_QUEUE: Presentation = {
     const read = addFlags(command, SETTINGS, names);
     return async (given, cli) => settingsOf(await read(given, cli));
   },
-  say: sayChanged("is configured"),
+  render: printChanged("is configured"),
 };
 
 function orNone(flag: FlagField): FlagField {

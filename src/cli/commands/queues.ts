@@ -1,8 +1,8 @@
 import type { Command } from "commander";
-import { byWhom } from "../../base/by-whom.ts";
-import { counted } from "../../base/counted.ts";
-import { ageText } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { counted } from "../../base/text/counted.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { QueueView } from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import type { Cli } from "../cli.ts";
@@ -11,7 +11,7 @@ import {
   type CommandRun,
   perform,
   print,
-  sayChanged,
+  printChanged,
 } from "../operation-commands.ts";
 import { SET_QUEUE } from "./queues-set.ts";
 import { runningText } from "./workers.ts";
@@ -38,14 +38,14 @@ export function addQueues(program: Command, cli: Cli): void {
     .description("Manages queues.")
     .addHelpText("after", EXAMPLES);
   addOperations(queues, cli, {
-    list: { examples: [""], say: sayQueues },
-    get: { examples: ["mail"], say: sayQueue },
-    pause: { examples: ["mail --reason 'relay is down'"], say: sayChanged("is paused") },
-    resume: { examples: ["mail"], say: sayChanged("is active") },
+    list: { examples: [""], render: printQueues },
+    get: { examples: ["mail"], render: printQueue },
+    pause: { examples: ["mail --reason 'relay is down'"], render: printChanged("is paused") },
+    resume: { examples: ["mail"], render: printChanged("is active") },
     drain: {
       notes: "The queue stays paused even if --timeout expires or the command is interrupted.",
       examples: ["mail --timeout 5m"],
-      say: ({ output }, { queue }: QueueView) =>
+      render: ({ output }, { queue }: QueueView) =>
         output.line(`${queue} is paused and has no running tasks`),
     },
     purge: { notes: PURGE_NOTES, examples: ["mail --confirm mail"], act: purge },
@@ -71,7 +71,7 @@ async function purge(run: CommandRun): Promise<void> {
   print(run, done, () => output.line(`${counted(done.removed, "task")} removed from ${queue}`));
 }
 
-function sayQueues({ output, clock }: Cli, { items }: { items: readonly QueueView[] }): void {
+function printQueues({ output, clock }: Cli, { items }: { items: readonly QueueView[] }): void {
   const now = clock.now();
   const rows = items.map((view) => [
     view.queue,
@@ -85,7 +85,7 @@ function sayQueues({ output, clock }: Cli, { items }: { items: readonly QueueVie
   output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows, none);
 }
 
-function sayQueue({ output, clock }: Cli, view: QueueView): void {
+function printQueue({ output, clock }: Cli, view: QueueView): void {
   const settings = Object.entries(view.settings).map(([name, value]) => [
     name,
     typeof value === "object" ? JSON.stringify(value) : String(value),

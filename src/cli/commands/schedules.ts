@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { taskFields } from "../../app/operations/fields.ts";
-import { firstFew } from "../../base/first-few.ts";
+import { firstFew } from "../../base/text/first-few.ts";
 import type { Page, ScheduleView } from "../../index.ts";
 import { requireScheduleName } from "../../schedule/resolve-schedule.ts";
 import type { Cli } from "../cli.ts";
@@ -12,7 +12,7 @@ import {
   perform,
   print,
 } from "../operation-commands.ts";
-import { saySchedule, timeText, whenText } from "../schedule-text.ts";
+import { printSchedule, timeText, whenText } from "../schedule-text.ts";
 import { addTaskOptions } from "../task-options.ts";
 
 const EXAMPLES = `
@@ -33,23 +33,23 @@ export function addSchedules(program: Command, cli: Cli): void {
     .addHelpText("after", EXAMPLES);
   addOperations(schedules, cli, {
     list: { examples: [""], act: list },
-    get: { examples: ["nightly"], say: saySchedule },
+    get: { examples: ["nightly"], render: printSchedule },
     create: CREATE,
     preview: PREVIEW,
     pause: {
       examples: ["nightly --reason 'new disks'"],
-      say: ({ output }, { name }: ScheduleView) => output.line(`${name} paused`),
+      render: ({ output }, { name }: ScheduleView) => output.line(`${name} paused`),
     },
     resume: {
       examples: ["nightly"],
-      say: ({ output }, { name, nextRun }: ScheduleView) =>
+      render: ({ output }, { name, nextRun }: ScheduleView) =>
         output.line(
           nextRun ? `${name} runs next at ${timeText(nextRun)}` : `${name} has no more runs`,
         ),
     },
     trigger: {
       examples: ["nightly"],
-      say: ({ output }, { id }: { id: string }) => output.line(id),
+      render: ({ output }, { id }: { id: string }) => output.line(id),
     },
     remove: REMOVE,
   });
@@ -72,7 +72,7 @@ const CREATE: Presentation = {
   },
   act: async (run) => {
     if (run.given.app !== undefined) run.app.registry.get(run.input.task as string);
-    print(run, await perform(run, "schedules.create", run.input), saySchedule);
+    print(run, await perform(run, "schedules.create", run.input), printSchedule);
   },
 };
 

@@ -1,9 +1,10 @@
 /** The commands that change tasks, by their ids or by a filter. */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { CancelReceipt, ManualRetryReceipt } from "../../index.ts";
+import type { CancelReceipt, ManualRetryReceipt, ResolveReceipt } from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import { changeCommand, retryMatching } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
+import { addYesFlag, performPlanned } from "../planned-change.ts";
 
 const CANCEL_NOTES = `
 A waiting task is cancelled immediately. For a running task, the request is stored and its worker
@@ -23,29 +24,38 @@ With ids, retries those tasks, whatever their final state. Without ids, retries 
 that match all filters, or every failed task with --all; --state selects other final states. Steps
 are retried with their parent task. A retry is a new generation of the same task: its attempts and
 timeouts are reset, and its history is kept.
+
+With ids, the plan is printed first: the steps that run again, those that are kept, and warnings.
+--dry-run prints only the plan. A terminal asks about a warning, or with filters skips that task.
 `;
 
-/** `etask tasks cancel`, `edit`, `retry` and `remove`, which also stand for their `…Many`. */
+const RESOLVE_NOTES = `
+Use it when you have checked that the work was done, or to continue without it. With --step, or
+with the id of a child task, the workflow resumes as after a retry. Only the failure that ended it
+can be resolved, and only if that step was not undone.
+`;
+
+/** `etask tasks cancel`, `edit`, `retry` and `remove`, each with its `…Many`, and `resolve`. */
 export const CHANGE_COMMANDS: Presentations = {
   ...{ cancelMany: false, editMany: false, retryMany: false, removeMany: false },
   cancel: changeCommand("tasks.cancel", {
     done: "cancelled",
     notes: CANCEL_NOTES,
     examples: [
-      "node-7/sdb --reason 'disk was replaced' --by anna --grace 30s",
+      "ticket-81 --reason 'disk was replaced' --by anna --grace 30s",
       "--queue mail --name newsletter --dry-run",
     ],
-    say: ({ output }, receipt: CancelReceipt) =>
+    render: ({ output }, receipt: CancelReceipt) =>
       output.line(`${receipt.id} ${outcomeText(receipt)}`),
   }),
   edit: changeCommand("tasks.edit", {
     done: "changed",
     notes: EDIT_NOTES,
     examples: [
-      `node-7/sdb --input '{"device":"/dev/sdc"}' --priority 9`,
-      "node-7/sdb --in 2h",
+      `ticket-81 --input '{"device":"/dev/sdc"}' --priority 9`,
+      "ticket-81 --in 2h",
       "--from-queue mail --state scheduled --in 0",
-      "node-7/sdb --at 2030-01-31T09:00:00Z --queue slow",
+      "ticket-81 --at 2030-01-31T09:00:00Z --queue slow",
     ],
     filterFlags: { queue: "--from-queue" },
     check: (change) => {
@@ -54,13 +64,15 @@ export const CHANGE_COMMANDS: Presentations = {
         "Nothing to change: pass --input, --queue, --priority, --in or --at.",
       );
     },
-    say: ({ output }, { id }: { id: string }) => output.line(`${id} changed`),
+    render: ({ output }, { id }: { id: string }) => output.line(`${id} changed`),
   }),
   retry: changeCommand("tasks.retry", {
     done: "retried",
     notes: RETRY_NOTES,
+    moreFlags: addYesFlag,
     examples: [
-      `node-7/sdb --input '{"device":"/dev/sdc"}'`,
+      `ticket-81 --input '{"device":"/dev/sdc"}'`,
+      "order-7 --dry-run",
       "order-7 --from ship",
       "--queue mail --error TimeoutError --limit 1000 --dry-run",
       "--state failed expired --since 2h",
@@ -68,19 +80,34 @@ export const CHANGE_COMMANDS: Presentations = {
     flags: { queue: "--to-queue" },
     check: ({ queue }) => void (queue !== undefined && requireQueue(queue, "--to-queue")),
     many: async (run) => {
-      if (Object(run.input.change).from === undefined) return retryMatching(run);
+      const flag = ["from", "rerun"].find((name) => name in Object(run.input.change));
+      if (flag === undefined) return retryMatching(run);
       throw new InvalidOptionsError(
-        "--from requires task ids, because steps differ between tasks.",
+        `--${flag} requires task ids, because steps differ between tasks.`,
       );
     },
-    say: ({ output }, { id, generation }: ManualRetryReceipt) =>
+    render: ({ output }, { id, generation }: ManualRetryReceipt) =>
       output.line(`${id} will run again as generation ${generation}`),
   }),
+  resolve: {
+    notes: RESOLVE_NOTES,
+    examples: [
+      `payout-12 --result '{"transfer":"tr_81"}' --reason 'the bank shows it'`,
+      `order-7 --step charge --result '{"id":"ch_81"}' --dry-run`,
+    ],
+    moreFlags: addYesFlag,
+    act: (run) => {
+      const input = { by: run.cli.env.USER || undefined, ...run.input };
+      return performPlanned(run, "tasks.resolve", input, ({ output }, done: ResolveReceipt) =>
+        output.line(`${done.id} resolved${done.resumed ? `; ${done.resumed} resumes` : ""}`),
+      );
+    },
+  },
   remove: changeCommand("tasks.remove", {
     done: "removed",
     notes: "Running tasks cannot be removed.",
     examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N", "--state failed --until 7d --dry-run"],
-    say: ({ output }, { id }: { id: string }) => output.line(`${id} removed`),
+    render: ({ output }, { id }: { id: string }) => output.line(`${id} removed`),
   }),
 };
 

@@ -5,7 +5,7 @@ import { catchStopSignals } from "../stop-signal.ts";
 /** `etask tasks log` */
 export const SHOW_LOG: Presentation = {
   notes: "Shows what the task's handler logged in all attempts; the newest 128 KiB are kept.",
-  examples: ["node-7/sdb", "node-7/sdb --follow", "node-7/sdb --after 120 --json"],
+  examples: ["ticket-81", "ticket-81 --follow", "ticket-81 --after 120 --json"],
   moreFlags: (command) =>
     void command.option("--follow", "stream new lines until the task finishes"),
   act: showLog,
@@ -15,20 +15,20 @@ async function showLog(run: CommandRun): Promise<void> {
   const { output, clock } = run.cli;
   const { id, after = -1 } = run.input as { id: string; after?: number };
   let next = after + 1;
-  const say = (line: LogLine) => {
+  const printLine = (line: LogLine) => {
     if (line.line > next) output.note(`${line.line - next} lines are no longer kept.`);
     next = line.line + 1;
     print(run, line, () => output.line(`${line.at.toISOString()} #${line.attempt} ${line.text}`));
   };
   const { lines } = await perform<LogPage>(run, "tasks.log", run.input);
-  lines.forEach(say);
+  lines.forEach(printLine);
   if (!run.given.follow) {
     if (lines.length === 0) output.note("No log lines.");
     return;
   }
   using stop = catchStopSignals(clock);
   for await (const line of run.app.tasks.followLog(id, { after: next - 1, signal: stop.signal })) {
-    say(line);
+    printLine(line);
     await output.flushed();
   }
 }

@@ -1,6 +1,7 @@
-import { ageText } from "../../base/duration.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { printable } from "../../base/printable.ts";
+import { byWhom } from "../../base/text/by-whom.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { printable } from "../../base/text/printable.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { StepView, TaskTree, WholeTree } from "../../index.ts";
 import { failureText } from "../../task/failure.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
@@ -17,9 +18,9 @@ const LOSER_CONTINUES =
   "a losing branch of ctx.race([…]) was not stopped; use named branches: ctx.race({ one: () => … })";
 
 /** `etask tasks tree` */
-export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], say: sayTree };
+export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], render: printTree };
 
-function sayTree({ output, clock }: Cli, tree: WholeTree): void {
+function printTree({ output, clock }: Cli, tree: WholeTree): void {
   output.paintedLine(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
   for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
   if (tree.partial) output.note("The tree is too large: some tasks are not shown.");
@@ -70,6 +71,10 @@ function coloured(output: Output, state: string): string {
   return colour ? output.paint(colour, state) : state;
 }
 
+function resolvedText({ resolved }: Pick<StepView, "resolved">): string {
+  return resolved ? `resolved${byWhom(resolved)}` : "";
+}
+
 function tookText(ms: number): string {
   return ms < 1_000 ? `${Math.max(0, ms)}ms` : ageText(ms);
 }
@@ -84,6 +89,8 @@ function taskText(output: Output, { task, steps }: TaskTree, now: number): strin
     isFinal(state) ? `after ${took}` : state === "running" ? `for ${took} on ${worker}` : "",
     state === "scheduled" && waitsFor ? `waits for ${waitsFor}` : "",
     state !== "succeeded" && error ? failureText(error) : "",
+    resolvedText(task),
+    task.lateResult ? "has a late result" : "",
   ];
   const text = about.filter((each) => each !== "").join(": ");
   return `${coloured(output, state)}${text && ` ${printable(text)}`}`;
@@ -97,7 +104,7 @@ function stepText(output: Output, step: StepView, now: number): string {
   const isLost = step.lost && state === "open";
   const left = until && state === "open" && !isLost ? `until ${until.toISOString()}` : "";
   const some = TASK_STATES.flatMap((each) => (counts?.[each] ? [`${counts[each]} ${each}`] : []));
-  const why = error ? failureText(error) : "";
+  const why = error ? failureText(error) : resolvedText(step);
   const text = [took, some.join(", "), left, why].filter((each) => each !== "").join(": ");
   const open = kind === "tasks" ? state : "waiting";
   const word = isLost ? "lost its race" : state === "open" ? open : state;

@@ -50,7 +50,7 @@ async function watch(cli: Cli, options: WatchArguments): Promise<void> {
   await withApp(cli, global, async (app) => {
     let revision = given ?? (await currentRevision(app.store));
     output.note(`Watching changes after revision ${revision}.`, { revision });
-    const changes = app.backend.watch({
+    const changes = app.tasks.watch({
       after: revision,
       signal: stop.signal,
       ...(prefix !== undefined && { prefix }),

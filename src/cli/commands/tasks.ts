@@ -1,10 +1,10 @@
 import type { Command } from "commander";
-import { ageText } from "../../base/duration.ts";
-import { shortened } from "../../base/printable.ts";
+import { shortened } from "../../base/text/printable.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { DeadLetter, Page, TaskItems, TaskView, TaskWhy } from "../../index.ts";
 import { type Cli, storeUrlOf } from "../cli.ts";
 import { addOperations, type CommandRun, perform, print } from "../operation-commands.ts";
-import { noneText, sayTask, taskTable } from "../task-text.ts";
+import { noneText, printTask, taskTable } from "../task-text.ts";
 import { CHANGE_COMMANDS } from "./tasks-act.ts";
 import { SHOW_LOG } from "./tasks-log.ts";
 import { SHOW_TREE } from "./tasks-tree.ts";
@@ -45,28 +45,28 @@ export function addTasks(program: Command, cli: Cli): void {
       ],
       act: list,
     },
-    get: { examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N"], say: sayOne },
-    wait: { examples: ["node-7/sdb --timeout 5m"], say: sayOne },
+    get: { examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N"], render: printOne },
+    wait: { examples: ["ticket-81 --timeout 5m"], render: printOne },
     changes: addTasksWatch,
-    why: { notes: WHY_NOTES, examples: ["node-7/sdb"], say: sayWhy },
+    why: { notes: WHY_NOTES, examples: ["ticket-81"], render: printWhy },
     tree: SHOW_TREE,
     log: SHOW_LOG,
     failed: {
       examples: ["--queue mail --reason timeout", "--error TimeoutError --json | jq -r .id"],
-      say: sayFailed,
+      render: printFailed,
     },
     signal: {
       notes: "A signal that arrives early is kept until the task waits for it.",
       examples: [`order-7 approved --value '{"by":"anna"}'`],
       flags: { signalId: "--id" },
-      say: ({ output }, { id, signal }: { id: string; signal: string }) =>
+      render: ({ output }, { id, signal }: { id: string; signal: string }) =>
         output.line(`Sent signal ${signal} to ${id}`),
     },
     ask: {
       notes: "Prints the answer as JSON. After a timeout, repeat the command with the same --id.",
       examples: [`order-7 add-item --value '{"sku":"A1"}' --timeout 10s`],
       flags: { signalId: "--id" },
-      say: ({ output }, { answer = null }: { answer?: unknown }) =>
+      render: ({ output }, { answer = null }: { answer?: unknown }) =>
         output.line(JSON.stringify(answer)),
     },
     ...CHANGE_COMMANDS,
@@ -91,7 +91,7 @@ async function list(run: CommandRun): Promise<void> {
   const { items, cursor, revision, partial } = page;
   print(run, { items }, () => {
     if (items.length > 0) output.table(...taskTable(items, clock.now()));
-    else if (cursor === undefined && !partial) sayNone(run, "tasks");
+    else if (cursor === undefined && !partial) printNone(run, "tasks");
   });
   if (partial) output.note(PARTIAL_TEXT, { partial });
   if (cursor === undefined) return;
@@ -99,23 +99,28 @@ async function list(run: CommandRun): Promise<void> {
   output.note(`${what}: add --cursor ${cursor}`, { cursor, revision });
 }
 
-function sayNone({ cli, given, input }: CommandRun, what: string): void {
+function printNone({ cli, given, input }: CommandRun, what: string): void {
   const { latest: _order, limit: _size, at: _moment, ...filters } = input;
   cli.output.note(noneText(what, storeUrlOf(cli, given), filters as never));
 }
 
-function sayOne({ output, clock }: Cli, task: TaskView): void {
-  sayTask(output, task, clock.now());
+function printOne({ output, clock }: Cli, task: TaskView): void {
+  printTask(output, task, clock.now());
 }
 
-function sayWhy({ output }: Cli, { reasons }: TaskWhy): void {
+function printWhy({ output }: Cli, { reasons }: TaskWhy): void {
   for (const { text, remedy } of reasons) {
     output.line(`${text}.`);
     if (remedy !== undefined) output.line(`  ${remedy}`);
   }
 }
 
-function sayFailed({ output, clock }: Cli, page: Page<DeadLetter>, _input: never, run: CommandRun) {
+function printFailed(
+  { output, clock }: Cli,
+  page: Page<DeadLetter>,
+  _input: never,
+  run: CommandRun,
+) {
   const rows = page.items.map(({ id, name, queue, reason, attempt, error, failedAt }) => [
     ...[id, name, queue, reason, String(attempt)],
     ageText(clock.now() - failedAt.getTime()),
@@ -123,5 +128,5 @@ function sayFailed({ output, clock }: Cli, page: Page<DeadLetter>, _input: never
   ]);
   const titles = ["ID", "NAME", "QUEUE", "REASON", "ATTEMPT", "AGE", "ERROR"];
   if (rows.length > 0) output.table(titles, rows);
-  else if (page.cursor === undefined) sayNone(run, "failed tasks");
+  else if (page.cursor === undefined) printNone(run, "failed tasks");
 }

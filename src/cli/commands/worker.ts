@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
-import { DEFAULT_STORE } from "../../app/app.ts";
 import { WATCHED } from "../../app/app-options.ts";
+import { shareStore } from "../../app/default-store.ts";
 import { field, textField } from "../../app/operations/fields.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { WorkerOptions } from "../../index.ts";
@@ -95,8 +95,7 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   }
   for (const file of envFile) await loadVariables(cli, file);
   // Apps that handlers create later without naming a store get that of the worker's flags, too.
-  const usual = usualStore(options, cli.env);
-  if (usual !== DEFAULT_STORE) process.env.ETASK_STORE = usual;
+  shareStore(usualStore(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
   using log = await startLog(cli.output, options.logLevel);

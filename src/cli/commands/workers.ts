@@ -1,10 +1,10 @@
 import type { Command } from "commander";
-import { ageText } from "../../base/duration.ts";
+import { ageText } from "../../base/time/duration.ts";
 import type { LostWorkerView, Page, WorkerView } from "../../index.ts";
 import type { Cli } from "../cli.ts";
 import { addOperations } from "../operation-commands.ts";
 
-/** Tasks of a lost worker that are named. */
+/** How many task ids to print for each lost worker. */
 const TASKS_SHOWN = 3;
 const HOW = {
   vanished: "vanished",
@@ -26,12 +26,12 @@ export function addWorkers(program: Command, cli: Cli): void {
     .description("Shows live workers and workers that died while running tasks.")
     .addHelpText("after", EXAMPLES);
   addOperations(workers, cli, {
-    list: { examples: [""], say: sayLive },
-    lost: { examples: [""], say: sayLost },
+    list: { examples: [""], render: printLive },
+    lost: { examples: [""], render: printLost },
   });
 }
 
-function sayLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void {
+function printLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void {
   const now = clock.now();
   const rows = items.map(({ id, host = "-", pid = "-", at, how, count, tasks }) => {
     const named = tasks.slice(0, TASKS_SHOWN);
@@ -43,7 +43,7 @@ function sayLost({ output, clock }: Cli, { items }: Page<LostWorkerView>): void 
   output.table(["ID", "HOST", "PID", "SINCE", "CAUSE", "TASKS"], rows, none);
 }
 
-function sayLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>): void {
+function printLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>): void {
   const now = clock.now();
   const rows = workers.map((worker) => [
     worker.id,
@@ -75,14 +75,14 @@ function roomText({ room, concurrency, scale }: WorkerView): string {
   if (!room.idle) return `no: ${room.why.join("; ")}`;
   const only = concurrency === 1 && !scale ? ", with preempt only" : "";
   const percent = (share: number) => `${Math.round(share * 100)} %`;
-  const said = [
+  const details = [
     `CPU ${percent(room.cpu)} used`,
     `memory ${percent(room.memoryFree)} free`,
     // Missing from older workers, and on systems without this figure.
     ...(room.diskWait === undefined ? [] : [`disk wait ${percent(room.diskWait)}`]),
     `event loop delay ${room.eventLoopDelayMs} ms`,
   ];
-  return `yes${only}: ${said.join(", ")}`;
+  return `yes${only}: ${details.join(", ")}`;
 }
 
 /** The number of running tasks; a `+` marks a lower bound. */

@@ -5,7 +5,12 @@
  */
 import { fieldsOf, type OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireOneOf,
+  shown,
+} from "../../base/values/options.ts";
 import type { Act, Acted } from "../../client/contract.ts";
 import { requireRight } from "../access.ts";
 import { operate, operationNamed, type Requester } from "../operate.ts";
@@ -14,11 +19,11 @@ import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
 /** The operation of each action, then its fields. The first one names what it acts on. */
 const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
   cancel: ["tasks.cancel", "reason"],
-  retry: ["tasks.retry", "change"],
+  retry: ["tasks.retry", "change", "skipWarnings"],
   remove: ["tasks.remove"],
   run: ["tasks.edit"],
   edit: ["tasks.edit", "change"],
-  retryGroup: ["tasks.retry", "group", "dryRun", "cursor"],
+  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", "skipWarnings"],
   enqueue: ["tasks.enqueue", ...Object.keys(fieldsOf(operationNamed("tasks.enqueue")))],
   pause: ["queues.pause", "queue", "reason", "revision"],
   resume: ["queues.resume", "queue", "revision"],
@@ -51,6 +56,7 @@ export function actIn(body: unknown): Act {
     );
   }
   if (supported.includes("dryRun") && "dryRun" in given) requireBoolean("dryRun", given.dryRun);
+  requireBoolean("skipWarnings", given.skipWarnings ?? false);
   return given as Act;
 }
 

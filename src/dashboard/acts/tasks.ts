@@ -1,25 +1,27 @@
 /** The page's actions on selected tasks, on all that match a filter, and on a group of errors. */
 import type { OperationInput } from "../../app/operations/operation.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
-import { inLanes } from "../../base/lanes.ts";
 import {
   requireInteger,
   requireKnownKeys,
   requireOneOf,
   requireText,
   shown,
-} from "../../base/options.ts";
+} from "../../base/values/options.ts";
+import { planRetry } from "../../broker/moves/retry-plan.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
-import type { ManyReport, Revision, TaskState } from "../../index.ts";
+import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { readTask } from "../../task/read/task-reader.ts";
 import { requireRight } from "../access.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { CHANGED_MAX, operate, type Requester } from "../operate.ts";
 
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
-const FILTERS = ["tab", "state", "queue", "name", "prefix", "error", "since", "until"];
+const FILTERS = ["tab", "state", "queue", "name", "prefix", "error", "since", "until", "agent"];
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   recent: undefined,
@@ -54,16 +56,24 @@ export async function actOnTasks(
   name: string,
   given: Extract<Act, { readonly action: TaskAction }>,
 ): Promise<Acted> {
-  const { action, reason } = given;
+  const { action, reason, skipWarnings } = given;
   requireKnownKeys("change", given.change ?? {}, ["input", "queue", "priority", "in"]);
   if (given.change) requireRight(requester.visitor, "edit");
   const change = action === "run" ? { in: 0 } : given.change && withValues(given.change);
   if ("tasks" in given) {
-    return toEach(requireTasks(given.tasks), async ({ id, revision: ifRevision }) => {
+    const selected = requireTasks(given.tasks);
+    const { tasks, ...skipped } = await withoutWarned(
+      requester,
+      selected,
+      skipWarnings,
+      change ?? {},
+    );
+    const done = await toEach(tasks, async ({ id, revision: ifRevision }) => {
       const input = { ...change, ...withValues({ id, ifRevision, reason }) };
       const { outcome } = await operate<{ outcome?: string }>(requester, name, input);
       if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
     });
+    return { ...done, ...skipped };
   }
   const { dryRun, cursor } = given;
   const filter = selectionOf(given.filter);
@@ -72,29 +82,54 @@ export async function actOnTasks(
       `A filter can retry only failed tasks; got state ${filter.state}.`,
     );
   }
-  const input = withValues({ filter, change, reason, dryRun, cursor });
-  const report = await operate<ManyReport>(requester, `${name}Many`, input);
-  return acted(report.ids, { cursor: report.cursor });
+  const input = withValues({ filter, change, reason, dryRun, cursor, skipWarnings });
+  const report = await operate<Pick<RetryManyReport, "ids" | "cursor" | "warned">>(
+    requester,
+    `${name}Many`,
+    input,
+  );
+  const warned = report.warned?.map(({ id }) => id);
+  return acted(report.ids, { cursor: report.cursor, ...(warned && { warned }) });
 }
 
 /** Retries the tasks in a group of errors. */
 export async function retryGroup(
   requester: Requester,
-  { group, dryRun, cursor }: Extract<Act, { readonly action: "retryGroup" }>,
+  { group, dryRun, cursor, skipWarnings }: Extract<Act, { readonly action: "retryGroup" }>,
 ): Promise<Acted> {
   const { app } = requester;
   requireText("group", group, GROUP_LENGTH_MAX);
   const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
   const { letters, complete } = await readFailures(app.store, until);
   const groups = await groupFailures(app.store, letters, requester);
-  const { letters: alike = [] } = groups.find(({ key }) => key === group) ?? {};
+  const { letters: all = [] } = groups.find(({ key }) => key === group) ?? {};
+  const { tasks: alike, ...skipped } = await withoutWarned(requester, all, skipWarnings);
   const some = alike.slice(0, CHANGED_MAX);
   const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };
   const ids = some.map(({ id }) => id);
-  if (dryRun) return acted(ids, { ...rest, done: alike.length });
+  if (dryRun) return acted(ids, { ...rest, ...skipped, done: alike.length });
   const done = await toEach(some, ({ id }) => app.tasks.retry(id));
   // Without any success there is no cursor, or the client would continue for ever.
-  return { ...done, ...(done.done > 0 && rest) };
+  return { ...done, ...skipped, ...(done.done > 0 && rest) };
+}
+
+/** With `skipWarnings`, separates the tasks whose retry has a warning, as `retryMany` does. */
+async function withoutWarned<T extends SeenTask>(
+  { app: { store } }: Requester,
+  tasks: readonly T[],
+  skipWarnings: boolean | undefined,
+  change: OperationInput = {},
+): Promise<{ readonly tasks: readonly T[] } & Pick<Acted, "warned">> {
+  if (!skipWarnings) return { tasks };
+  const edit = change.input === undefined ? {} : { input: { value: change.input } };
+  const warns = await inLanes(tasks, async ({ id }) => {
+    const task = await readTask(store, id);
+    return task?.state?.steps === 1 && (await planRetry(store, task, edit)).warnings.length > 0;
+  });
+  return {
+    tasks: tasks.filter((_, index) => !warns[index]),
+    warned: tasks.filter((_, index) => warns[index]).map(({ id }) => id),
+  };
 }
 
 async function toEach<T extends SeenTask>(

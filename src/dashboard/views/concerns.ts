@@ -4,7 +4,7 @@ import type { Concern } from "../../client/overview-answer.ts";
 import { checkWork, problemsIn } from "../../diagnosis/diagnose.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
-import type { ViewWorld } from "./view.ts";
+import type { ViewDeps } from "./view.ts";
 
 /** The pages with the details of each check. */
 const PAGES: Readonly<Record<string, string>> = {
@@ -17,14 +17,14 @@ const PAGES: Readonly<Record<string, string>> = {
 };
 
 /** Everything that needs attention, the worst first. */
-export async function concernsOf(world: ViewWorld, work: HeldWork): Promise<readonly Concern[]> {
-  const { store, app, clock, query, redact: see } = world;
+export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readonly Concern[]> {
+  const { store, app, clock, query, redact: see } = deps;
   const isPast = query.has("at");
-  const findings = await checkWork(store, () => (isPast ? world.now : clock.now()), { see, work });
+  const findings = await checkWork(store, () => (isPast ? deps.now : clock.now()), { see, work });
   return problemsIn([
     // The time of a past revision is known only roughly, and the size of the store not at all.
     ...findings.filter(({ check }) => !isPast || check !== "clocks"),
-    ...(await checkSpace(app.store, world.now)),
+    ...(await checkSpace(app.store, deps.now)),
   ]).map(concernOf);
 }
 

@@ -16,18 +16,18 @@ const TIMES = 12;
 export const ERRORS: View = {
   right: "payloads",
   fresh: 2_000,
-  read: async (world) => {
-    const { letters, complete } = await readFailures(world.store);
-    const text = world.query.get("text")?.toLowerCase() ?? "";
+  read: async (deps) => {
+    const { letters, complete } = await readFailures(deps.store);
+    const text = deps.query.get("text")?.toLowerCase() ?? "";
     const fits = ({ name, error }: DeadLetter) =>
       `${name} ${error.name} ${error.code ?? ""} ${error.message} ${error.cause?.code ?? ""}`
         .toLowerCase()
         .includes(text);
-    const retried = await readRetrying(world.store);
+    const retried = await readRetrying(deps.store);
     const [failed, retrying] = [letters.filter(fits), retried.tasks.flatMap(letterOf).filter(fits)];
     const placeOf = placesIn([...failed, ...retrying]);
     const groupsOf = async (alike: readonly DeadLetter[]) =>
-      (await groupFailures(world.store, alike, world))
+      (await groupFailures(deps.store, alike, deps))
         // A search must not find what was redacted.
         .filter(({ last }) => fits(last))
         .slice(0, GROUPS_SHOWN_MAX)
@@ -37,7 +37,7 @@ export const ERRORS: View = {
       retrying: { groups: await groupsOf(retrying), complete: !retried.more },
       looked: letters.length,
       complete,
-      ...momentOf(world),
+      ...momentOf(deps),
     } satisfies ErrorList;
   },
 };

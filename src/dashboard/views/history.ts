@@ -5,7 +5,7 @@ import type { HistoryAnswer, HistoryRow } from "../../client/contract.ts";
 import type { TaskView } from "../../index.ts";
 import { requireId } from "../../task/keys/names.ts";
 import { NotFound } from "../refusal.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 const ROWS_MAX = 200;
 
@@ -13,14 +13,14 @@ const ROWS_MAX = 200;
 export const HISTORY: View = {
   right: "read",
   fresh: 2_000,
-  read: async (world) => {
-    const id = requireId(world.query.get("id") ?? "");
-    const history = await replayTask(world.store, world.clock, id);
+  read: async (deps) => {
+    const id = requireId(deps.query.get("id") ?? "");
+    const history = await replayTask(deps.store, deps.clock, id);
     if (!history) throw new NotFound(`There is no task ${id}.`);
-    let last = summaryOf(history.before, world);
+    let last = summaryOf(history.before, deps);
     const rows: HistoryRow[] = [];
     for (const { revision, task } of history.changes) {
-      const next = summaryOf(task, world);
+      const next = summaryOf(task, deps);
       const changed = changesOf(last?.shown ?? {}, next?.shown ?? { state: "removed" });
       const at = next?.at === last?.at ? undefined : next?.at;
       last = next;
@@ -30,7 +30,7 @@ export const HISTORY: View = {
       rows.push({ revision, at, changed });
     }
     const complete = rows.length <= ROWS_MAX && history.complete;
-    return { rows: rows.slice(-ROWS_MAX), complete, ...momentOf(world) } satisfies HistoryAnswer;
+    return { rows: rows.slice(-ROWS_MAX), complete, ...momentOf(deps) } satisfies HistoryAnswer;
   },
 };
 
@@ -43,7 +43,7 @@ function isProgress(changed: Shown = {}): boolean {
 /** The values whose changes are shown, and the newest time in the task's records. */
 function summaryOf(
   view: TaskView | undefined,
-  { redact }: ViewWorld,
+  { redact }: ViewDeps,
 ): { readonly shown: Shown; readonly at: string | undefined } | undefined {
   if (!view) return undefined;
   const { state, queue, priority, attempt, worker, progress, error } = redact(view);

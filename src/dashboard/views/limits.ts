@@ -13,11 +13,11 @@ const LATELY_MS = 900_000;
 export const LIMITS: View = {
   right: "read",
   fresh: 1_000,
-  read: async (world) => {
-    const { store, now } = world;
+  read: async (deps) => {
+    const { store, now } = deps;
     const { items, cursor } = await viewLimits(store, now, { limit: LIMITS_MAX });
     const rows = items as unknown as LimitList["rows"];
-    return { rows, more: cursor !== undefined, ...momentOf(world) } satisfies LimitList;
+    return { rows, more: cursor !== undefined, ...momentOf(deps) } satisfies LimitList;
   },
 };
 
@@ -25,8 +25,8 @@ export const LIMITS: View = {
 export const LIMIT: View = {
   right: "read",
   fresh: 1_000,
-  read: async (world) => {
-    const { store, now, query } = world;
+  read: async (deps) => {
+    const { store, now, query } = deps;
     const name = query.get("name") ?? "";
     const found = await viewLimit(store, name, now);
     if (!found) throw new NotFound(`There is no limit ${name}.`);
@@ -36,7 +36,7 @@ export const LIMIT: View = {
       first: first as unknown as LimitAnswer["first"] & object,
       reason,
       runMs: await meanRunMs(store, now, new Set(first.map((task) => task.name))),
-      ...momentOf(world),
+      ...momentOf(deps),
     } satisfies LimitAnswer;
   },
 };

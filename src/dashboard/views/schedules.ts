@@ -10,26 +10,26 @@ const NEXT = 10;
 export const SCHEDULES: View = {
   right: "read",
   fresh: 1_000,
-  read: async (world) => {
-    const { app, past } = world;
+  read: async (deps) => {
+    const { app, past } = deps;
     const { items, cursor } = await app.schedules.list({ limit: SCHEDULES_MAX, ...past });
     const shown = items.map((schedule) =>
-      redactedSchedule(schedule, world.redact),
+      redactedSchedule(schedule, deps.redact),
     ) as unknown as ScheduleList["rows"];
-    return { rows: shown, more: cursor !== undefined, ...momentOf(world) } satisfies ScheduleList;
+    return { rows: shown, more: cursor !== undefined, ...momentOf(deps) } satisfies ScheduleList;
   },
 };
 
 /** `GET api/schedule?name=` */
 export const SCHEDULE: View = {
   right: "read",
-  read: async (world) => {
-    const { app, past, query } = world;
+  read: async (deps) => {
+    const { app, past, query } = deps;
     const name = query.get("name") ?? "";
     const found = await app.schedules.get(name, past);
     if (!found) throw new NotFound(`There is no schedule ${name}.`);
     const next = (await app.schedules.preview(name, NEXT)).map((date) => date.toISOString());
-    const shown = redactedSchedule(found, world.redact) as unknown as ScheduleAnswer["schedule"];
-    return { schedule: shown, next, ...momentOf(world) } satisfies ScheduleAnswer;
+    const shown = redactedSchedule(found, deps.redact) as unknown as ScheduleAnswer["schedule"];
+    return { schedule: shown, next, ...momentOf(deps) } satisfies ScheduleAnswer;
   },
 };

@@ -7,7 +7,7 @@ import {
   type QueryPage,
   queryIndex,
 } from "../../task/query/query.ts";
-import type { ViewWorld } from "./view.ts";
+import type { ViewDeps } from "./view.ts";
 
 /** Tasks that are read for one answer; whoever wants more goes on from there. */
 const SCANNED_MAX = 5_000;
@@ -19,14 +19,14 @@ export interface Found extends Omit<QueryPage, "revision"> {
 }
 
 /** Whether a task has the text in its id, its input or its error, as far as one may see them. */
-function hasText({ redact }: Pick<ViewWorld, "redact">, text: string) {
+function hasText({ redact }: Pick<ViewDeps, "redact">, text: string) {
   const wanted = text.toLowerCase();
   // In JSON, quotes and line breaks are written otherwise.
   const inJson = JSON.stringify(wanted).slice(1, -1);
   return (task: TaskView): boolean => {
     const { id, input, error } = redact(task);
-    const said = [id, error?.name, error?.code, error?.message].join("\n").toLowerCase();
-    return said.includes(wanted) || jsonOf(input).includes(inJson);
+    const searched = [id, error?.name, error?.code, error?.message].join("\n").toLowerCase();
+    return searched.includes(wanted) || jsonOf(input).includes(inJson);
   };
 }
 
@@ -35,8 +35,8 @@ function jsonOf(input: unknown): string {
 }
 
 /** A page of the tasks with this text. */
-export async function searchTasks(world: ViewWorld, text: string, query: Query): Promise<Found> {
-  const has = hasText(world, text);
+export async function searchTasks(deps: ViewDeps, text: string, query: Query): Promise<Found> {
+  const has = hasText(deps, text);
   const items: TaskView[] = [];
   let [cursor, count, backTo] = [query.cursor, 0, undefined as string | undefined];
   const withCursor = async (listed: Listed) => {

@@ -1,6 +1,6 @@
 /** The work done, from the statistics that workers write once a minute. */
-import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
-import { requireInteger } from "../../base/options.ts";
+import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import type { KindList, KindRow, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
 import { readEachMinute, readMinutes } from "../../task/read/read-statistics.ts";
 import {
@@ -17,8 +17,8 @@ const MINUTES_MAX = 180;
 export const STATS: View = {
   right: "read",
   fresh: 5_000,
-  read: async (world) => {
-    const { query, store, now } = world;
+  read: async (deps) => {
+    const { query, store, now } = deps;
     const minutes = requireInteger("minutes", Number(query.get("minutes") ?? 60), 1, MINUTES_MAX);
     const [queue, name] = [query.get("queue"), query.get("name")];
     const fits = (kind: KindStatistics) =>
@@ -31,7 +31,7 @@ export const STATS: View = {
       const at = since + index * MINUTE_MS;
       return { at: new Date(at).toISOString(), ...sumOf((byMinute.get(at) ?? []).filter(fits)) };
     });
-    return { points, ...momentOf(world) } satisfies StatSeries;
+    return { points, ...momentOf(deps) } satisfies StatSeries;
   },
 };
 
@@ -39,8 +39,8 @@ export const STATS: View = {
 export const KINDS: View = {
   right: "read",
   fresh: 5_000,
-  read: async (world) => {
-    const { app, store, now, past } = world;
+  read: async (deps) => {
+    const { app, store, now, past } = deps;
     const { kinds: hour } = await readMinutes(store, now - 60 * MINUTE_MS, now);
     const { items: workers } = await app.workers.list(past);
     const known = workers.flatMap(({ kinds }) => kinds);
@@ -55,7 +55,7 @@ export const KINDS: View = {
         lasted: quantiles(own.flatMap(({ lasted }) => lasted ?? [])),
       };
     });
-    return { rows, ...momentOf(world) } satisfies KindList;
+    return { rows, ...momentOf(deps) } satisfies KindList;
   },
 };
 

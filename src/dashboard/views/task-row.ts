@@ -1,13 +1,13 @@
-import { shortened } from "../../base/printable.ts";
+import { shortened } from "../../base/text/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
-import type { ViewWorld } from "./view.ts";
+import type { ViewDeps } from "./view.ts";
 
 const INPUT_SHOWN_MAX = 200;
 const ERROR_SHOWN_MAX = 200;
 
 /** A task as shown in a list. */
-export function rowOf(view: TaskView, { redact }: ViewWorld): TaskRow {
+export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
   const task = redact(view);
   const { id, name, queue, priority, state, attempt, worker, revision, error } = task;
   const input = task.input !== undefined ? JSON.stringify(task.input) : undefined;

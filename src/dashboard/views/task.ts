@@ -5,7 +5,7 @@ import { readLog } from "../../task/log.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { NotFound } from "../refusal.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Larger payloads would slow down browsers; `api/payload` returns them completely. */
 const SHOWN_BYTES_MAX = 65_536;
@@ -14,28 +14,28 @@ const SHOWN_BYTES_MAX = 65_536;
 export const TASK: View = {
   right: "read",
   pace: 300,
-  read: async (world) => {
-    const id = requireId(world.query.get("id") ?? "");
-    const stored = await readTask(world.store, id);
-    const why = await whyOf(world.store, world.clock, id, world.redact);
+  read: async (deps) => {
+    const id = requireId(deps.query.get("id") ?? "");
+    const stored = await readTask(deps.store, id);
+    const why = await whyOf(deps.store, deps.clock, id, deps.redact);
     if (!stored) throw new NotFound(why.reasons[0].text);
-    return taskAnswer(stored, why, world);
+    return taskAnswer(stored, why, deps);
   },
 };
 
-function taskAnswer(stored: StoredTask, why: object, world: ViewWorld): TaskAnswer {
+function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer {
   // First, because `redact` may modify the input in place.
-  const inputRedacted = world.payloads && world.altersInput?.(viewOf(stored)) === true;
-  const task = world.redact(viewOf(stored));
-  const input = shownOf(task.input, stored.spec.input, world);
-  const result = shownOf(task.result, stored.state?.result, world);
+  const inputRedacted = deps.payloads && deps.altersInput?.(viewOf(stored)) === true;
+  const task = deps.redact(viewOf(stored));
+  const input = shownOf(task.input, stored.spec.input, deps);
+  const result = shownOf(task.result, stored.state?.result, deps);
   return {
     task: { ...task, input: input.value, result: result.value } as never,
     cut: { input: input.cut, result: result.cut },
     inputRedacted,
     why: why as never,
     hasSteps: stored.state?.steps === 1,
-    ...momentOf(world),
+    ...momentOf(deps),
   };
 }
 
@@ -43,7 +43,7 @@ function taskAnswer(stored: StoredTask, why: object, world: ViewWorld): TaskAnsw
 function shownOf(
   value: unknown,
   whole: unknown,
-  { payloads }: ViewWorld,
+  { payloads }: ViewDeps,
 ): { readonly value: unknown; readonly cut: number } {
   // Rounded, because exact sizes would tell `true` from `false`.
   if (!payloads) return { value: undefined, cut: Math.ceil(bytesOf(whole) / 1_024) * 1_024 };

@@ -3,9 +3,9 @@
  * are.
  */
 
+import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { inLanes } from "../../base/lanes.ts";
-import { requireInteger, requireOneOf } from "../../base/options.ts";
+import { requireInteger, requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { viewWork } from "../../broker/queues/work-view.ts";
 import { createJudge } from "../../broker/why/why-queue.ts";
@@ -22,16 +22,17 @@ import {
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
+import { Forbidden } from "../refusal.ts";
 import { type Found, searchTasks } from "./search.ts";
 import { rowOf } from "./task-row.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps within steps that are named. */
 const BELOW_MAX = 5;
 
 /** For which step each workflow waits, and for what that step waits; by the id of the workflow. */
 async function stepsAwaited(
-  { store, now }: ViewWorld,
+  { store, now }: ViewDeps,
   tasks: readonly TaskView[],
 ): Promise<ReadonlyMap<string, string>> {
   const judge = createJudge(store, now, await viewWork(store, now));
@@ -61,8 +62,10 @@ interface Asked {
 /** `GET api/tasks` */
 export const TASKS: View = {
   right: "read",
-  read: async (world): Promise<TaskList> => {
-    const { query } = world;
+  // A search is too expensive for that, but the rows that it has found are not.
+  showsProgress: (query) => !query.get("text") || query.has("ids"),
+  read: async (deps): Promise<TaskList> => {
+    const { query } = deps;
     const text = (name: string) => query.get(name) || undefined;
     const tab = requireOneOf("tab", text("tab") ?? "recent", TABS);
     const asked: Asked = {
@@ -78,16 +81,16 @@ export const TASKS: View = {
     const found: TabPage & Partial<Found> =
       isSearch && ids.length > 0
         ? { items: [], cursor: undefined }
-        : await listTab(world, tab, top ? { ...asked, cursor: top } : asked);
+        : await listTab(deps, tab, top ? { ...asked, cursor: top } : asked);
     const { items: tasks, cursor, partial = false, looked } = found;
     const [first] = tasks;
-    const latest = top && first ? (await listTab(world, tab, asked)).items : [];
+    const latest = top && first ? (await listTab(deps, tab, asked)).items : [];
     const known = latest.findIndex(({ id }) => id === first?.id);
-    const shown = ids.length === 0 ? tasks : await sameTasks(world, ids, tasks);
-    const awaited = tab === "workflows" ? await stepsAwaited(world, shown) : undefined;
+    const shown = ids.length === 0 ? tasks : await sameTasks(deps, ids, tasks);
+    const awaited = tab === "workflows" ? await stepsAwaited(deps, shown) : undefined;
     return {
       rows: shown.map((task) => {
-        const row = rowOf(task, world);
+        const row = rowOf(task, deps);
         return { ...row, waitsFor: awaited?.get(task.id) ?? row.waitsFor };
       }),
       cursor,
@@ -96,7 +99,7 @@ export const TASKS: View = {
       newer:
         ids.length === 0 ? (known === -1 ? latest.length : known) : othersIn(tasks, ids, asked),
       looked,
-      ...momentOf(world),
+      ...momentOf(deps),
     };
   },
 };
@@ -108,7 +111,7 @@ function requireIds(ids: readonly string[]): readonly string[] {
 
 /** The tasks of an earlier page, in their order; most of them are usually in the list still. */
 async function sameTasks(
-  { store }: ViewWorld,
+  { store }: ViewDeps,
   ids: readonly string[],
   listed: readonly TaskView[],
 ): Promise<TaskView[]> {
@@ -142,32 +145,36 @@ const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
   ...({ workflows: "workflows", failed: "failed", all: "id" } as const),
 };
 const TABS = Object.keys(ORDERS) as readonly TaskTab[];
+const FILTERS = ["prefix", "queue", "name", "agent", "state", "error", "since", "until"];
 
-function listTab(world: ViewWorld, tab: TaskTab, asked: Asked): Promise<TabPage> {
-  const { store, clock, query } = world;
-  if (tab === "failed" && query.has("group")) return inGroup(world, asked);
-  const filter = ["prefix", "queue", "name", "state", "error", "since", "until"].flatMap((name) => {
+function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
+  const { store, clock, query } = deps;
+  if (tab === "failed" && query.has("group")) return inGroup(deps, asked);
+  if (query.getAll("agent").some(Boolean) && !deps.payloads) {
+    throw new Forbidden("The filter agent needs the right payloads.");
+  }
+  const filter = FILTERS.flatMap((name) => {
     const values = query.getAll(name).filter(Boolean);
     return values.length === 0 ? [] : [[name, values.length === 1 ? values[0] : values]];
   });
   const selection = selectionOf(Object.fromEntries(filter), clock.now());
   const { text, limit, cursor } = asked;
   const wanted = { store, clock, order: ORDERS[tab], ...selection, limit, cursor };
-  return text === undefined ? queryTasks(wanted) : searchTasks(world, text, wanted);
+  return text === undefined ? queryTasks(wanted) : searchTasks(deps, text, wanted);
 }
 
 /** The tasks in a group of errors, newest failure first. */
-async function inGroup(world: ViewWorld, { cursor, limit }: Asked): Promise<TabPage> {
-  const { letters, complete } = await readFailures(world.store);
-  const groups = await groupFailures(world.store, letters, world);
+async function inGroup(deps: ViewDeps, { cursor, limit }: Asked): Promise<TabPage> {
+  const { letters, complete } = await readFailures(deps.store);
+  const groups = await groupFailures(deps.store, letters, deps);
   const placeOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
-  const places = (groups.find(({ key }) => key === world.query.get("group"))?.letters ?? [])
+  const places = (groups.find(({ key }) => key === deps.query.get("group"))?.letters ?? [])
     .map((letter) => ({ id: letter.id, place: placeOf(letter) }))
     .filter(({ place }) => cursor === undefined || place < cursor)
     .toSorted((a, b) => (a.place < b.place ? 1 : -1));
   const page = places.slice(0, limit);
   const tasks = await sameTasks(
-    world,
+    deps,
     page.map(({ id }) => id),
     [],
   );

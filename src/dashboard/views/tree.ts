@@ -5,7 +5,7 @@ import { requireId } from "../../task/keys/names.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { NotFound } from "../refusal.ts";
 import { rowOf, shortError } from "./task-row.ts";
-import { momentOf, type View, type ViewWorld } from "./view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps and tasks in an answer; the task's own steps are always included. */
 const PARTS_MAX = 2_000;
@@ -16,18 +16,18 @@ const EXAMPLES_MAX = 5;
 export const TASK_TREE: View = {
   right: "read",
   fresh: 1_000,
-  read: async (world) => {
-    const id = requireId(world.query.get("id") ?? "");
-    const tree = await world.app.tasks.tree(id, world.past);
+  read: async (deps) => {
+    const id = requireId(deps.query.get("id") ?? "");
+    const tree = await deps.app.tasks.tree(id, deps.past);
     if (!tree) throw new NotFound(`There is no task ${id}.`);
     const { whole, isAll } = nearest(tree);
-    const then = storeAsOf(world.app.store, world.clock, tree.revision);
-    const why = await whyOf(then, world.clock, id, world.redact);
+    const then = storeAsOf(deps.app.store, deps.clock, tree.revision);
+    const why = await whyOf(then, deps.clock, id, deps.redact);
     return {
-      ...branchOf(tree, whole, world),
+      ...branchOf(tree, whole, deps),
       partial: tree.partial === true || !isAll,
       why: why as unknown as TreeAnswer["why"],
-      ...momentOf({ revision: tree.revision, now: world.now }),
+      ...momentOf({ revision: tree.revision, now: deps.now }),
     } satisfies TreeAnswer;
   },
 };
@@ -46,37 +46,39 @@ function nearest(root: TaskTree): { whole: ReadonlySet<TaskTree>; isAll: boolean
   return { whole, isAll: true };
 }
 
-function branchOf(tree: TaskTree, whole: ReadonlySet<TaskTree>, world: ViewWorld): TreeBranch {
+function branchOf(tree: TaskTree, whole: ReadonlySet<TaskTree>, deps: ViewDeps): TreeBranch {
   const steps = whole.has(tree) ? tree.steps : [];
   return {
-    task: taskOf(tree, world),
-    steps: steps.map((step) => stepOf(step, tree, whole, world)),
+    task: taskOf(tree, deps),
+    steps: steps.map((step) => stepOf(step, tree, whole, deps)),
     unread: tree.unread,
     ...(tree.loserContinues && { loserContinues: true }),
   };
 }
 
-function taskOf({ task }: TaskTree, world: ViewWorld): TreeTask {
-  const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, world);
+function taskOf({ task }: TaskTree, deps: ViewDeps): TreeTask {
+  const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, deps);
   const { createdAt, startedAt, finishedAt } = row;
   const times = { createdAt, startedAt, finishedAt };
-  return { id, name, state, asleep, attempt, progress, error, ...times };
+  const late = task.lateResult && ({ hasLateResult: true } as const);
+  return { id, name, state, asleep, attempt, progress, error, ...times, ...late };
 }
 
 function stepOf(
-  { error, tasks, at, endedAt, until, ...step }: StepView,
+  { error, tasks, at, endedAt, until, resolved, ...step }: StepView,
   { task }: TaskTree,
   whole: ReadonlySet<TaskTree>,
-  world: ViewWorld,
+  deps: ViewDeps,
 ): TreeStep {
   // For `redact`, the error of a step function belongs to the task with the step.
-  const { error: shown } = error ? world.redact({ ...task, error }) : { error };
+  const { error: shown } = error ? deps.redact({ ...task, error }) : { error };
   return {
     ...step,
     at: at.toISOString(),
     endedAt: endedAt?.toISOString(),
     until: until?.toISOString(),
+    ...(resolved && { resolved: { ...resolved, at: resolved.at.toISOString() } }),
     error: shown && shortError(shown),
-    tasks: tasks.slice(0, EXAMPLES_MAX).map((each) => branchOf(each, whole, world)),
+    tasks: tasks.slice(0, EXAMPLES_MAX).map((each) => branchOf(each, whole, deps)),
   };
 }

@@ -1,6 +1,6 @@
 import type { App } from "../../app/app.ts";
-import type { Clock } from "../../base/clock.ts";
-import { momentMs } from "../../base/moment.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { momentMs } from "../../base/time/moment.ts";
 import type { Right, ShownMoment } from "../../client/contract.ts";
 import type { AtOption, PastMoment, Revision, Store } from "../../index.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
@@ -8,7 +8,7 @@ import { currentRevision } from "../../task/read/current-revision.ts";
 import type { Redaction } from "../redaction.ts";
 
 /** What a view reads: one moment of the store, for one user. */
-export interface ViewWorld extends Redaction {
+export interface ViewDeps extends Redaction {
   readonly app: App;
   readonly clock: Clock;
   /** The present store, or its state at `revision`. */
@@ -27,12 +27,12 @@ export interface ViewWorld extends Redaction {
  * revision: otherwise a busy embedded store would have to undo the latest writes for each read.
  * Nothing more is read of the store once `signal` has aborted.
  */
-export async function worldAt(
+export async function viewDepsAt(
   app: App,
   clock: Clock,
   query: URLSearchParams,
   signal: AbortSignal,
-): Promise<Omit<ViewWorld, keyof Redaction | "payloads">> {
+): Promise<Omit<ViewDeps, keyof Redaction | "payloads">> {
   const given = query.get("at") ?? undefined;
   const isRevision = given !== undefined && /^\d+$/.test(given);
   const at: PastMoment | undefined = isRevision ? Number(given) : given;
@@ -44,7 +44,7 @@ export async function worldAt(
 }
 
 /** The moment that a view shows. */
-export function momentOf({ revision, now }: Pick<ViewWorld, "revision" | "now">): ShownMoment {
+export function momentOf({ revision, now }: Pick<ViewDeps, "revision" | "now">): ShownMoment {
   return { revision, now: new Date(now).toISOString() };
 }
 
@@ -55,7 +55,9 @@ export interface View {
   readonly fresh?: number;
   /** How often followers get a new answer, in milliseconds. Default 1,000. */
   readonly pace?: number;
+  /** Whether followers watch progress in it, so that other views must not slow it down. */
+  showsProgress?(query: URLSearchParams): boolean;
   /** The value of `after` that returns only what is new since this answer. */
   readonly after?: (answer: object) => number | undefined;
-  readonly read: (world: ViewWorld) => Promise<object>;
+  readonly read: (deps: ViewDeps) => Promise<object>;
 }

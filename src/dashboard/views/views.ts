@@ -1,5 +1,5 @@
-import { INSTANT_MS_MAX } from "../../base/date.ts";
-import { systemRandom } from "../../base/random.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
@@ -18,20 +18,20 @@ import { LOG, PAYLOAD, TASK } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
 import { momentOf, type View } from "./view.ts";
-import { WORKERS } from "./workers.ts";
+import { NODE_VIEW, WORKERS } from "./workers.ts";
 
 /** `GET api/overview` */
 const OVERVIEW: View = {
   right: "read",
   fresh: 2_000,
-  read: async (world) => {
-    const { store } = world;
-    const work = await viewHeldWork(store, world.now);
+  read: async (deps) => {
+    const { store } = deps;
+    const work = await viewHeldWork(store, deps.now);
     const { workers, queues } = work;
     const sum = (of: (queue: QueueView) => number) =>
       queues.reduce((all, queue) => all + of(queue), 0);
     return {
-      concerns: await concernsOf(world, work),
+      concerns: await concernsOf(deps, work),
       waiting: sum(({ waiting }) => waiting),
       running: sum(({ running }) => running),
       slots: workers.reduce((all, { concurrency }) => all + concurrency, 0),
@@ -39,7 +39,7 @@ const OVERVIEW: View = {
       scheduled: await countIn(store, dueRange(INSTANT_MS_MAX)),
       failed: await countIn(store, failedRange()),
       queues: queues as unknown as Overview["queues"],
-      ...momentOf(world),
+      ...momentOf(deps),
     } satisfies Overview;
   },
 };
@@ -48,9 +48,9 @@ const OVERVIEW: View = {
 export const QUEUES: View = {
   right: "read",
   fresh: 2_000,
-  read: async (world) => {
-    const { queues } = await viewHeldWork(world.store, world.now);
-    return { rows: queues as unknown as QueueList["rows"], ...momentOf(world) } satisfies QueueList;
+  read: async (deps) => {
+    const { queues } = await viewHeldWork(deps.store, deps.now);
+    return { rows: queues as unknown as QueueList["rows"], ...momentOf(deps) } satisfies QueueList;
   },
 };
 
@@ -61,9 +61,9 @@ const NAMES_MAX = 1_000;
 const NAMES: View = {
   right: "read",
   fresh: 5_000,
-  read: async (world) => {
-    const { app, past } = world;
-    const kinds = (await KINDS.read(world)) as { rows: readonly { name: string }[] };
+  read: async (deps) => {
+    const { app, past } = deps;
+    const kinds = (await KINDS.read(deps)) as { rows: readonly { name: string }[] };
     const queues = await app.queues.list(past);
     const { items: schedules } = await app.schedules.list({ limit: NAMES_MAX, ...past });
     const { items: limits } = await app.limits.list({ limit: NAMES_MAX, ...past });
@@ -72,7 +72,7 @@ const NAMES: View = {
       queues: queues.map(({ queue }) => queue),
       schedules: schedules.map(({ name }) => name),
       limits: limits.map(({ limit }) => limit),
-      ...momentOf(world),
+      ...momentOf(deps),
     } satisfies NameList;
   },
 };
@@ -83,9 +83,9 @@ const HEALTH: View = {
   fresh: 15_000,
   read: async ({ app, clock, redact: see }) => {
     const findings: Finding[] = [];
-    const world = { clock, random: systemRandom };
+    const runtime = { clock, random: systemRandom };
     const url = app.store.url ?? "memory:";
-    for await (const finding of examineStore(app.store, url, world)) findings.push(finding);
+    for await (const finding of examineStore(app.store, url, runtime)) findings.push(finding);
     for await (const finding of examineWork(app, url, clock, { see })) findings.push(finding);
     return { findings } satisfies HealthAnswer;
   },
@@ -96,10 +96,10 @@ const FAILED: View = {
   right: "read",
   fresh: 5_000,
   pace: 5_000,
-  read: async (world) =>
+  read: async (deps) =>
     ({
-      failed: await countIn(world.store, failedRange()),
-      ...momentOf(world),
+      failed: await countIn(deps.store, failedRange()),
+      ...momentOf(deps),
     }) satisfies FailedCount,
 };
 
@@ -120,6 +120,7 @@ export const VIEWS: Readonly<Record<string, View>> = {
   schedules: SCHEDULES,
   schedule: SCHEDULE,
   workers: WORKERS,
+  node: NODE_VIEW,
   kinds: KINDS,
   names: NAMES,
   stats: STATS,

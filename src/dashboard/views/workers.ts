@@ -1,8 +1,9 @@
-import { inLanes } from "../../base/lanes.ts";
-import { MINUTE_MS, minuteOf } from "../../base/minute.ts";
-import { listNodes } from "../../broker/nodes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
+import { readNodeDetails } from "../../broker/nodes/details.ts";
+import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
-import type { WorkerList } from "../../client/contract.ts";
+import type { NodeAnswer, WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
@@ -22,8 +23,8 @@ const LOST_TASKS_MAX = 5;
 export const WORKERS: View = {
   right: "read",
   fresh: 2_000,
-  read: async (world) => {
-    const { app, store, now, past } = world;
+  read: async (deps) => {
+    const { app, store, now, past } = deps;
     const { workers, running } = await viewWorkersWork(store);
     const until = minuteOf(now);
     const done = await readEachWorker(store, until - MINUTES * MINUTE_MS, until);
@@ -44,8 +45,19 @@ export const WORKERS: View = {
       lost: await inLanes(lost.slice(0, LOST_MAX), (each) => becameOf(store, each)),
       agents,
       nodes: (await listNodes(store)) as unknown as NonNullable<WorkerList["nodes"]>,
-      ...momentOf(world),
+      ...momentOf(deps),
     } satisfies WorkerList;
+  },
+};
+
+/** `GET api/node` */
+export const NODE_VIEW: View = {
+  // The agent of a task follows from its input.
+  right: "payloads",
+  fresh: 1_000,
+  read: async (deps) => {
+    const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
+    return { node: node as unknown as NodeAnswer["node"], ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 

@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, isSystemClock } from "../../base/clock.ts";
+import { type CancelTimer, type Clock, isSystemClock } from "../../base/time/clock.ts";
 import { type Cgroups, findCgroups } from "./cgroups.ts";
 import { type CpuCounters, cpuBetween, readCpu } from "./cpu.ts";
 import { DiskMeter } from "./disks.ts";

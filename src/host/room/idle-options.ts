@@ -1,6 +1,6 @@
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, shown } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
 
 /** Conditions under which the host of a process has room for idle tasks. All of them must hold. */
 export interface IdleOptions {
@@ -34,7 +34,7 @@ export interface ResolvedIdleOptions {
   readonly probe: (() => boolean | Promise<boolean>) | undefined;
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed. */
 export function resolveIdleOptions(given: IdleOptions): ResolvedIdleOptions {
   requireKnownKeys("idle", given, ["cpu", "memoryFree", "diskWait", "eventLoopDelay", "probe"]);
   const { cpu = 0.5, memoryFree = 0.1, diskWait = 0.5, eventLoopDelay = 50, probe } = given;

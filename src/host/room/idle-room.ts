@@ -1,4 +1,4 @@
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import type { RoomRecord } from "../../task/records/member-records.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
 import { IdleWork } from "./idle-work.ts";
@@ -14,7 +14,7 @@ export class IdleRoom {
   #idle: boolean | undefined;
 
   /** Without `limits` there is never room. Calls `changed` whenever that changes. */
-  constructor(world: LoopWorld, limits: ResolvedIdleOptions | undefined, changed: () => void) {
+  constructor(runtime: Runtime, limits: ResolvedIdleOptions | undefined, changed: () => void) {
     const sampled = () => {
       const { idle } = this.#watch;
       if (idle === this.#idle) return;
@@ -24,9 +24,9 @@ export class IdleRoom {
     const why = [
       limits ? "the node has not been measured yet" : "the agent does not accept idle tasks",
     ];
-    const nothing = { cpu: 0, memoryFree: 1, eventLoopDelayMs: 0, at: world.clock.now() };
+    const nothing = { cpu: 0, memoryFree: 1, eventLoopDelayMs: 0, at: runtime.clock.now() };
     this.#none = { idle: false, why, ...nothing };
-    this.#watch = new RoomWatch({ world, limits, work: this.work, sampled });
+    this.#watch = new RoomWatch({ runtime, limits, work: this.work, sampled });
   }
 
   /** The room while this many ordinary calls are running. */

@@ -1,21 +1,21 @@
 /**
- * Watches whether the host of this process has room, mainly for idle tasks.
+ * Monitors whether this host has spare capacity ("room") for idle tasks.
  *
- * Once a second it samples the host, calls the user's probe and decides (see `room.ts`). The first
- * sample comes a second after the start; until then there is no room. A probe that does not answer
- * within a second has failed, and is not called again before it has answered. A failure counts as a
- * no, and is published if the probe had answered before.
+ * Once a second it samples the host and calls the user's probe; `room.ts` evaluates both. The host
+ * counts as busy until the first sample. A probe that throws or takes over a second counts as
+ * false, and is not called again while it is pending. Only the first failure in a row is published.
  *
- * After a busy phase, the time until there is room again is partly random, so that several
- * processes on one host, which disturb each other, do not start and stop idle work in step.
+ * The cool-down after a busy period has jitter, so that processes on one host do not start and stop
+ * idle work in lockstep.
  *
- * Nothing here is written to the store; that is up to listeners. If the event loop is blocked, the
- * samples come late and show just that. When the process dies, nothing is left behind.
+ * This module writes nothing to the store. A blocked event loop delays the next sample, which then
+ * reports the delay.
  */
+
+import { pause, type Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
-import { publish } from "../../base/events.ts";
-import { type LoopWorld, pause } from "../../base/loop.ts";
-import { shown } from "../../base/options.ts";
+import { publish } from "../../base/events/events.ts";
+import { shown } from "../../base/values/options.ts";
 import type { RoomRecord } from "../../task/records/member-records.ts";
 import { type HostMeter, type HostSample, openHostMeter } from "../meter/host-meter.ts";
 import type { ResolvedIdleOptions } from "./idle-options.ts";
@@ -37,7 +37,7 @@ const FAILURE_LENGTH_MAX = 200;
 
 /** Options of a {@link RoomWatch}. */
 export interface RoomWatchOptions {
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** The conditions for idle tasks; `undefined`: only measure the host. */
   readonly limits: ResolvedIdleOptions | undefined;
   /** The idle work of this process. */
@@ -95,12 +95,12 @@ export class RoomWatch {
 
   /** Samples until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { world, openMeter = () => openHostMeter(world.clock) } = this.#options;
+    const { runtime, openMeter = () => openHostMeter(runtime.clock) } = this.#options;
     const meter = openMeter();
     try {
       while (!signal.aborted) {
         const answer = this.#ask();
-        await pause(world, SAMPLE_MS, signal);
+        await pause(runtime, SAMPLE_MS, signal);
         if (!signal.aborted) this.#take(meter, answer());
       }
     } finally {
@@ -110,22 +110,22 @@ export class RoomWatch {
   }
 
   #take(meter: HostMeter, probe: ProbeAnswer): void {
-    const { world, limits, work } = this.#options;
+    const { runtime, limits, work } = this.#options;
     const sample = meter.sample(work.ranSinceAsked());
     this.#sample = sample;
-    this.#sampledAt = world.clock.now();
+    this.#sampledAt = runtime.clock.now();
     if (limits) {
-      const calmMs = CALM_MS_MIN + CALM_MS_SPREAD * world.random.next();
+      const calmMs = CALM_MS_MIN + CALM_MS_SPREAD * runtime.random.next();
       const judgement = judgeRoom(sample, limits, probe);
       for (const obstacle of judgement.high) {
         this.#texts.set(obstacle, this.#text(obstacle, sample, limits));
       }
-      this.#state = nextRoom(this.#state, judgement, world.clock.monotonic(), calmMs);
+      this.#state = nextRoom(this.#state, judgement, runtime.clock.monotonic(), calmMs);
     }
     this.#options.sampled();
   }
 
-  /** Calls the probe; the returned function tells its answer so far. */
+  /** Starts the probe. Returns a function that gives its result, or "failed" if still pending. */
   #ask(): () => ProbeAnswer {
     const probe = this.#options.limits?.probe;
     if (!probe) return () => undefined;
@@ -133,8 +133,8 @@ export class RoomWatch {
     let answer: ProbeAnswer;
     this.#asking = true;
     this.#answerOf(probe)
-      .then((said) => {
-        answer = said;
+      .then((given) => {
+        answer = given;
       })
       .finally(() => {
         this.#asking = false;
@@ -147,12 +147,12 @@ export class RoomWatch {
 
   async #answerOf(probe: () => boolean | Promise<boolean>): Promise<ProbeAnswer> {
     try {
-      const said: unknown = await probe();
-      if (typeof said !== "boolean") {
-        throw new InvalidOptionsError(`idle.probe must return true or false; got ${shown(said)}.`);
+      const given: unknown = await probe();
+      if (typeof given !== "boolean") {
+        throw new InvalidOptionsError(`idle.probe must return true or false; got ${shown(given)}.`);
       }
       this.#failure = undefined;
-      return said ? "yes" : "no";
+      return given ? "yes" : "no";
     } catch (error) {
       this.#fail(error);
       return "failed";

@@ -49,10 +49,11 @@ export function judgeRoom(
   limits: ResolvedIdleOptions,
   probe: ProbeAnswer,
 ): Judgement {
-  const said: Obstacle[] = probe === "no" ? ["probe"] : probe === "failed" ? ["probe-failed"] : [];
+  const byProbe: Obstacle[] =
+    probe === "no" ? ["probe"] : probe === "failed" ? ["probe-failed"] : [];
   return {
-    over: [...beyond(sample, limits), ...said],
-    high: [...beyond(sample, lowerLimits(limits)), ...said],
+    over: [...beyond(sample, limits), ...byProbe],
+    high: [...beyond(sample, lowerLimits(limits)), ...byProbe],
   };
 }
 

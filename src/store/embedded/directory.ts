@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Random } from "../../base/random.ts";
+import type { Random } from "../../base/values/random.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { requireSound, requireWhole } from "./damage.ts";
 import { GATE_FILE, GATE_LOCK_FILE } from "./gate.ts";

@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
-import { type Clock, isSystemClock, systemClock } from "../../base/clock.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
-import { type Random, systemRandom } from "../../base/random.ts";
+import { type Clock, isSystemClock, systemClock } from "../../base/time/clock.ts";
+import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
+import { type Random, systemRandom } from "../../base/values/random.ts";
 import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from "../limits.ts";
 import type { Part } from "../part.ts";
 import type { KeyRange } from "../range.ts";

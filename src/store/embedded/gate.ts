@@ -1,4 +1,4 @@
-import { systemRandom } from "../../base/random.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { insideExitGate } from "./exit-gate.ts";
 import { lmdb } from "./lmdb.ts";
 

@@ -1,7 +1,7 @@
 import type { Worker } from "node:worker_threads";
-import type { Clock } from "../../base/clock.ts";
-import type { Random } from "../../base/random.ts";
 import { startThread } from "../../base/thread.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Random } from "../../base/values/random.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import { createNotice } from "./notice.ts";
 import type { FromWriter, ToWriter, WriterOptions, Written } from "./requests.ts";
@@ -62,13 +62,14 @@ export function threadLink(
       const { promise: late, cancel } = timer(clock, CLOSE_MS_MAX);
       await Promise.race([ended, late]);
       cancel();
-      // The thread hangs in a system call, and terminating it would wait for that call, too.
+      // If the thread has not ended, it is stuck in a system call. Terminating it would wait for
+      // that call too, so it is only unreferenced.
       worker.unref();
     },
   };
 }
 
-/** Lets a writer work in this thread, with its own handle of the store. */
+/** Runs a writer's write loop in the current thread, with its own handle of the store. */
 export function inlineLink(
   tables: Tables,
   options: WriterOptions & { readonly clock: Clock; readonly random: Random },

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { systemClock } from "../../base/clock.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { del, put } from "../part.ts";
 import { inRange, type KeyRange, keyRange, prefixRange } from "../range.ts";

@@ -1,4 +1,4 @@
-import { type Clock, nextTurn } from "../../base/clock.ts";
+import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import { keyRange, prefixRange } from "../range.ts";
 import type { RangePage, Revision } from "../store.ts";
 import { storedRevision } from "./change.ts";

@@ -1,4 +1,4 @@
-import { requireInteger } from "../../base/options.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import { KEY_BYTES_MAX, RANGE_LIMIT_MAX } from "../limits.ts";
 import { type KeyRange, keyRange } from "../range.ts";
 import type { Entry, RangeOptions, RangePage, Revision } from "../store.ts";

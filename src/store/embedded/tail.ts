@@ -1,4 +1,4 @@
-import type { CancelTimer, Clock } from "../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";

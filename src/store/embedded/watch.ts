@@ -1,6 +1,6 @@
-import { onAbort } from "../../base/aborted.ts";
-import { type Clock, nextTurn } from "../../base/clock.ts";
-import { requireInteger } from "../../base/options.ts";
+import { onAbort } from "../../base/async/aborted.ts";
+import { type Clock, nextTurn } from "../../base/time/clock.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision, WatchBatch, WatchEvent, WatchOptions } from "../store.ts";
 import { eventsOf } from "./records.ts";

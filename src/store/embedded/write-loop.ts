@@ -1,5 +1,5 @@
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import type { Random } from "../../base/random.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import type { Random } from "../../base/values/random.ts";
 import { COMMIT_PARTS_MAX } from "../limits.ts";
 import { guardHolds, type Write } from "../part.ts";
 import type { Entry } from "../store.ts";

@@ -1,6 +1,6 @@
 import { parentPort, workerData } from "node:worker_threads";
-import { systemClock } from "../../base/clock.ts";
-import { systemRandom } from "../../base/random.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { createNotice } from "./notice.ts";
 import type { FromWriter, ToWriter, WriterOptions } from "./requests.ts";
 import { closeDataFile, openDataFile, openTables } from "./tables.ts";

@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { StoreBusyError, StoreUnavailableError } from "../store-errors.ts";
 import { toError } from "./failure.ts";
 import type { Answer, Request, Results } from "./requests.ts";

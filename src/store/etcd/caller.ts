@@ -1,9 +1,9 @@
-import { backoffMs } from "../../base/backoff.ts";
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import type { Random } from "../../base/random.ts";
-import { sharedAbort } from "../../base/shared-abort.ts";
-import { Turnstile } from "../../base/turnstile.ts";
+import { sharedAbort } from "../../base/async/shared-abort.ts";
+import { Turnstile } from "../../base/async/turnstile.ts";
+import { publish } from "../../base/events/events.ts";
+import { backoffMs } from "../../base/time/backoff.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Random } from "../../base/values/random.ts";
 import { StoreClosedError, type StoreError, StoreUnavailableError } from "../store-errors.ts";
 import type { Endpoint, EndpointPool, Purpose } from "./endpoints.ts";
 import {

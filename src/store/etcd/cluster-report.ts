@@ -128,10 +128,10 @@ class Survey {
   }
 
   async #metrics(answering: readonly Endpoint[]): Promise<readonly EtcdMetrics[]> {
-    const told = await Promise.allSettled(
+    const outcomes = await Promise.allSettled(
       answering.map((endpoint) => readMetrics(endpoint, this.#options.tls)),
     );
-    return told.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
+    return outcomes.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
   }
 }
 

@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
+import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
 import { type StoreUsage, usedShare } from "../upkeep.ts";
 import type { Caller } from "./caller.ts";
@@ -65,12 +65,12 @@ export class Cluster {
   }
 
   /**
-   * Inspects the configured servers: all that answer within a moment of the first one.
+   * Inspects the configured servers, waiting at most {@link GRACE_MS} after the first response.
    *
    * @throws StoreRefusedError (`STORE_REFUSED`) when one must not be used.
    */
   async open(): Promise<void> {
-    // Set only now: otherwise a failed opening would wait for a call that nobody needs.
+    // Not set earlier, or a failed open would have to wait for a needless refresh.
     this.#caller.onEndpointFailed = () => this.#refreshSoon();
     const inspections = this.#pool.all.map((endpoint) => this.#inspect(endpoint));
     const settled = Promise.allSettled(inspections);
@@ -84,7 +84,7 @@ export class Cluster {
     if (this.#options.discover) void this.#refresh();
   }
 
-  /** The status of each server, as told by itself. */
+  /** Asks each server for its status. */
   status(): Promise<EtcdEndpointStatus[]> {
     return Promise.all(this.#pool.all.map((endpoint) => this.#servers.describe(endpoint)));
   }
@@ -93,13 +93,13 @@ export class Cluster {
    * Usage of the server that is nearest to its quota; `undefined` if none has a quota, or if the
    * user may not ask.
    *
-   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when no server tells.
+   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when no server responds.
    */
   async usage(): Promise<StoreUsage | undefined> {
     const asked = this.#pool.usable.map((endpoint) => this.#servers.usage(endpoint));
-    const told = await Promise.allSettled(asked);
-    const answers = told.filter((each) => each.status === "fulfilled");
-    const refusal = told.find((each) => each.status === "rejected");
+    const outcomes = await Promise.allSettled(asked);
+    const answers = outcomes.filter((each) => each.status === "fulfilled");
+    const refusal = outcomes.find((each) => each.status === "rejected");
     if (answers.length === 0) {
       if (isDenied(refusal?.reason)) return;
       const text = "No etcd server reported its space usage.";
@@ -151,7 +151,7 @@ export class Cluster {
         ...members.map((address) => this.#consider(address)),
       ]);
     } catch {
-      // The cluster is away or refuses the list: the known servers stay in use.
+      // The cluster is unreachable or denies the request: keep using the known servers.
     }
     this.#refreshing = false;
     this.#cancelTimer();

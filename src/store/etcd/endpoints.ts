@@ -1,8 +1,8 @@
-import { addressText } from "../../base/address-text.ts";
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import type { Random } from "../../base/random.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
+import { publish } from "../../base/events/events.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import { addressText } from "../../base/text/address-text.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import type { Random } from "../../base/values/random.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 import { GrpcTransport } from "./grpc-transport.ts";
 import type { Transport } from "./transport.ts";
@@ -78,12 +78,12 @@ export class EndpointPool {
   constructor(
     addresses: readonly EtcdAddress[],
     tls: TlsFiles | undefined,
-    world: { readonly clock: Clock; readonly random: Random },
+    runtime: { readonly clock: Clock; readonly random: Random },
   ) {
     this.#tls = tls;
-    this.#clock = world.clock;
-    this.#random = world.random;
-    this.#absence = new Absence(world.clock);
+    this.#clock = runtime.clock;
+    this.#random = runtime.random;
+    this.#absence = new Absence(runtime.clock);
     this.#endpoints = addresses.map((address) => new Endpoint(address, tls));
   }
 
@@ -171,7 +171,7 @@ class Absence {
   readonly #silent = new Set<string>();
   #since = 0;
   #cancelWord: CancelTimer | undefined;
-  #said = false;
+  #isReported = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -184,7 +184,7 @@ class Absence {
     if (this.#cancelWord) return true;
     this.#since = this.#clock.monotonic();
     this.#cancelWord = this.#clock.after(MOMENT_MS, () => {
-      this.#said = true;
+      this.#isReported = true;
       publish("etask:store:away", { endpoints: usable, reason });
     });
     return true;
@@ -196,11 +196,11 @@ class Absence {
     this.#silent.clear();
     this.#cancelWord?.();
     this.#cancelWord = undefined;
-    if (this.#said) {
+    if (this.#isReported) {
       const awayMs = Math.round(this.#clock.monotonic() - this.#since);
       publish("etask:store:back", { awayMs });
     }
-    this.#said = false;
+    this.#isReported = false;
   }
 
   /** Reports nothing from now on. */

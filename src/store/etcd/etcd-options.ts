@@ -1,9 +1,9 @@
-import { isLoopback } from "../../base/address-text.ts";
-import { type Clock, systemClock } from "../../base/clock.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
-import { type Random, systemRandom } from "../../base/random.ts";
-import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
+import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
+import { isLoopback } from "../../base/text/address-text.ts";
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
+import { type Random, systemRandom } from "../../base/values/random.ts";
 import { NAMESPACE_LENGTH_MAX } from "../limits.ts";
 
 /** Address of an etcd cluster and how to connect to it. */

@@ -1,5 +1,5 @@
-import { requireInteger } from "../../base/options.ts";
-import type { Random } from "../../base/random.ts";
+import { requireInteger } from "../../base/values/options.ts";
+import type { Random } from "../../base/values/random.ts";
 import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, RANGE_LIMIT_MAX } from "../limits.ts";
 import type { Part } from "../part.ts";
 import type { KeyRange } from "../range.ts";

@@ -1,7 +1,7 @@
-import { addressText } from "../../base/address-text.ts";
-import { type CancelTimer, systemClock } from "../../base/clock.ts";
-import { limitSilence } from "../../base/silence.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import { addressText } from "../../base/text/address-text.ts";
+import { type CancelTimer, systemClock } from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 import { Http2Connection } from "./http2/connection.ts";
 import { encodeFields, type Fields } from "./http2/hpack.ts";
@@ -141,7 +141,7 @@ class Reply implements Exchange {
   /** Whether the server speaks gRPC and not only HTTP. */
   #grpc = false;
   #error: RpcError | undefined;
-  #told = false;
+  #isNotified = false;
   stream: Stream | undefined;
   /** Sends the request, and may repeat it once; streams that stay open cannot be repeated. */
   send: (() => void) | undefined;
@@ -161,7 +161,7 @@ class Reply implements Exchange {
     this.#grpc ||= fields.get("content-type")?.startsWith("application/grpc") === true;
     const status = fields.get("grpc-status");
     if (status === undefined) return;
-    this.#told = true;
+    this.#isNotified = true;
     const code = Number(status);
     const text = plainText(fields.get("grpc-message") ?? "");
     this.#error = code === RPC_CODE.OK ? undefined : new RpcError(code, text);
@@ -182,7 +182,7 @@ class Reply implements Exchange {
   }
 
   onEnd(): void {
-    if (this.#told) {
+    if (this.#isNotified) {
       this.#end(this.#error);
       return;
     }

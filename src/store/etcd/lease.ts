@@ -1,8 +1,8 @@
-import { backoffMs } from "../../base/backoff.ts";
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import type { Random } from "../../base/random.ts";
-import { limitSilence } from "../../base/silence.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { backoffMs } from "../../base/time/backoff.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
+import type { Random } from "../../base/values/random.ts";
 import type { LeaseId } from "../store.ts";
 import { LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { Caller } from "./caller.ts";

@@ -1,5 +1,5 @@
-import { isLoopback } from "../../base/address-text.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import { isLoopback } from "../../base/text/address-text.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 
 /** How the servers in the store URL are called, which applies to discovered ones, too. */

@@ -1,6 +1,6 @@
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
-import type { TlsFiles } from "../../base/tls-files.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { EtcdAddress } from "./etcd-options.ts";
 
 const ANSWER_MS = 2_000;

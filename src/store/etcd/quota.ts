@@ -8,8 +8,9 @@
  * The metrics are long, and a quota changes only with a restart of the server: so they are read
  * once per {@link KNOWN_MS}, and after a failure once per {@link UNKNOWN_MS}.
  */
-import type { Clock } from "../../base/clock.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
+
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { readMetrics } from "./metrics.ts";
 
@@ -42,11 +43,11 @@ export class QuotaReader {
   }
 
   /**
-   * The quota of a server. `told` is the one in its status, which is 0 before 3.6. Never rejects.
+   * The quota of a server. `reported` is from its status, and 0 before 3.6. Never rejects.
    */
-  async of(endpoint: Endpoint, told: number): Promise<Quota> {
+  async of(endpoint: Endpoint, reported: number): Promise<Quota> {
     if (this.#given !== undefined) return { bytes: this.#given, source: "url" };
-    if (told !== 0) return fromServer(told);
+    if (reported !== 0) return fromServer(reported);
     const now = this.#clock.monotonic();
     const known = this.#read.get(endpoint);
     if (known && known.until > now) return known.quota;

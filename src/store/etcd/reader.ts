@@ -1,4 +1,4 @@
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { RangeOptions, RangePage } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import type { Caller } from "./caller.ts";

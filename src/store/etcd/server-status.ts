@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { StoreUsage } from "../upkeep.ts";
 import type { Caller } from "./caller.ts";
 import type { Endpoint } from "./endpoints.ts";
@@ -19,15 +19,15 @@ import { QUOTA_METRIC, type Quota, QuotaReader } from "./quota.ts";
 import { judgeError } from "./status.ts";
 import { RpcError } from "./transport.ts";
 
-/** Metrics are long, and the Beat asks for them every few seconds. */
+/** How long to cache metrics: the response is large, and the Beat polls every few seconds. */
 const METRICS_MS = 10_000;
 
 /**
- * # The status of each server
+ * Reads the status of each etcd server.
  *
  * Some versions, such as 3.5.28 to 3.5.31, report their status only to users with the role `root`.
- * Their metrics, which are open to everybody, contain what matters of it, and the header of another
- * answer has the ids of member and cluster. If those are refused, too, the refusal is returned.
+ * The fallback reads the public metrics, and takes the member and cluster ids from a `MemberList`
+ * response. If that fails too, the original permission error is thrown.
  */
 export class ServerStatusReader {
   readonly #caller: Caller;
@@ -57,8 +57,9 @@ export class ServerStatusReader {
         repeatable: true,
       });
     } catch (error) {
-      const told = isDenied(error) && (await this.#fromMetrics(endpoint).catch(() => undefined));
-      if (told) return told;
+      const fromMetrics =
+        isDenied(error) && (await this.#fromMetrics(endpoint).catch(() => undefined));
+      if (fromMetrics) return fromMetrics;
       throw error;
     }
   }
@@ -72,7 +73,7 @@ export class ServerStatusReader {
       : { usedBytes: dbSizeInUse, fileBytes, quotaBytes: bytes };
   }
 
-  /** The full status for people. Never rejects. */
+  /** The full status, for display. Never rejects. */
   async describe(endpoint: Endpoint): Promise<EtcdEndpointStatus> {
     try {
       const status = await this.ask(endpoint);
@@ -168,14 +169,14 @@ export class ServerStatusReader {
   }
 }
 
-/** The options for asking servers. */
+/** Options of a {@link ServerStatusReader}. */
 export interface ServerStatusOptions {
   readonly clock: Clock;
   readonly tls: TlsFiles | undefined;
   readonly quotaBytes: number | undefined;
 }
 
-/** Whether a server answered, but refuses information to this user. */
+/** Whether `error` is a permission error from etcd. */
 export function isDenied(error: unknown): boolean {
   return error instanceof RpcError && judgeError(error).kind === "denied";
 }
@@ -185,7 +186,7 @@ export type EtcdEndpointStatus =
   | {
       readonly endpoint: string;
       readonly error: string;
-      /** Whether the server answers, but refuses to tell this user. */
+      /** True if the server is reachable but the user lacks permission. */
       readonly denied?: boolean;
     }
   | {

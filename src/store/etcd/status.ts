@@ -177,55 +177,58 @@ export function storeError(
   { where, text, bytes, lease }: CallStory,
   cause?: unknown,
 ): StoreError {
-  const said = `${where}: ${text}`;
+  const description = `${where}: ${text}`;
   switch (kind) {
     case "unavailable":
     case "users-off":
     case "lease-exists":
     case "answer-too-large":
-      return new StoreUnavailableError(`etcd did not answer. ${said}`, applied, cause);
+      return new StoreUnavailableError(`etcd did not answer. ${description}`, applied, cause);
     case "token":
     case "denied":
       return new StoreDeniedError(
         "etcd rejected the credentials or denied permission: check the user name and password in " +
-          `the store URL, and the user's roles. ${said}`,
+          `the store URL, and the user's roles. ${description}`,
         { cause },
       );
     case "user-missing":
       return new StoreDeniedError(
         "etcd requires authentication: add USER:PASSWORD@ or a client certificate to the store URL. " +
-          said,
+          description,
         { cause },
       );
     case "tls":
-      return new StoreDeniedError(`The TLS connection to etcd failed. ${tlsAdvice(text)} ${said}`, {
-        cause,
-      });
+      return new StoreDeniedError(
+        `The TLS connection to etcd failed. ${tlsAdvice(text)} ${description}`,
+        {
+          cause,
+        },
+      );
     case "full":
       return new StoreFullError(
         "etcd is out of space: delete, compact, defragment each member, then disarm the alarm. " +
-          said,
+          description,
         applied,
         cause,
       );
     case "lease-lost":
       return new LeaseLostError(lease ?? "named in the commit");
     case "compacted":
-      return new HistoryLostError(`The requested revision was compacted. ${said}`, 0);
+      return new HistoryLostError(`The requested revision was compacted. ${description}`, 0);
     case "invalid":
       return new InvalidCommitError(
         "etcd rejected the request as invalid. If the server was started with lower limits than " +
-          `etcd's defaults (--max-txn-ops, --max-request-bytes), raise them. ${said}`,
+          `etcd's defaults (--max-txn-ops, --max-request-bytes), raise them. ${description}`,
         { cause },
       );
     case "request-too-large":
       return new InvalidCommitError(
         `A proxy in front of etcd rejected a request of ${bytes} bytes. Allow 2 MiB: in nginx, ` +
-          `set client_max_body_size (default 1 MiB). ${said}`,
+          `set client_max_body_size (default 1 MiB). ${description}`,
         { cause },
       );
     case "refused":
-      return new StoreRefusedError(`This etcd server cannot be used. ${said}`, { cause });
+      return new StoreRefusedError(`This etcd server cannot be used. ${description}`, { cause });
   }
 }
 

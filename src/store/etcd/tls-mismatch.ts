@@ -1,7 +1,7 @@
 import { connect as connectPlain, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { isUnavailable } from "../store-errors.ts";
 import type { EtcdAddress, ResolvedEtcdOptions } from "./etcd-options.ts";
 

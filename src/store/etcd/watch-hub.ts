@@ -1,7 +1,7 @@
-import { backoffMs } from "../../base/backoff.ts";
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import type { Random } from "../../base/random.ts";
+import { publish } from "../../base/events/events.ts";
+import { backoffMs } from "../../base/time/backoff.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Random } from "../../base/values/random.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision, WatchOptions } from "../store.ts";
 import { HistoryLostError, StoreClosedError, type StoreError } from "../store-errors.ts";
@@ -213,7 +213,7 @@ export class WatchHub implements SubscriptionOwner {
       this.#stream?.remove(watch);
       watch.feed.interrupt();
     }
-    watch.ring();
+    watch.wake();
   }
 
   #onEnded(watch: Subscription, { compactRevision, reason }: WatchEnd): void {

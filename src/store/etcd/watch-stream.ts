@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { limitSilence } from "../../base/silence.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
 import type { WatchEvent } from "../store.ts";
 import type { Subscription } from "../watch-subscription.ts";
 import type { Endpoint } from "./endpoints.ts";
@@ -91,7 +91,7 @@ export class WatchStream {
       method: "Watch/Watch",
       headers,
       decode: (bytes) => decodeWatch(bytes, options.namespace),
-      onMessage: (message) => this.#hear(message),
+      onMessage: (message) => this.#onMessage(message),
       onEnd: (reason) => this.#end(reason),
     });
   }
@@ -152,17 +152,17 @@ export class WatchStream {
     if (this.#open) this.#duplex.send(encodeWatchRequest(request, this.#namespace));
   }
 
-  #hear(message: DecodedWatch): void {
+  #onMessage(message: DecodedWatch): void {
     if (!this.#open) return;
     this.#heardAt = this.#clock.monotonic();
     this.#probes = 0;
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.after(PROBE_MS, () => this.#probe());
-    if (message.created) this.#hearCreated(message);
-    else if (message.watchId >= 0) this.#hearLive(message);
+    if (message.created) this.#onCreated(message);
+    else if (message.watchId >= 0) this.#onLiveMessage(message);
   }
 
-  #hearCreated(message: DecodedWatch): void {
+  #onCreated(message: DecodedWatch): void {
     const watch = this.#creating;
     this.#creating = undefined;
     const refused = message.canceled || message.watchId < 0;
@@ -179,7 +179,7 @@ export class WatchStream {
     this.#createNext();
   }
 
-  #hearLive(message: DecodedWatch): void {
+  #onLiveMessage(message: DecodedWatch): void {
     const watch = this.#live.get(message.watchId);
     if (watch === undefined) return;
     if (message.canceled) {

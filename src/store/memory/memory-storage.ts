@@ -1,5 +1,5 @@
-import { type Clock, systemClock } from "../../base/clock.ts";
-import { requireInteger, requireKnownKeys } from "../../base/options.ts";
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import { checkCommit, RANGE_LIMIT_MAX } from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";

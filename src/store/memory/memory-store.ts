@@ -1,6 +1,6 @@
-import { onAbort } from "../../base/aborted.ts";
-import { createDeferred } from "../../base/deferred.ts";
-import { requireInteger } from "../../base/options.ts";
+import { onAbort } from "../../base/async/aborted.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from "../limits.ts";
 import type { Part } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";

@@ -1,7 +1,8 @@
 /** A commit as the arguments of the procedure `commit`, and its answer as results. */
 import type { Guard, Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
-import type { Row, Statement } from "./connection.ts";
+import type { Row } from "./connection.ts";
+import type { ProcedureCall } from "./database.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
 const KINDS: Readonly<Record<Guard["is"], number>> = {
@@ -17,8 +18,8 @@ export function leaseNumber(lease: LeaseId): number {
   return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1;
 }
 
-/** The call that commits `parts` in the quoted schema `s`. */
-export function commitStatement(s: string, parts: readonly Part[]): Statement {
+/** The call that commits `parts`. */
+export function commitCall(parts: readonly Part[]): ProcedureCall {
   const guardParts: number[] = [];
   const guardKeys: string[] = [];
   const guardKinds: number[] = [];
@@ -49,7 +50,9 @@ export function commitStatement(s: string, parts: readonly Part[]): Statement {
     }
   }
   return {
-    text: `call ${s}.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, null, null, null, null)`,
+    procedure: "commit",
+    columns: ["integer", "integer", "integers?", "hex?"],
+    isCommit: true,
     values: [
       ...[ints(guardParts), byteArrays(guardKeys), ints(guardKinds), bigints(guardRevisions)],
       ...[ints(readParts), byteArrays(readKeys)],
@@ -58,7 +61,7 @@ export function commitStatement(s: string, parts: readonly Part[]): Statement {
   };
 }
 
-/** The results of `parts` in the answer to {@link commitStatement}. */
+/** The results of `parts` in the answer to {@link commitCall}. */
 export function resultsIn(
   [judged, revision, refused, reads]: Row,
   parts: readonly Part[],

@@ -1,11 +1,40 @@
 import type * as Pg from "pg";
-import type { Clock } from "../../base/clock.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
 import { packageRequire } from "../../base/package-folder.ts";
-import { limitSilence } from "../../base/silence.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 
-/** Longest wait for a connection, and for most answers. After that the server counts as away. */
-export const TRY_MS = 3_000;
+/** A connection that owes an answer and is silent for this long may be dead. */
+export const OVERDUE_MS = 3_000;
+/** Longest wait for the server to confirm that a connection has ended. */
+const CLOSE_MS = 1_000;
+
+/**
+ * The settings of a session that is ours alone, whatever the role's are. Behind a pooler they would
+ * reach other clients, so the SQL functions also set what they need, for their own transaction.
+ */
+const SETTINGS = JSON.stringify({
+  statement_timeout: "0",
+  transaction_timeout: "0",
+  idle_session_timeout: "0",
+  lock_timeout: "2500ms",
+  client_min_messages: "warning",
+  default_transaction_isolation: "read committed",
+  // So that the server ends a backend whose connection was dropped silently.
+  tcp_keepalives_idle: "30",
+  tcp_keepalives_interval: "5",
+});
+
+/** The time limits that `pg` applies or sends to the server. PgBouncer refuses the latter. */
+const PG_TIMEOUTS = ["query", "statement", "lock", "idle_in_transaction_session"];
+
+/** Has rows only on a direct connection: a pooler announces a process id of its own. */
+const SET_IF_DIRECT = `select set_config(key, value, false) from (
+    select * from json_each_text('${SETTINGS}')
+    union all
+    select 'synchronous_commit', 'on' where current_setting('synchronous_commit') <> 'remote_apply'
+  ) wanted where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
 
 /** A statement with its parameters. Buffers are sent as they are, in the binary format. */
 export interface Statement {
@@ -20,7 +49,13 @@ export type Row = readonly (string | null)[];
 const AS_TEXT = { getTypeParser: () => (text: string) => text } as Pg.CustomTypesConfig;
 
 /** What `pg` has, although its types do not say so. */
-type Client = Pg.Client & { readonly processID: number; ref(): void; unref(): void };
+type Client = Pg.Client & {
+  readonly processID: number;
+  readonly connectionParameters: Record<string, unknown>;
+  binary: boolean;
+  ref(): void;
+  unref(): void;
+};
 
 /** @throws StoreRefusedError (`STORE_REFUSED`) when `pg` is not installed. */
 export function loadPg(): typeof Pg {
@@ -38,68 +73,123 @@ export function loadPg(): typeof Pg {
 
 /**
  * One connection, which runs one statement at a time and keeps the process alive only meanwhile.
- * It has no state on the server, not even a prepared statement, so a pooler may stand in between.
+ * It needs no state on the server, not even a prepared statement, so a pooler may stand in between.
+ * Its methods throw what `pg` throws.
  */
 export class Connection {
+  isOpen = false;
+  /** Whether the other end is the server itself, and no pooler. */
+  isDirect = false;
+  /** When the last bytes arrived, on the monotonic clock. */
+  heardAt = 0;
+  /** Whether the last statement committed although its wait for replicas was cancelled. */
+  skippedReplicas = false;
   readonly #client: Client;
   readonly #clock: Clock;
+  /** Rejects the call under way. */
+  #reject: ((error: Error) => void) | undefined;
+  #closed: Promise<void> | undefined;
 
-  private constructor(client: Client, clock: Clock) {
+  /** `onEnd` is called when the open connection fails, or is ended by the server. */
+  constructor(config: Pg.ClientConfig, clock: Clock, onEnd: () => void = () => {}) {
+    const client = new (loadPg().Client)({
+      fallback_application_name: "etask",
+      keepAlive: true,
+      keepAliveInitialDelayMillis: 10_000,
+      ...config,
+      connectionTimeoutMillis: 0,
+      types: AS_TEXT,
+    }) as Client;
+    // A configuration cannot switch these off if `pg.defaults` has them.
+    client.binary = false;
+    for (const name of PG_TIMEOUTS) client.connectionParameters[`${name}_timeout`] = 0;
+    client.on("error", (error) => {
+      if (!this.isOpen) return;
+      void this.close(error);
+      onEnd();
+    });
+    // The message is translated, and its code is that of any warning.
+    client.on("notice", ({ routine }) => {
+      this.skippedReplicas ||= routine === "SyncRepWaitForLSN";
+    });
     this.#client = client;
     this.#clock = clock;
   }
 
-  /** `onEnd` is called when an open connection fails or ends. @throws what `pg` throws. */
-  static async open(url: string, clock: Clock, onEnd: () => void): Promise<Connection> {
-    const client = new (loadPg().Client)({
-      connectionString: url,
-      fallback_application_name: "etask",
-      connectionTimeoutMillis: TRY_MS,
-      keepAlive: true,
-      keepAliveInitialDelayMillis: 10_000,
-      types: AS_TEXT,
-    }) as Client;
-    const connection = new Connection(client, clock);
-    client.on("error", () => {});
-    await client.connect().catch((error: unknown) => {
-      connection.close();
+  /** Resolves when the server itself has answered: a pooler accepts clients while it is asleep. */
+  async open(): Promise<void> {
+    const client = this.#client;
+    try {
+      await new Promise((resolve, reject) => {
+        this.#reject = reject;
+        client.connect().then(resolve, reject);
+      });
+      client.connection.stream.on("data", () => {
+        this.heardAt = this.#clock.monotonic();
+      });
+      const set = await this.run({ text: SET_IF_DIRECT, values: [client.processID] });
+      this.isDirect = set.length > 0;
+      this.isOpen = this.#closed === undefined;
+    } catch (error) {
+      void this.close();
       throw error;
-    });
-    client.on("error", onEnd).on("end", onEnd).unref();
-    return connection;
+    }
   }
 
-  /** Runs a statement; gives up after `ms`. @throws what `pg` throws. */
-  run({ text, values = [] }: Statement, ms: number = TRY_MS): Promise<Row[]> {
+  /** The same; closes the connection after `ms` of silence. */
+  openWithin(ms: number): Promise<void> {
+    return this.#within(ms, this.open());
+  }
+
+  /** Runs a statement. Text without values may have several, of which the last one answers. */
+  run({ text, values = [] }: Statement): Promise<Row[]> {
     const client = this.#client;
+    this.skippedReplicas = false;
     return new Promise((resolve, reject) => {
-      const late = () => reject(new Error(`no answer within ${ms} ms`));
-      const cancel = limitSilence(this.#clock, { ms }, late);
+      this.#reject = reject;
       client.ref();
       client.query({ text, values, rowMode: "array" }, (error, result) => {
-        cancel();
+        this.#reject = undefined;
         client.unref();
         if (error) reject(error);
-        else resolve(result.rows);
+        else resolve((Array.isArray(result) ? result.at(-1) : result).rows);
       });
     });
   }
 
-  /** Whether the other end is the server itself: a pooler announces a process id of its own. */
-  async isDirect(): Promise<boolean> {
-    const [row] = await this.run({ text: "select pg_backend_pid()" });
-    return Number(row?.[0]) === this.#client.processID;
+  /** The same; closes the connection after `ms` of silence. */
+  runWithin(statement: Statement, ms: number): Promise<Row[]> {
+    return this.#within(ms, this.run(statement));
   }
 
-  /** Calls `hear` with the payload of each notification of the channel. */
-  async listen(channel: string, hear: (payload: string) => void): Promise<void> {
-    this.#client.on("notification", ({ payload = "" }) => hear(payload));
-    await this.run({ text: `listen ${this.#client.escapeIdentifier(channel)}` });
+  /** Calls `onNotify` with the payload of each notification of the channel. */
+  async listen(channel: string, onNotify: (payload: string) => void): Promise<void> {
+    this.#client.on("notification", ({ payload = "" }) => onNotify(payload));
+    await this.runWithin({ text: `listen ${this.#client.escapeIdentifier(channel)}` }, OVERDUE_MS);
   }
 
-  /** Does not wait, because a server that is away never confirms it. */
-  close(): void {
-    this.#client.end().catch(() => {});
+  /**
+   * Fails the call under way with `reason`. Resolves when the server has closed its end, or is
+   * taken to be away. That wait does not keep the process alive.
+   */
+  close(reason: Error = new Error("the connection was closed")): Promise<void> {
+    if (this.#closed) return this.#closed;
+    const { promise, resolve } = createDeferred<void>();
+    const cancel = this.#clock.after(CLOSE_MS, resolve);
+    this.#closed = promise.then(() => {
+      cancel();
+      this.#client.connection.stream.destroy();
+    });
+    this.isOpen = false;
+    this.#client.end().then(resolve, resolve);
     this.#client.unref();
+    if (this.#reject) resolve();
+    this.#reject?.(reason);
+    return this.#closed;
+  }
+
+  #within<T>(ms: number, call: Promise<T>): Promise<T> {
+    const late = () => void this.close(new Error(`no answer within ${ms} ms`));
+    return call.finally(limitSilence(this.#clock, { ms, heardAt: () => this.heardAt }, late));
   }
 }

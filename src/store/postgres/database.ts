@@ -1,13 +1,23 @@
+import { messageOf } from "../../base/errors.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
+import { StoreUnavailableError } from "../store-errors.ts";
 import type { Row } from "./connection.ts";
 import { sqlStateOf } from "./failure.ts";
-import type { Pool, SqlRequest } from "./pool.ts";
+import type { Installed } from "./install.ts";
 import { RAISED } from "./sql/common.ts";
+import type { SqlRequest, Statements } from "./statements.ts";
 import { membersIn } from "./wire.ts";
 
 /** No key is in this range. */
 const NOWHERE: KeyRange = { start: "", end: "" };
+
+const UNKNOWN_TYPE = "42704";
+
+/** A call of a procedure that writes. Its last parameter or first column must be a `bigint`. */
+export interface ProcedureCall extends Omit<SqlRequest, "text" | "purpose"> {
+  readonly procedure: "commit" | "tend" | "revoke";
+}
 
 /** The answer of the procedure `tend`. */
 export interface Tended {
@@ -22,19 +32,25 @@ export interface Tended {
 
 /** The schema of a store, and what its answers have shown so far. */
 export class Database {
-  readonly pool: Pool;
+  readonly statements: Statements;
   /** The quoted name of the schema. */
   readonly s: string;
+  /** The id of the table `log`, which a restart and a failover keep. */
+  readonly logOid: number;
   /** The server that answered the last tick; see `server()` in `sql/writing.ts`. */
   server = "";
   /** The highest revision that any answer had. */
   seen: Revision = 0;
   /** Called before `seen` rises. */
   onRevision: (revision: Revision) => void = () => {};
+  #isUpgraded: boolean;
+  #identifying: Promise<string | undefined> | undefined;
 
-  constructor(pool: Pool, s: string) {
-    this.pool = pool;
+  constructor(statements: Statements, s: string, { isUpgraded, logOid }: Installed) {
+    this.statements = statements;
     this.s = s;
+    this.logOid = logOid;
+    this.#isUpgraded = isUpgraded;
   }
 
   /** Notes the revision in a column, and returns it. */
@@ -50,24 +66,73 @@ export class Database {
   /** Runs a reading function. A server that has not written a revision yet must do that first. */
   async read(request: SqlRequest): Promise<Row[]> {
     try {
-      return await this.pool.rows(request);
+      return await this.statements.rows(request);
     } catch (error) {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await this.tend();
-      return this.pool.rows(request);
+      return this.statements.rows(request);
     }
+  }
+
+  /** Calls a procedure, without the role's time limit; see `untimed` in `sql/writing.ts`. */
+  async call(call: ProcedureCall): Promise<Row> {
+    const { procedure, columns, values: given = [] } = call;
+    const isUpgraded = this.#isUpgraded;
+    // Each column is an argument too, whose value is ignored.
+    const values = columns.length > 0 ? [...given, null] : given;
+    const parameters = values.map((_, index) => `$${index + 1}`).join(", ");
+    const type = isUpgraded ? `${this.s}.untimed` : "bigint";
+    const others = ", null".repeat(Math.max(0, columns.length - 1));
+    const text = `call ${this.s}.${procedure}(${parameters}::${type}${others})`;
+    try {
+      return await this.statements.row({ ...call, text, values, purpose: "write" });
+    } catch (error) {
+      if (!isUpgraded || sqlStateOf((error as Error).cause) !== UNKNOWN_TYPE) throw error;
+      // A backup from before the upgrade was restored.
+      this.#isUpgraded = false;
+      return this.call(call);
+    }
+  }
+
+  /**
+   * After a commit that wrote nothing: resolves when the synchronous replicas have the revision at
+   * which it was judged. An upgraded `commit` has waited for that already.
+   */
+  async awaitReplicas(revision: Revision): Promise<void> {
+    if (this.#isUpgraded) return;
+    const { s } = this;
+    const text = `insert into ${s}.durable select ${s}.readable($1)
+      from set_config('synchronous_commit', 'on', true)
+      where current_setting('synchronous_standby_names') <> ''`;
+    await this.statements
+      .row({ text, values: [revision], columns: [], purpose: "write", isCommit: true })
+      .catch((error: unknown) => {
+        throw new StoreUnavailableError(messageOf(error), "unknown", error);
+      });
+  }
+
+  /** Asks which server the store is on now; `undefined` if it does not answer. */
+  identify(): Promise<string | undefined> {
+    this.#identifying ??= this.tend()
+      .then(({ server }) => server)
+      .catch(() => undefined)
+      .finally(() => {
+        this.#identifying = undefined;
+      });
+    return this.#identifying;
   }
 
   /** Ends expired leases, and takes in some of the deposits of a range. */
   async tend(
     range: KeyRange = NOWHERE,
     asked: readonly string[] = [],
-    isOnce = false,
+    tries: Pick<SqlRequest, "isOnce" | "budgetMs"> = {},
   ): Promise<Tended> {
-    const [revision, more, open, server, expiry] = await this.pool.row({
-      text: `call ${this.s}.tend($1, $2, $3, null, null, null, null, null)`,
+    const [revision, more, open, server, expiry] = await this.call({
+      procedure: "tend",
+      columns: ["integer", "boolean", "integers", "text", "integer?"],
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
-      isOnce,
+      ...tries,
     });
     this.server = String(server);
     this.note(revision);

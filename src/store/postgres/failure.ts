@@ -9,16 +9,15 @@ import {
   StoreRefusedError,
   StoreUnavailableError,
 } from "../store-errors.ts";
+import { adviceForDenial } from "./denials.ts";
 import { RAISED } from "./sql/common.ts";
 
 /** A schema, table, function or row of ours is missing, as during a restore. */
 const TABLES_MISSING = ["3F000", "42P01", "42883", "P0002"];
-const READ_ONLY = "25006";
+/** The server is a replica, or was made read-only. */
+export const READ_ONLY = "25006";
 /** The server is starting, ending or overloaded, or the statement met another one. */
 const PASSING = /^(08|40|53|55P03|57|58)/;
-/** PgBouncer gives all of its refusals one code, and `pg` gives its own none. */
-const NOT_ADMITTED = /authentication failed|no password|no such user|SSL required|not support SSL/i;
-const TLS_REFUSED = /CERT|^ERR_(TLS|SSL|OSSL)|^UNABLE_TO_/;
 
 /** The SQLSTATE of an error of the server. */
 export function sqlStateOf(error: unknown): string | undefined {
@@ -40,12 +39,11 @@ export function isTemporary(error: unknown): boolean {
   return PASSING.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
 }
 
-/** The error for a server with another default isolation level. */
-export function wrongIsolation(address: string, level: string): StoreRefusedError {
+/** Only the functions of the previous release, behind a pooler, depend on the default level. */
+function wrongIsolation(address: string, level: string): StoreRefusedError {
   return new StoreRefusedError(
-    `PostgreSQL at ${address} uses the isolation level ${level}, and etask needs read committed. ` +
-      "Add options=-c%20default_transaction_isolation%3Dread%5C%20committed to the store URL, or " +
-      "run: ALTER ROLE CURRENT_USER SET default_transaction_isolation = 'read committed'",
+    `PostgreSQL at ${address} uses the isolation level ${level}, for which the SQL functions of ` +
+      "etask need an upgrade. Let the schema's owner run the output of: npx etask postgres sql",
   );
 }
 
@@ -58,22 +56,18 @@ export function postgresError(
   const state = sqlStateOf(error) ?? "";
   const { detail = "", code = "" } = Object(error) as { detail?: string; code?: string };
   // Node reports a refusal by several addresses without a message.
-  const said =
+  const description =
     messageOf(error).replace(/^SASL.*password must be.*/, "no password was given") || code;
-  const text = `PostgreSQL at ${address}: ${said}.`;
+  const text = `PostgreSQL at ${address}: ${description}.`;
   const cause = { cause: error };
-  if (state === RAISED.isolation) return wrongIsolation(address, said);
+  if (state === RAISED.isolation) return wrongIsolation(address, description);
   if (state === RAISED.leaseLost) return new LeaseLostError(detail);
-  if (state === RAISED.historyLost) return new HistoryLostError(said, Number(detail));
-  if (state === RAISED.ahead) return new StoreUnavailableError(said, "no", error);
+  if (state === RAISED.historyLost) return new HistoryLostError(description, Number(detail));
+  if (state === RAISED.ahead) return new StoreUnavailableError(description, "no", error);
   if (state === "42501") return new StoreDeniedError(text, cause);
-  if (state.startsWith("28") || NOT_ADMITTED.test(said)) {
-    return new StoreDeniedError(`${text} Check user, password and sslmode in the URL.`, cause);
-  }
-  if (TLS_REFUSED.test(code) || (code === "ENOENT" && said.includes("open"))) {
-    return new StoreDeniedError(`${text} Check the host name, and sslrootcert in the URL.`, cause);
-  }
-  if (state === "3D000" || said.startsWith("no such database")) {
+  const denial = adviceForDenial(String(code), description);
+  if (denial !== undefined) return new StoreDeniedError(`${text} ${denial}`, cause);
+  if (state === "3D000" || description.startsWith("no such database")) {
     return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
   }
   const applied = mayHaveWritten && state !== READ_ONLY ? "unknown" : "no";

@@ -1,12 +1,14 @@
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
-import type { Deposit, PendingDeposit, StoreInbox } from "../inbox.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { within } from "../../base/async/within.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import type { Deposit, NewValue, PendingDeposit, StoreInbox } from "../inbox.ts";
 import { prefixRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";
+import { OVERDUE_MS } from "./connection.ts";
 import type { Database } from "./database.ts";
-import { type CallerTransaction, transactionOf } from "./transaction.ts";
+import { Deposits } from "./deposits.ts";
+import { transactionOf } from "./transaction.ts";
 
 const TICK_MS = 2_000;
 /** Longest pause while a transaction with deposits is open, or after a failure. */
@@ -16,8 +18,8 @@ const SOON_MS = 10;
 /** One statement takes no further deposit after this many bytes. */
 const STATEMENT_BYTES = 1_048_576;
 const EVERYTHING = prefixRange("");
-/** The schema or the function is missing, as the libraries report it. */
-const NOT_INSTALLED = /\b(3F000|42883)\b/;
+/** Most keys in one read, since each may have a megabyte. */
+const READ_KEYS = 100;
 
 /** A transaction with deposits of this process. */
 interface Open {
@@ -30,38 +32,52 @@ interface Open {
 /**
  * The inbox, and the tick that empties it.
  *
- * Every process ticks at least every two seconds, and when a lease is about to expire. A tick also
- * reveals revisions that were not announced. The caller's transaction notifies nobody, because that
- * would make all commits of the application wait for each other. Instead the process that made a
- * deposit ticks more often until the transaction has ended. If it dies, the tick of any other
- * process takes the deposit in.
+ * A process that uses the store ticks at least every two seconds, and when a lease is about to
+ * expire; an idle one does not. A tick also reveals revisions that were not announced. The caller's
+ * transaction notifies nobody, because that would make all commits of the application wait for each
+ * other. Instead the process that made a deposit ticks more often until the transaction has ended.
+ * If it dies, the tick of any other process takes the deposit in.
  */
 export class TickingInbox implements StoreInbox {
   readonly #database: Database;
-  readonly #address: string;
+  readonly #deposits: Deposits;
   readonly #clock: Clock;
-  readonly #isTending: boolean;
+  readonly #isTending: () => boolean;
   /** By the id of the transaction. */
   readonly #open = new Map<string, Open>();
   #pauseMs = TICK_MS;
   #cancelTick: CancelTimer | undefined;
+  /** Whether the last tick left rows in the inbox. */
+  #hasMore = false;
   #isClosed = false;
 
-  /** Without `isTending`, it ticks only for its own deposits. */
-  constructor(database: Database, address: string, clock: Clock, isTending: boolean) {
+  /** While `isTending` is false, it ticks only for its own deposits. */
+  constructor(database: Database, address: string, clock: Clock, isTending: () => boolean) {
     this.#database = database;
-    this.#address = address;
+    this.#deposits = new Deposits(database, address);
     this.#clock = clock;
     this.#isTending = isTending;
     this.#tickAfter(ALERT_MS);
   }
 
+  async read(tx: unknown, keys: readonly string[]): Promise<NewValue[]> {
+    if (this.#isClosed) throw new StoreClosedError();
+    const transaction = transactionOf(tx);
+    const found: NewValue[] = [];
+    for (let from = 0; from < keys.length; from += READ_KEYS) {
+      found.push(...(await this.#deposits.read(transaction, keys.slice(from, from + READ_KEYS))));
+    }
+    return found;
+  }
+
   async put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision> {
     if (this.#isClosed) throw new StoreClosedError();
-    const { seen } = this.#database;
+    let before: Revision | undefined;
     const transaction = transactionOf(tx);
     for (const some of portionsOf(deposits)) {
-      const { id, server } = await this.#insert(transaction, JSON.stringify(some.map(rowOf)));
+      const isTicking = this.#open.size > 0;
+      const { id, server, revision } = await this.#deposits.insert(transaction, some, isTicking);
+      before ??= revision;
       const open = this.#open.get(id) ?? { server, deposits: new Map(), ended: createDeferred() };
       this.#open.set(id, open);
       for (const { key, value } of some) open.deposits.set(key, value);
@@ -69,7 +85,7 @@ export class TickingInbox implements StoreInbox {
     const isSlow = this.#pauseMs > 2 * SOON_MS;
     this.#pauseMs = SOON_MS;
     if (isSlow && this.#cancelTick) this.#tickAfter(SOON_MS);
-    return seen;
+    return before ?? this.#database.seen;
   }
 
   pending(key: string): PendingDeposit | undefined {
@@ -86,41 +102,18 @@ export class TickingInbox implements StoreInbox {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelTick?.();
-    if (this.#open.size > 0) await this.#tend(true).catch(() => {});
+    if (this.#open.size > 0) {
+      await within(this.#tend(true), { ms: OVERDUE_MS, clock: this.#clock }).catch(() => {});
+    }
     for (const { ended } of this.#open.values()) ended.resolve();
     this.#open.clear();
-  }
-
-  /** Returns the id of the transaction, and its server. */
-  async #insert(tx: CallerTransaction, rows: string): Promise<{ id: string; server: string }> {
-    for (let isFirst = true; ; ) {
-      const { s, server } = this.#database;
-      const text = `select ${s}.deposit($1::text, $2::text, ${tx.isSurelyOpen()}) as answer`;
-      const answer = await tx.run(text, [server, rows]).catch((error: unknown) => {
-        throw NOT_INSTALLED.test(codesIn(error)) ? this.#elsewhere(error) : error;
-      });
-      if (answer === "elsewhere") {
-        // The store's server may have restarted since the last tick.
-        if ((await this.#database.tend()).server === server) throw this.#elsewhere();
-      } else if (answer !== "again") return { id: String(answer), server };
-      else if (isFirst) isFirst = false;
-      else throw tx.notOpen();
-    }
-  }
-
-  #elsewhere(cause?: unknown): InvalidOptionsError {
-    return new InvalidOptionsError(
-      `tx is a transaction of another database than the store's, ${this.#address}. No task was ` +
-        "enqueued. Put the store into the database of your transactions, or remove tx.",
-      { cause },
-    );
   }
 
   #tickAfter(ms: number): void {
     this.#cancelTick?.();
     this.#cancelTick = this.#clock.after(ms, async () => {
       this.#cancelTick = undefined;
-      const isNeeded = this.#isTending || this.#open.size > 0;
+      const isNeeded = this.#open.size > 0 || this.#hasMore || this.#isTending();
       const nextMs = isNeeded ? await this.#tend(true).catch(() => ALERT_MS) : TICK_MS;
       this.#pauseMs = this.#open.size > 0 ? Math.min(ALERT_MS, 2 * this.#pauseMs) : TICK_MS;
       if (!this.#isClosed) this.#tickAfter(Math.min(nextMs, this.#pauseMs));
@@ -131,7 +124,8 @@ export class TickingInbox implements StoreInbox {
   async #tend(isOnce: boolean): Promise<number> {
     const asked = [...this.#open];
     const ids = asked.map(([id]) => id);
-    const { more, open, server, expiryMs } = await this.#database.tend(EVERYTHING, ids, isOnce);
+    const { more, open, server, expiryMs } = await this.#database.tend(EVERYTHING, ids, { isOnce });
+    this.#hasMore = more;
     const still = new Set(open);
     for (const [id, transaction] of asked) {
       if (still.has(id) && transaction.server === server) continue;
@@ -150,19 +144,4 @@ function* portionsOf(deposits: readonly Deposit[]): Generator<readonly Deposit[]
     yield deposits.slice(from, index + 1);
     [from, bytes] = [index + 1, 0];
   }
-}
-
-function rowOf({ key, refusedKey, value, others }: Deposit): object {
-  const bytea = (bytes: string | Uint8Array) => `\\x${Buffer.from(bytes).toString("hex")}`;
-  return {
-    ...{ key: bytea(key), refused_key: bytea(refusedKey), value: bytea(value) },
-    other_keys: others.map((other) => bytea(other.key)),
-    other_values: others.map((other) => bytea(other.value)),
-  };
-}
-
-/** Drizzle wraps the error of its driver, and Prisma keeps the code among other facts. */
-function codesIn(error: unknown): string {
-  const { code, cause, meta } = Object(error) as Record<string, unknown>;
-  return `${code} ${Object(cause).code} ${JSON.stringify(meta)}`;
 }

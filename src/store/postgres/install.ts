@@ -1,85 +1,121 @@
+import { publish } from "../../base/events/events.ts";
 import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
-import { sqlStateOf, wrongIsolation } from "./failure.ts";
-import type { Pool } from "./pool.ts";
-import { readingSql } from "./sql/reading.ts";
-import { MARKER_TABLE, TABLES, TABLES_VERSION, tablesSql } from "./sql/tables.ts";
-import { LOCK_CLASS, writingSql } from "./sql/writing.ts";
-import { channelOf, type PostgresLocation, quoted } from "./url.ts";
+import type { Column } from "./answer.ts";
+import type { Row } from "./connection.ts";
+import { isTemporary, READ_ONLY, sqlStateOf } from "./failure.ts";
+import { type SchemaFacts, schemaFactsSql, schemaWarnings } from "./schema-warnings.ts";
+import { FUNCTIONS_VERSION, functionsVersionSql, hasTablesSql, installSql } from "./sql/install.ts";
+import { firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
+import type { Statements } from "./statements.ts";
+import { type PostgresLocation, quoted } from "./url.ts";
 
 const SERVER_VERSION_MIN = 140_000;
 /** A table, function or type with one of our names exists. */
 const NAME_TAKEN = ["42P07", "42723", "42710"];
+/** These hold for the statements that follow in the same text. */
+const SETTINGS = `set transaction isolation level read committed;
+  set local statement_timeout = 0; set local lock_timeout = '2500ms';`;
+/** As an error, this is waited out like any other state of a failover. */
+const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only') = 'on' then
+  raise 'read-only' using errcode = '${READ_ONLY}'; end if; end $$;`;
 
-/** The SQL that creates a store in `schema`, and with `role` lets that role use it. */
-export function installSql(schema: string, role?: string): string {
-  const s = quoted(schema);
-  const to = role === undefined ? undefined : quoted(role);
-  const tables = TABLES.map((table) => `${s}.${table}`).join(", ");
-  const grants = `
-grant usage on schema ${s} to ${to};
-grant select, insert, update, delete on ${tables} to ${to};
-grant execute on all routines in schema ${s} to ${to};
-`;
-  // Not "if not exists", which needs the right to create schemas even if it does exist.
-  return `do $$ begin
-  if to_regnamespace('${s}') is null then create schema ${s}; end if;
-end $$;
-${tablesSql(s)}${writingSql(s, channelOf(schema))}${readingSql(s)}${to ? grants : ""}`;
+/** A schema that is ready for use. */
+export interface Installed {
+  /** False if it still has the functions of the previous release. */
+  readonly isUpgraded: boolean;
+  readonly logOid: number;
 }
 
+type Run = (text: string, ...columns: Column[]) => Promise<Row>;
+
 /**
- * Checks that the server can hold a store, and creates the tables if they are missing: in one
- * transaction, so all or nothing, and under a lock, so once.
+ * Checks that the server can hold a store, and creates or upgrades the schema. A server that is
+ * starting, waking up or failing over gets `connectTimeoutMs`.
  *
  * @throws StoreRefusedError, StoreDeniedError saying what to change.
  */
-export async function ensureInstalled(pool: Pool, location: PostgresLocation): Promise<void> {
-  const { schema, address } = location;
-  const isInstalled = `exists (select from pg_class c join pg_namespace n on n.oid = c.relnamespace
-    where n.nspname = '${schema}' and c.relname = '${MARKER_TABLE}')`;
-  const [version, isReadOnly, isolation, user, installed] = await pool.row({
-    text: `select current_setting('server_version_num'), current_setting('transaction_read_only'),
-      current_setting('transaction_isolation'), current_user, ${isInstalled}`,
+export async function ensureInstalled(
+  statements: Statements,
+  location: PostgresLocation,
+): Promise<Installed> {
+  const { schema, address, connectTimeoutMs: budgetMs } = location;
+  const run: Run = (text, ...columns) =>
+    statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
+  const [version, user, hasTables, functionsVersion] = await run(
+    `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
+      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}`,
+    ...(["integer", "text", "boolean", "integer"] as const),
+  ).catch((error: Error) => {
+    if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
+    throw new StoreRefusedError(
+      `PostgreSQL at ${address} is read-only: a replica, or default_transaction_read_only is on. ` +
+        "Use the address of the primary.",
+    );
   });
   if (Number(version) < SERVER_VERSION_MIN) {
     const major = Math.floor(Number(version) / 10_000);
     throw new StoreRefusedError(`${address} runs PostgreSQL ${major}. etask needs 14 or newer.`);
   }
-  if (isReadOnly === "on") {
-    throw new StoreRefusedError(
-      `PostgreSQL at ${address} is read-only: a replica, or default_transaction_read_only is on. ` +
-        "Use the address of the primary.",
-    );
-  }
-  if (isolation !== "read committed") throw wrongIsolation(address, String(isolation));
-  const text = `do $install$ begin
-    perform pg_advisory_xact_lock(${LOCK_CLASS}, 0);
-    if ${isInstalled} then return; end if;
-    ${installSql(schema)} end $install$`;
+  const isInstalled = hasTables === "t";
   try {
-    if (installed !== "t") await pool.row({ text, isSlow: true });
-    await requireUsable(pool, location);
+    if (!isInstalled) await run(installSql(schema));
+    await requireRights(run, location);
+    await requireTablesVersion(run, location);
+    if (isInstalled && Number(functionsVersion) < FUNCTIONS_VERSION) {
+      await run(installSql(schema)).catch((error: unknown) => {
+        // The role may not upgrade. The old functions work, and a warning follows.
+        if (isTemporary(error)) throw error;
+      });
+    }
+    return await inspect(run, schema);
   } catch (error) {
-    throw explained(error, location, String(user), installed === "t");
+    throw explained(error, location, String(user), isInstalled);
   }
 }
 
-async function requireUsable(pool: Pool, { schema, address }: PostgresLocation): Promise<void> {
-  const s = quoted(schema);
-  const [version] = await pool.row({ text: `select max(version) from ${s}.${MARKER_TABLE}` });
-  if (Number(version) !== TABLES_VERSION) {
-    throw new StoreRefusedError(
-      `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
-        `reads version ${TABLES_VERSION}. Nothing was changed. Upgrade etask, or use another schema.`,
-    );
-  }
-  const [missing] = await pool.row({
-    text: `select string_agg(upper(p) || ' on ' || t, ', ') from unnest($1::text[]) t,
+async function requireRights(run: Run, { schema }: PostgresLocation): Promise<void> {
+  const [missing] = await run(
+    `select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
       unnest(array['select', 'insert', 'update', 'delete']) p
-      where not has_table_privilege('${s}.' || t, p)`,
-    values: [`{${TABLES.join()}}`],
-  });
+      where not has_table_privilege(to_regclass('${quoted(schema)}.' || t), p)`,
+    "text?",
+  );
   if (missing) throw new StoreDeniedError(`It lacks ${missing}.`, { cause: { code: "42501" } });
+}
+
+async function requireTablesVersion(run: Run, location: PostgresLocation): Promise<void> {
+  const { schema, address } = location;
+  const s = quoted(schema);
+  const select = `select max(version) from ${s}.${MARKER_TABLE}`;
+  let [version] = await run(select, "integer?");
+  if (version === null) {
+    // The error is waited out, because a dump may be on its way into the tables.
+    const seed = `do $$ begin ${firstRowsSql(s)}
+      if not exists (select from ${s}.${MARKER_TABLE}) then raise no_data_found; end if; end $$;`;
+    [version] = await run(`${seed} ${select}`, "integer").catch((error: Error) => {
+      if (sqlStateOf(error.cause) !== "P0002") throw error;
+      throw new StoreRefusedError(
+        `The store in schema ${schema} at ${address} is incomplete: only some of its tables were ` +
+          "emptied or restored. Restore all of them, or delete all tasks with: " +
+          `TRUNCATE ${TABLES.map((table) => `${s}.${table}`).join(", ")}`,
+      );
+    });
+  }
+  if (Number(version) === TABLES_VERSION) return;
+  throw new StoreRefusedError(
+    `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
+      `reads version ${TABLES_VERSION}. Nothing was changed. Upgrade etask, or use another schema.`,
+  );
+}
+
+async function inspect(run: Run, schema: string): Promise<Installed> {
+  const text = `select ${schemaFactsSql(schema)}, '${quoted(schema)}.log'::regclass::oid`;
+  const [json, logOid] = await run(text, "text", "integer");
+  const facts = JSON.parse(String(json)) as SchemaFacts;
+  for (const warning of schemaWarnings(schema, facts)) {
+    publish("etask:store:misconfigured", warning);
+  }
+  return { isUpgraded: facts.functionsVersion >= FUNCTIONS_VERSION, logOid: Number(logOid) };
 }
 
 function explained(

@@ -1,5 +1,6 @@
-import type { CancelTimer, Clock } from "../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Revision } from "../store.ts";
+import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
 import { channelOf, type PostgresLocation } from "./url.ts";
 
@@ -18,70 +19,69 @@ const AGAIN_MS = 1_000;
 export class Listener {
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
-  readonly #hear: (revision?: Revision) => void;
-  /** Set while it listens. */
+  readonly #onNotify: (revision?: Revision) => void;
   #connection: Connection | undefined;
+  #isListening = false;
   #isClosed = false;
   /** The earliest time for the next try; infinite during one, and behind a pooler. */
   #connectsAt = 0;
   #cancelPoll: CancelTimer | undefined;
 
-  /** `hear` gets the revision if it is known. */
-  constructor(location: PostgresLocation, clock: Clock, hear: (revision?: Revision) => void) {
+  /** `onNotify` gets the revision if it is known. */
+  constructor(location: PostgresLocation, clock: Clock, onNotify: (revision?: Revision) => void) {
     this.#location = location;
     this.#clock = clock;
-    this.#hear = hear;
+    this.#onNotify = onNotify;
     this.#poll();
   }
 
   /** Connects anew, because the server may have been replaced without closing the connection. */
   renew(): void {
-    this.#lose(this.#connection);
+    if (this.#isListening) this.#connectAgain(0);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#cancelPoll?.();
-    this.#connection?.close();
+    void this.#connection?.close();
   }
 
   #poll(): void {
     this.#cancelPoll = undefined;
-    if (this.#isClosed || this.#connection) return;
+    if (this.#isClosed || this.#isListening) return;
     if (this.#clock.monotonic() >= this.#connectsAt) void this.#connect();
     this.#cancelPoll = this.#clock.after(POLL_MS, () => {
-      this.#hear();
+      this.#onNotify();
       this.#poll();
     });
   }
 
   async #connect(): Promise<void> {
-    const { listener, connection: url, schema } = this.#location;
+    const { listener, schema, connectTimeoutMs } = this.#location;
     this.#connectsAt = Number.POSITIVE_INFINITY;
-    let connection: Connection | undefined;
     try {
-      connection = await Connection.open(listener ?? url, this.#clock, () =>
-        this.#lose(connection),
-      );
-      if (this.#isClosed || (listener === undefined && !(await connection.isDirect()))) {
-        connection.close();
+      const config = clientConfig(this.#location, "listening");
+      const connection = new Connection(config, this.#clock, () => this.renew());
+      this.#connection = connection;
+      await connection.openWithin(connectTimeoutMs);
+      if (listener === undefined && !connection.isDirect) {
+        void connection.close();
         return;
       }
-      await connection.listen(channelOf(schema), (payload) => this.#hear(Number(payload)));
-      this.#connection = connection;
-      if (this.#isClosed) connection.close();
-      else this.#hear();
+      await connection.listen(channelOf(schema), (payload) => this.#onNotify(Number(payload)));
+      this.#isListening = true;
+      this.#onNotify();
     } catch {
-      connection?.close();
-      this.#connectsAt = this.#clock.monotonic() + AGAIN_MS;
+      this.#connectAgain(AGAIN_MS);
     }
   }
 
-  #lose(connection: Connection | undefined): void {
-    if (connection === undefined || connection !== this.#connection) return;
-    this.#connection = undefined;
-    this.#connectsAt = 0;
-    connection.close();
-    if (!this.#cancelPoll) this.#poll();
+  /** Waits for the old connection to end, so that there are never two. */
+  #connectAgain(pauseMs: number): void {
+    this.#isListening = false;
+    void Promise.resolve(this.#connection?.close()).then(() => {
+      this.#connectsAt = this.#clock.monotonic() + pauseMs;
+      if (!this.#cancelPoll) this.#poll();
+    });
   }
 }

@@ -1,197 +1,276 @@
-import { backoffMs } from "../../base/backoff.ts";
-import type { CancelTimer } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import { type LoopWorld, pause } from "../../base/loop.ts";
-import { sharedAbort } from "../../base/shared-abort.ts";
-import { StoreClosedError, type StoreError } from "../store-errors.ts";
-import { Connection, type Row, type Statement, TRY_MS } from "./connection.ts";
-import { endsConnection, isTemporary, postgresError, sqlStateOf } from "./failure.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import {
+  type CancelTimer,
+  type Clock,
+  holdProcess,
+  releaseProcess,
+} from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
+import { clientConfig } from "./client-config.ts";
+import { Connection, OVERDUE_MS } from "./connection.ts";
+import { sqlStateOf } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
-const CONNECTIONS_MAX = 8;
 /** A process that has run this many statements within a second does not wait for a connection. */
 const BUSY_STATEMENTS = 20;
 /** Any other one waits for this long before it opens another. */
-const PATIENCE_MS = 100;
-/** An additional connection is closed after this time without use. */
-const IDLE_MS = 5_000;
-/** No try starts later than this after the first one; see `resolving-store.ts`. */
-const BUDGET_MS = 9_500;
-const SLOW_MS = 30_000;
-/** A large parameter gets more time: 1 ms for this many bytes. */
-const BYTES_PER_MS = 200;
+const GROW_AFTER_MS = 100;
+/** Pause after the server has refused a further connection. */
+const FULL_MS = 1_000;
+/** A connection is closed after this time without use. */
+export const CONNECTION_IDLE_MS = 5_000;
+const TOO_MANY_CONNECTIONS = "53300";
 
-/** A statement, and how it is tried. */
-export interface SqlRequest extends Statement {
-  /** It must not be repeated if it may have been applied. */
-  readonly isWrite?: boolean;
-  /** It may take {@link SLOW_MS}. */
-  readonly isSlow?: boolean;
-  /** It is tried once, because it is repeated anyway. */
-  readonly isOnce?: boolean;
+const PURPOSES = ["probe", "lease", "write", "read"] as const;
+
+/** What a connection is taken for. A `write` is anything that may wait for a replica. */
+export type PoolPurpose = (typeof PURPOSES)[number];
+
+/** The size of a pool. */
+export interface PoolSize {
+  /** At least 2. */
+  readonly max: number;
+  /** Connections that stay open although they are idle. */
+  readonly min: number;
+}
+
+interface Waiter extends Deferred<Connection> {
+  readonly since: number;
 }
 
 /**
- * The connections of a store. Connections are scarce on most servers, so there is only one until
- * the process is busy, which the pool of `pg` cannot do.
+ * # The connections of a store
  *
- * A statement is tried until {@link BUDGET_MS} has passed, unless it is a write that may have been
- * applied. When a connection falls silent, all are closed: after a failover they would be silent
- * too, and each would cost a try.
+ * - **There are never more than `max`**, counting those that are being opened or closed, and the
+ *   statements that the server still runs although their connection is closed.
+ * - **No purpose takes all of them.** One is reserved for the probe, one for leases, and one for
+ *   reads, as far as `max` allows.
+ * - **There is only one until the process is busy**, and none while it is idle.
+ * - **A slow server and a dead address look alike.** So one attempt to connect gets all of
+ *   `connectTimeoutMs`, and short ones are made beside it, in case the address has moved.
  */
 export class Pool {
-  /** Called when a connection has fallen silent. */
-  onLost: () => void = () => {};
   readonly #location: PostgresLocation;
-  readonly #world: LoopWorld;
-  readonly #closing = sharedAbort();
-  readonly #open = new Set<Connection>();
+  readonly #size: PoolSize;
+  readonly #clock: Clock;
   /** The one that was used last comes last. */
   #idle: { readonly connection: Connection; readonly since: number }[] = [];
-  readonly #waiting: Deferred<Connection>[] = [];
-  readonly #underWay = new Set<Promise<unknown>>();
-  #isOpening = false;
+  /** Each with the time at which its attempt began. */
+  readonly #connecting = new Map<Connection, number>();
+  #closingCount = 0;
+  readonly #taken = byPurpose(() => 0);
+  readonly #waiting = byPurpose(() => new Set<Waiter>());
+  readonly #succeededAt = byPurpose(() => 0);
   #second = { from: 0, statements: 0 };
-  #cancelPatience: CancelTimer | undefined;
+  #lastConnectMs = 0;
+  #fullUntil = 0;
+  #cancelGrow: CancelTimer | undefined;
+  #cancelShrink: CancelTimer | undefined;
 
-  constructor(location: PostgresLocation, world: LoopWorld) {
+  constructor(location: PostgresLocation, size: PoolSize, clock: Clock) {
     this.#location = location;
-    this.#world = world;
+    this.#size = size;
+    this.#clock = clock;
   }
 
-  /** Runs a statement and returns its rows. @throws StoreError */
-  async rows(request: SqlRequest): Promise<Row[]> {
-    if (this.#closing.signal.aborted) throw new StoreClosedError();
-    const tried = this.#tried(request);
-    this.#underWay.add(tried);
-    try {
-      return await tried;
-    } finally {
-      this.#underWay.delete(tried);
-    }
-  }
-
-  /** Runs a statement and returns its first row. @throws StoreError */
-  async row(request: SqlRequest): Promise<Row> {
-    return (await this.rows(request))[0] ?? [];
-  }
-
-  /** Refuses new statements, waits for the tries under way, and closes all connections. */
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await Promise.allSettled(this.#underWay);
-    for (const connection of this.#open) this.#drop(connection);
-  }
-
-  async #tried(request: SqlRequest): Promise<Row[]> {
-    const { clock, random } = this.#world;
-    const endsAt = request.isOnce ? 0 : clock.monotonic() + BUDGET_MS;
-    for (let tries = 0; ; tries += 1) {
-      try {
-        return await this.#try(request);
-      } catch (error) {
-        const again = isTemporary(error) && (error as StoreError).applied === "no";
-        if (!again || clock.monotonic() >= endsAt) throw error;
-        await pause(this.#world, backoffMs(tries, 25, 500, random), this.#closing.signal);
-        if (this.#closing.signal.aborted) throw new StoreClosedError();
-      }
-    }
-  }
-
-  async #try(request: SqlRequest): Promise<Row[]> {
-    this.#count();
-    const connection = this.#idle.pop()?.connection ?? (await this.#next());
-    try {
-      const rows = await connection.run(request, limitOf(request));
-      this.#release(connection);
-      return rows;
-    } catch (error) {
-      if (!endsConnection(error)) this.#release(connection);
-      else if (sqlStateOf(error) === undefined && this.#open.has(connection)) this.#loseAll();
-      else this.#drop(connection);
-      throw postgresError(this.#location.address, error, request.isWrite === true);
-    }
-  }
-
-  /** Counts a statement. Once in each second with statements, closes what is no longer needed. */
-  #count(): void {
-    const now = this.#world.clock.monotonic();
+  /**
+   * Takes a connection, which counts until `release`. Gives up after `ms` in which no statement of
+   * the purpose has succeeded.
+   */
+  take(purpose: PoolPurpose, ms: number): Connection | Promise<Connection> {
+    const now = this.#clock.monotonic();
+    if (now - this.#second.from >= 1_000) this.#second = { from: now, statements: 0 };
     this.#second.statements += 1;
-    if (now - this.#second.from < 1_000) return;
-    this.#second = { from: now, statements: 0 };
-    for (const { connection, since } of this.#idle.slice(0, -1)) {
-      if (now - since > IDLE_MS) this.#drop(connection);
+    return this.#takeIdle(purpose) ?? this.#wait(purpose, ms);
+  }
+
+  /** Gives back what `take` has returned, once the server has ended its statement. */
+  release(purpose: PoolPurpose, connection: Connection, hasSucceeded = false): void {
+    this.#taken[purpose] -= 1;
+    if (hasSucceeded) this.#succeededAt[purpose] = this.#clock.monotonic();
+    if (connection.isOpen) this.#addIdle(connection);
+    else this.#discard(connection);
+    this.#dispatch();
+  }
+
+  /** Closes the connections that have been idle for `ms`, except for the last `kept`. */
+  closeIdle(ms: number, kept = 0): void {
+    const now = this.#clock.monotonic();
+    for (const { connection, since } of this.#idle.slice(0, this.#idle.length - kept)) {
+      if (now - since >= ms) this.#discard(connection);
     }
   }
 
-  #next(): Promise<Connection> {
-    const waiter = createDeferred<Connection>();
-    this.#waiting.push(waiter);
-    this.#grow();
-    return waiter.promise;
+  /** Fails all who wait, and closes all connections that are not taken. */
+  clear(error: Error): void {
+    this.#failWaiting(error);
+    this.closeIdle(0);
+    this.#cancelShrink?.();
+    this.#cancelGrow?.();
   }
 
-  #grow(hasWaited = false): void {
-    if (this.#waiting.length === 0 || this.#isOpening) return;
-    if (this.#open.size >= CONNECTIONS_MAX) return;
-    const isBusy = this.#second.statements >= BUSY_STATEMENTS && !this.#cancelPatience;
-    if (this.#open.size === 0 || hasWaited || isBusy) void this.#connect();
-    else this.#growAfter(PATIENCE_MS);
+  get #takenCount(): number {
+    const { probe, lease, write, read } = this.#taken;
+    return probe + lease + write + read;
   }
 
-  #growAfter(ms: number): void {
-    this.#cancelPatience ??= this.#world.clock.after(ms, () => {
-      this.#cancelPatience = undefined;
-      this.#grow(true);
+  /** How many more connections may be opened. */
+  get #room(): number {
+    const others = this.#idle.length + this.#connecting.size + this.#closingCount;
+    return this.#size.max - this.#takenCount - others;
+  }
+
+  #mayTake(purpose: PoolPurpose): boolean {
+    const { probe, lease, write, read } = this.#taken;
+    const allBut = (reserved: number) => Math.max(1, this.#size.max - reserved);
+    if (purpose === "probe") return probe === 0;
+    if (lease + write + read >= allBut(1)) return false;
+    if (purpose === "lease") return lease === 0;
+    return write + read < allBut(2) && (purpose === "read" || write < allBut(3));
+  }
+
+  #takeIdle(purpose: PoolPurpose): Connection | undefined {
+    const connection = this.#mayTake(purpose) ? this.#idle.pop()?.connection : undefined;
+    if (connection) this.#taken[purpose] += 1;
+    return connection;
+  }
+
+  async #wait(purpose: PoolPurpose, ms: number): Promise<Connection> {
+    const since = this.#clock.monotonic();
+    const waiter = { ...createDeferred<Connection>(), since };
+    const heardAt = () => this.#succeededAt[purpose];
+    const cancel = limitSilence(this.#clock, { ms, heardAt }, () => {
+      this.#waiting[purpose].delete(waiter);
+      const seconds = Math.round((this.#clock.monotonic() - since) / 1_000);
+      const why = this.#mayTake(purpose) ? "" : ", because earlier statements have not ended";
+      waiter.reject(new Error(`no connection within ${seconds} s${why}`));
+    });
+    this.#waiting[purpose].add(waiter);
+    this.#dispatch();
+    holdProcess();
+    try {
+      return await waiter.promise;
+    } finally {
+      cancel();
+      releaseProcess();
+    }
+  }
+
+  /** Who gets the next connection: the probe, a lease, or whoever has waited longest. */
+  #next(): { readonly purpose: PoolPurpose; readonly waiter: Waiter } | undefined {
+    let next: { purpose: PoolPurpose; waiter: Waiter } | undefined;
+    for (const purpose of PURPOSES) {
+      const [waiter] = this.#waiting[purpose];
+      if (!waiter || !this.#mayTake(purpose)) continue;
+      if (purpose === "probe" || purpose === "lease") return { purpose, waiter };
+      if (!next || waiter.since < next.waiter.since) next = { purpose, waiter };
+    }
+    return next;
+  }
+
+  #dispatch(): void {
+    for (let next = this.#next(); next; next = this.#next()) {
+      const connection = this.#takeIdle(next.purpose);
+      if (!connection) {
+        this.#grow(next.waiter);
+        return;
+      }
+      this.#waiting[next.purpose].delete(next.waiter);
+      next.waiter.resolve(connection);
+    }
+  }
+
+  #grow(waiter: Waiter): void {
+    if (this.#room <= 0 || this.#connecting.size > 1) return;
+    const [connectingSince] = this.#connecting.values();
+    const shortMs = OVERDUE_MS + 2 * this.#lastConnectMs;
+    const isUrgent = this.#takenCount === 0 || this.#second.statements >= BUSY_STATEMENTS;
+    const dueAt =
+      connectingSince === undefined
+        ? waiter.since + (isUrgent ? 0 : GROW_AFTER_MS)
+        : connectingSince + shortMs;
+    if (this.#clock.monotonic() >= Math.max(dueAt, this.#fullUntil)) {
+      const mayBeLong = connectingSince === undefined && this.#room > 1;
+      this.#connect(mayBeLong ? this.#location.connectTimeoutMs : shortMs)
+        .catch((error: unknown) => this.#connectFailed(error))
+        .then(() => this.#dispatch());
+    }
+    this.#cancelGrow ??= this.#clock.after(GROW_AFTER_MS, () => {
+      this.#cancelGrow = undefined;
+      this.#dispatch();
     });
   }
 
-  async #connect(): Promise<void> {
-    const { connection: url, address } = this.#location;
-    this.#isOpening = true;
+  async #connect(ms: number): Promise<void> {
+    const config = clientConfig(this.#location, "statements");
+    const connection = new Connection(config, this.#clock, () => this.#removeIdle(connection));
+    const beganAt = this.#clock.monotonic();
+    this.#connecting.set(connection, beganAt);
+    const cancel = limitSilence(this.#clock, { ms }, () => this.#discard(connection));
     try {
-      const opened: Connection = await Connection.open(url, this.#world.clock, () =>
-        this.#drop(opened),
-      );
-      this.#open.add(opened);
-      this.#release(opened);
+      await connection.open();
     } catch (error) {
-      // A server without room for another connection still answers on those that it has.
-      const isFull = this.#open.size > 0 && sqlStateOf(error) === "53300";
-      if (isFull) this.#growAfter(1_000);
-      const failed = isFull ? [] : this.#waiting.splice(0);
-      for (const { reject } of failed) reject(postgresError(address, error, false));
+      // An attempt that we have ended is no failure: each waiter has a time limit of its own.
+      if (this.#connecting.delete(connection)) throw error;
+    } finally {
+      cancel();
     }
-    this.#isOpening = false;
-    this.#grow();
+    if (!this.#connecting.delete(connection)) return;
+    this.#lastConnectMs = this.#clock.monotonic() - beganAt;
+    this.#stopConnecting();
+    this.#addIdle(connection);
   }
 
-  #release(connection: Connection): void {
-    if (!this.#open.has(connection)) return;
-    const waiter = this.#waiting.shift();
-    if (waiter) waiter.resolve(connection);
-    else if (this.#closing.signal.aborted) this.#drop(connection);
-    else this.#idle.push({ connection, since: this.#world.clock.monotonic() });
-    if (!waiter || this.#waiting.length > 0) return;
-    this.#cancelPatience?.();
-    this.#cancelPatience = undefined;
+  #connectFailed(error: unknown): void {
+    // A server without room for another connection still answers on those that it has.
+    const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#room < this.#size.max;
+    if (isFull) this.#fullUntil = this.#clock.monotonic() + FULL_MS;
+    else this.#failWaiting(error);
   }
 
-  #loseAll(): void {
-    for (const connection of [...this.#open]) this.#drop(connection);
-    this.onLost();
+  #failWaiting(error: unknown): void {
+    for (const waiters of Object.values(this.#waiting)) {
+      for (const { reject } of waiters) reject(error);
+      waiters.clear();
+    }
+    this.#stopConnecting();
   }
 
-  #drop(connection: Connection): void {
-    if (!this.#open.delete(connection)) return;
+  #stopConnecting(): void {
+    for (const connection of this.#connecting.keys()) this.#discard(connection);
+  }
+
+  #addIdle(connection: Connection): void {
+    this.#idle.push({ connection, since: this.#clock.monotonic() });
+    this.#shrinkLater();
+  }
+
+  #removeIdle(connection: Connection): void {
     this.#idle = this.#idle.filter((idle) => idle.connection !== connection);
-    connection.close();
-    this.#grow();
+  }
+
+  #shrinkLater(): void {
+    const [oldest] = this.#idle;
+    if (!oldest || this.#idle.length <= this.#size.min || this.#cancelShrink) return;
+    const ms = Math.max(1, oldest.since + CONNECTION_IDLE_MS - this.#clock.monotonic());
+    this.#cancelShrink = this.#clock.after(ms, () => {
+      this.#cancelShrink = undefined;
+      this.closeIdle(CONNECTION_IDLE_MS, this.#size.min);
+      this.#shrinkLater();
+    });
+  }
+
+  #discard(connection: Connection): void {
+    this.#removeIdle(connection);
+    this.#connecting.delete(connection);
+    this.#closingCount += 1;
+    void connection.close().then(() => {
+      this.#closingCount -= 1;
+      this.#dispatch();
+    });
   }
 }
 
-function limitOf({ isSlow, values = [] }: SqlRequest): number {
-  let bytes = 0;
-  for (const value of values) if (value instanceof Buffer) bytes += value.length;
-  return isSlow ? SLOW_MS : TRY_MS + Math.round(bytes / BYTES_PER_MS);
+function byPurpose<Value>(create: () => Value): Record<PoolPurpose, Value> {
+  return { probe: create(), lease: create(), write: create(), read: create() };
 }

@@ -1,7 +1,7 @@
-import { systemClock } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { requireInteger } from "../../base/options.ts";
-import { systemRandom } from "../../base/random.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { requireInteger } from "../../base/values/options.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, RANGE_LIMIT_MAX } from "../limits.ts";
 import type { Part } from "../part.ts";
 import { type KeyRange, keyRange } from "../range.ts";
@@ -19,22 +19,30 @@ import type {
 } from "../store.ts";
 import { LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
-import { commitStatement, leaseNumber, resultsIn } from "./commit.ts";
+import { commitCall, leaseNumber, resultsIn } from "./commit.ts";
 import { loadPg } from "./connection.ts";
 import { Database } from "./database.ts";
 import { TickingInbox } from "./inbox.ts";
 import { ensureInstalled } from "./install.ts";
-import { Pool } from "./pool.ts";
+import { PastReader } from "./past-reader.ts";
 import { PageSource } from "./reader.ts";
+import { type SqlRequest, Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 import { Watches } from "./watches.ts";
 
+/** The pool of a lease thread: one connection that stays, and one for the probe. */
+const LEASE_POOL = { min: 1, max: 2 };
+/** A store counts as in use for this long after a call, so that a tick follows every call. */
+const IN_USE_MS = 2_500;
+
 /** Options of {@link openPostgresStore}. */
-export interface PostgresStoreOptions extends Partial<LoopWorld> {
+export interface PostgresStoreOptions extends Partial<Runtime> {
   /** The URL that opens it again. */
   readonly url?: string;
   /** Whether to end expired leases and take in deposits. Default true. */
   readonly tend?: boolean;
+  /** It only keeps a lease alive, and needs fewer connections. Default false. */
+  readonly isLeaseThread?: boolean;
 }
 
 /**
@@ -45,19 +53,28 @@ export interface PostgresStoreOptions extends Partial<LoopWorld> {
  */
 export async function openPostgresStore(
   location: PostgresLocation,
-  { clock = systemClock, random = systemRandom, url, tend = true }: PostgresStoreOptions = {},
+  {
+    clock = systemClock,
+    random = systemRandom,
+    url,
+    tend = true,
+    isLeaseThread = false,
+  }: PostgresStoreOptions = {},
 ): Promise<PostgresStore> {
   loadPg();
-  const world = { clock, random };
-  const database = new Database(new Pool(location, world), quoted(location.schema));
+  const runtime = { clock, random };
+  // One connection of the bound is the listener's.
+  const size = isLeaseThread ? LEASE_POOL : { min: 0, max: location.connectionsMax - 1 };
+  const statements = new Statements(location, size, runtime);
   try {
-    await ensureInstalled(database.pool, location);
-    await database.tend();
+    const installed = await ensureInstalled(statements, location);
+    const database = new Database(statements, quoted(location.schema), installed);
+    await database.tend(undefined, [], { budgetMs: location.connectTimeoutMs });
+    return new PostgresStore(database, location, runtime, { url, tend });
   } catch (error) {
-    await database.pool.close();
+    await statements.close();
     throw error;
   }
-  return new PostgresStore(database, location, world, { url, tend });
 }
 
 /** A store on PostgreSQL. A commit whose answer is lost fails with `applied: "unknown"`. */
@@ -65,23 +82,30 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly inbox: TickingInbox;
   readonly #database: Database;
-  readonly #world: LoopWorld;
-  readonly #pages: PageSource;
+  readonly #runtime: Runtime;
+  readonly #pages: PastReader;
   readonly #watches: Watches;
+  #inUseUntil = 0;
   #closing: Promise<void> | undefined;
 
   constructor(
     database: Database,
     location: PostgresLocation,
-    world: LoopWorld,
+    runtime: Runtime,
     { url, tend }: { readonly url: string | undefined; readonly tend: boolean },
   ) {
     this.url = url;
-    this.inbox = new TickingInbox(database, location.address, world.clock, tend);
+    const isInUse = () => this.#watches.count > 0 || runtime.clock.monotonic() < this.#inUseUntil;
+    this.inbox = new TickingInbox(
+      database,
+      location.address,
+      runtime.clock,
+      () => tend && isInUse(),
+    );
     this.#database = database;
-    this.#world = world;
-    this.#pages = new PageSource(database, world.clock);
-    this.#watches = new Watches(database, location, world.clock);
+    this.#runtime = runtime;
+    this.#pages = new PastReader(database, new PageSource(database, runtime.clock), runtime.clock);
+    this.#watches = new Watches(database, location, runtime.clock);
   }
 
   get upkeep(): StoreUpkeep {
@@ -93,7 +117,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    this.#requireOpen();
+    this.#use();
     const { revision, count = false } = options;
     const limit = requireInteger("limit", options.limit ?? RANGE_LIMIT_MAX, 1, RANGE_LIMIT_MAX);
     if (revision !== undefined) requireInteger("revision", revision, 1, Number.MAX_SAFE_INTEGER);
@@ -101,10 +125,12 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
-    const { pool, s } = this.#requireOpen();
+    const database = this.#use();
     checkCommit(parts);
-    const row = await pool.row({ ...commitStatement(s, parts), isWrite: true });
-    this.#database.note(row[1]);
+    const row = await database.call(commitCall(parts));
+    const [judged, revision] = row;
+    if (revision === judged) await database.awaitReplicas(Number(judged));
+    database.note(revision);
     return resultsIn(row, parts);
   }
 
@@ -116,7 +142,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   async grant(ttlMs: number): Promise<Lease> {
     requireInteger("ttlMs", ttlMs, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX);
     // Chosen here, so that repeating the statement is harmless, and no restore repeats an id.
-    const id = String(1 + Number.parseInt(this.#world.random.hex(6), 16));
+    const id = String(1 + Number.parseInt(this.#runtime.random.hex(6), 16));
     await this.#extend(id, ttlMs);
     return { id, ttlMs };
   }
@@ -126,15 +152,20 @@ export class PostgresStore implements Store, StoreUpkeep {
   }
 
   async revoke(lease: LeaseId): Promise<void> {
-    const { pool, s } = this.#requireOpen();
-    await pool.row({ text: `call ${s}.revoke($1)`, values: [leaseNumber(lease)] });
+    await this.#use().call({ procedure: "revoke", values: [leaseNumber(lease)], columns: [] });
   }
 
   async compact(revision: Revision): Promise<void> {
     requireInteger("revision", revision, 0, Number.MAX_SAFE_INTEGER);
-    const { pool, s } = this.#requireOpen();
-    const request = { text: `select ${s}.compact($1)`, values: [revision], isSlow: true };
-    while ((await pool.row(request))[0] === "t");
+    const { statements, s } = this.#use();
+    const request: SqlRequest = {
+      text: `select ${s}.compact($1)`,
+      values: [revision],
+      columns: ["boolean"],
+      purpose: "write",
+      isSlow: true,
+    };
+    while ((await statements.row(request))[0] === "t");
   }
 
   /** PostgreSQL has no quota other than the disk. */
@@ -153,18 +184,22 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async #close(): Promise<void> {
     this.#watches.close();
+    this.#pages.close();
     await this.inbox.close();
-    await this.#database.pool.close();
+    await this.#database.statements.close();
   }
 
   async #extend(lease: LeaseId, ms: number | null): Promise<boolean> {
-    const { pool, s } = this.#requireOpen();
+    const { statements, s } = this.#use();
     const values = [leaseNumber(lease), ms];
-    return (await pool.row({ text: `select ${s}.lease($1, $2)`, values }))[0] === "t";
+    const text = `select ${s}.lease($1, $2)`;
+    const [exists] = await statements.row({ text, values, columns: ["boolean"], purpose: "lease" });
+    return exists === "t";
   }
 
-  #requireOpen(): Database {
+  #use(): Database {
     if (this.#closing !== undefined) throw new StoreClosedError();
+    this.#inUseUntil = this.#runtime.clock.monotonic() + IN_USE_MS;
     return this.#database;
   }
 }

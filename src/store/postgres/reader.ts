@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type KeyRange, prefixRange } from "../range.ts";
 import type { RangePage, Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
@@ -8,8 +8,8 @@ import { boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Most pages in one statement. */
 const TOGETHER_MAX = 64;
-/** A read takes in at most this many revisions of deposits, in case they keep coming. */
-const INTAKES_MAX = 40;
+/** Most intakes of one read, in case deposits keep coming: of all, and then of its own range. */
+const INTAKES_MAX = { all: 40, own: 500 };
 
 /** A page to read. */
 export interface Wanted {
@@ -44,20 +44,23 @@ export class PageSource {
     let row = await this.#ask(wanted);
     if (isDeposited(row)) {
       // Shared, because all handles of a transaction ask at once.
-      this.#intake ??= this.#takeIn(prefixRange("")).finally(() => {
+      this.#intake ??= this.#takeIn(prefixRange(""), INTAKES_MAX.all).finally(() => {
         this.#intake = undefined;
       });
       row = await this.#intake.then(() => this.#ask(wanted));
     }
-    if (isDeposited(row)) row = await this.#takeIn(wanted.range).then(() => this.#ask(wanted));
+    if (isDeposited(row)) {
+      await this.#takeIn(wanted.range, INTAKES_MAX.own);
+      row = await this.#ask(wanted);
+    }
     const [asOf, , more, count, entries] = row;
     const revision = this.#database.note(asOf);
     const page = { entries: entriesIn(entries), revision, more: more === "t" };
     return wanted.count ? { ...page, count: Number(count) } : page;
   }
 
-  async #takeIn(range: KeyRange): Promise<void> {
-    for (let round = 0; round < INTAKES_MAX; round += 1) {
+  async #takeIn(range: KeyRange, rounds: number): Promise<void> {
+    for (let round = 0; round < rounds; round += 1) {
       if (!(await this.#database.tend(range)).more) return;
     }
   }
@@ -87,6 +90,8 @@ export class PageSource {
           ints(waiting.map(({ wanted }) => wanted.limit)),
           ...[boundsOf(ranges), alone?.revision ?? null, alone?.count ?? false],
         ],
+        columns: ["integer", "boolean", "boolean", "integer?", "hex?"],
+        rowCount: waiting.length,
         isSlow: alone !== undefined,
       });
       for (const [index, { answer }] of waiting.entries()) answer.resolve(rows[index] as Row);

@@ -1,10 +1,13 @@
-import { systemClock } from "../../base/clock.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
 import { postgresError } from "./failure.ts";
+import { type SchemaFacts, schemaFactsSql } from "./schema-warnings.ts";
+import { TABLES } from "./sql/tables.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** What a server says about itself and the store's tables, for people. */
-export interface PostgresReport {
+export interface PostgresReport extends SchemaFacts {
   readonly version: string;
   /** Whether the server flushes to disk at all. */
   readonly fsync: boolean;
@@ -16,8 +19,12 @@ export interface PostgresReport {
   readonly synchronous: boolean;
   readonly connections: number;
   readonly connectionsMax: number;
-  /** Size of the store's tables with their indexes. */
-  readonly bytes: number;
+  /** Size of the store's tables with their indexes; unknown while one of them is locked. */
+  readonly bytes: number | null;
+  /** A process whose lock on a table of the store keeps others from writing to it. */
+  readonly lockedBy: number | null;
+  /** Whether a statement that this role can see has waited for a replica for seconds. */
+  readonly waitsForReplica: boolean;
   /** The transaction of this database that has kept vacuum from its work for longest. */
   readonly oldest: OldestTransaction | null;
 }
@@ -32,17 +39,25 @@ export interface OldestTransaction {
   readonly behind: number;
 }
 
-const REPORT = `select json_build_object(
+const LOCKED_BY = `(select min(l.pid) from pg_locks l join pg_class c on c.oid = l.relation
+  join pg_database d on d.oid = l.database and d.datname = current_database()
+  where c.relnamespace = to_regnamespace($1) and c.relname = any('{${TABLES.join()}}')
+    and l.locktype = 'relation'
+    and l.mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))`;
+
+const REPORT = `json_build_object(
   'version', split_part(current_setting('server_version'), ' ', 1),
   'fsync', current_setting('fsync')::boolean,
   'autovacuum', current_setting('autovacuum')::boolean,
   'replicas', (select count(*) from pg_stat_replication),
-  'synchronous', current_setting('synchronous_standby_names') <> ''
-    and current_setting('synchronous_commit') <> 'local',
+  'synchronous', current_setting('synchronous_standby_names') <> '',
   'connections', (select sum(numbackends) from pg_stat_database),
   'connectionsMax', current_setting('max_connections')::int,
-  'bytes', (select coalesce(sum(pg_total_relation_size(oid)), 0) from pg_class
-    where relkind = 'r' and relnamespace = to_regnamespace($1)),
+  'lockedBy', ${LOCKED_BY},
+  'waitsForReplica', exists (select from pg_stat_activity
+    where wait_event = 'SyncRep' and query_start < now() - interval '3 s'),
+  'bytes', (select sum(pg_total_relation_size(oid)) from pg_class
+    where relkind = 'r' and relnamespace = to_regnamespace($1) and ${LOCKED_BY} is null),
   'oldest', (select row_to_json(t) from (
     select pid, usename as user, application_name as application,
       extract(epoch from now() - xact_start)::int as seconds,
@@ -53,23 +68,25 @@ const REPORT = `select json_build_object(
 
 /** Asks the server. @throws StoreError */
 export async function reportPostgres(location: PostgresLocation): Promise<PostgresReport> {
-  const { connection: url, listener, schema, address } = location;
+  const { listener, schema, address, connectTimeoutMs } = location;
   const opened: Connection[] = [];
-  const open = async (at: string) => {
-    const connection = await Connection.open(at, systemClock, () => {});
+  const open = async (purpose: "statements" | "listening") => {
+    const connection = new Connection(clientConfig(location, purpose), systemClock);
     opened.push(connection);
+    await connection.openWithin(connectTimeoutMs);
     return connection;
   };
   try {
-    const connection = await open(url);
-    const [row] = await connection.run({ text: REPORT, values: [schema] });
+    const connection = await open("statements");
+    const text = `select ${REPORT}::jsonb || ${schemaFactsSql(schema)}::jsonb`;
+    const [row] = await connection.runWithin({ text, values: [schema] }, connectTimeoutMs);
     const listens = await (listener
-      ? open(listener).then(Boolean, () => false)
-      : connection.isDirect());
+      ? open("listening").then(Boolean, () => false)
+      : connection.isDirect);
     return { ...(JSON.parse(String(row?.[0])) as PostgresReport), listens };
   } catch (error) {
     throw postgresError(address, error, false);
   } finally {
-    for (const connection of opened) connection.close();
+    for (const connection of opened) void connection.close();
   }
 }

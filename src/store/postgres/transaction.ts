@@ -1,14 +1,18 @@
 /**
  * Runs a statement in a transaction of the caller's library. None of them is imported: each is
- * recognized by a method, and tested with its real code. Whether the statement really runs in a
+ * recognized by its methods, and tested with its real code. Whether the statement really runs in a
  * transaction is for the server to say; see `deposit` in `sql/writing.ts`.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 
 /** The caller's transaction, or what was given as one. */
 export interface CallerTransaction {
-  /** Runs a statement; returns the column `answer` of its row. */
-  run(sql: string, values: readonly string[]): Promise<unknown>;
+  /**
+   * Runs a statement that has each of `$1` to `$n` once, in order, and selects one text.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the library returns anything else.
+   */
+  run(sql: string, values: readonly string[]): Promise<string>;
   /** True if a statement that is run now is certainly in a transaction. That saves a statement. */
   isSurelyOpen(): boolean;
   /** The error if it turns out to be no open transaction. */
@@ -17,34 +21,47 @@ export interface CallerTransaction {
 
 type Method = (...given: unknown[]) => Promise<unknown>;
 
-/** The members that are used of any of the libraries. */
+/** The fields that are used of any of the libraries. */
 interface Foreign {
   readonly $queryRawUnsafe: Method;
   readonly executeQuery: Method;
   readonly raw: Method;
   readonly execute: Method;
+  readonly unsafe: Method;
   readonly query: Method;
+  readonly sequelize: { readonly query: Method };
   readonly readyForQuery?: boolean;
   readonly pipeline?: boolean;
   readonly getTransactionStatus?: () => string | null;
 }
 
 interface Library {
-  /** The method by which its objects are recognized. */
-  readonly has: keyof Foreign;
+  /** The methods by which its objects are recognized. */
+  readonly has: readonly string[];
   /** How to get a transaction of it. */
   readonly advice: string;
-  run(tx: Foreign, sql: string, values: readonly string[]): Promise<unknown>;
+  /** Missing if such an object is never a transaction. */
+  run?(tx: Foreign, sql: string, values: readonly string[]): Promise<unknown>;
 }
 
+const ADAPTER =
+  "{ query: (sql, values) => rows }, whose query runs sql in your transaction, with values for " +
+  "$1, $2, …, and resolves to the array of rows";
+const SEQUELIZE = "With Sequelize, pass the argument of sequelize.transaction(async (tx) => …)";
+const TYPEORM = "With TypeORM, pass the argument of dataSource.transaction(async (tx) => …)";
+
+const byQuery = (tx: Foreign, sql: string, values: readonly string[]) => tx.query(sql, values);
+const withQuestionMarks = (sql: string) => sql.replace(/\$\d+/g, "?");
+
+/** The first match counts, so the adapter comes after all libraries that have `query`. */
 const LIBRARIES: readonly Library[] = [
   {
-    has: "$queryRawUnsafe",
+    has: ["$queryRawUnsafe"],
     advice: "With Prisma, pass the argument of prisma.$transaction(async (tx) => …)",
     run: (tx, sql, values) => tx.$queryRawUnsafe(sql, ...values),
   },
   {
-    has: "executeQuery",
+    has: ["executeQuery", "selectFrom"],
     advice: "With Kysely, pass the argument of db.transaction().execute(async (tx) => …)",
     run: (tx, sql, parameters) => {
       const query = { kind: "RawNode", sqlFragments: [sql], parameters: [] };
@@ -52,50 +69,107 @@ const LIBRARIES: readonly Library[] = [
     },
   },
   {
-    has: "raw",
-    advice: "With Knex, pass the argument of db.transaction(async (tx) => …)",
-    run: (tx, sql, values) => tx.raw(sql.replace(/\$\d/g, "?"), values),
+    has: ["execute", "getTransactionContext"],
+    advice: "With MikroORM, pass the argument of em.transactional(async (tx) => …)",
+    run: (tx, sql, values) => tx.execute(withQuestionMarks(sql), values),
   },
   {
-    has: "execute",
+    has: ["raw", "select"],
+    advice: "With Knex, pass the argument of db.transaction(async (tx) => …)",
+    run: (tx, sql, values) => tx.raw(withQuestionMarks(sql), values),
+  },
+  {
+    has: ["execute", "select"],
     advice: "With Drizzle, pass the argument of db.transaction(async (tx) => …)",
     run: (tx, sql, params) => tx.execute({ getSQL: () => ({ toQuery: () => ({ sql, params }) }) }),
   },
   {
-    has: "query",
+    has: ["unsafe", "file"],
+    advice: "With postgres.js, pass the argument of sql.begin(async (tx) => …)",
+    run: (tx, sql, values) => tx.unsafe(sql, [...values]),
+  },
+  {
+    has: ["afterCommit", "prepareEnvironment"],
+    advice: SEQUELIZE,
+    run: (transaction, sql, bind) => {
+      // A search path would be sent as a second statement, which parameters do not allow.
+      const options = { transaction, bind, type: "SELECT", supportsSearchPath: false };
+      return transaction.sequelize.query(sql, options).catch((error) => {
+        // The driver's error has the SQLSTATE, and Sequelize 6 does not give it as the cause.
+        if (error?.parent) error.cause ??= error.parent;
+        throw error;
+      });
+    },
+  },
+  { has: ["query", "getQueryInterface"], advice: SEQUELIZE },
+  { has: ["query", "getRepository"], advice: TYPEORM, run: byQuery },
+  { has: ["query", "startTransaction"], advice: TYPEORM, run: byQuery },
+  {
+    has: ["query", "connect", "end"],
     advice: 'With pg, pass a client, not a pool, after await client.query("BEGIN")',
-    run: (tx, sql, values) => tx.query(sql, values),
+    run: byQuery,
+  },
+  {
+    has: ["query"],
+    advice: "Make tx.query run its statement on the connection of your transaction",
+    run: byQuery,
   },
 ];
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is of a known library. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is of a library or an adapter. */
 export function transactionOf(given: unknown): CallerTransaction {
   const tx = Object(given) as Foreign;
-  const library = LIBRARIES.find(({ has }) => typeof tx[has] === "function");
-  if (!library) {
-    // The value is not shown, because it may hold a password.
-    const kind = given instanceof Promise ? "a promise: await it" : `another ${typeof given}`;
-    const got = given === null ? "null" : kind;
-    throw new InvalidOptionsError(
-      `tx must be a transaction of pg, Drizzle, Kysely, Knex or Prisma; got ${got}.`,
+  const isMethod = (name: string) => typeof Reflect.get(tx, name) === "function";
+  const library = LIBRARIES.find(({ has }) => has.every(isMethod));
+  if (!library) throw unrecognized(given);
+  const { run, advice } = library;
+  const notOpen = () =>
+    new InvalidOptionsError(
+      `tx must be an open transaction; no task was enqueued. ${advice}, and await delay() ` +
+        "before the transaction ends.",
     );
-  }
+  if (!run) throw notOpen();
   return {
-    async run(sql, values) {
-      const result = await library.run(tx, sql, values);
-      const rows = Array.isArray(result) ? result : (result as { readonly rows: unknown[] }).rows;
-      return (rows[0] as { readonly answer: unknown }).answer;
-    },
+    run: async (sql, values) => answerIn(await run(tx, sql, values)),
     // Only a client of pg tells, and only while no ROLLBACK can be ahead of the statement.
     isSurelyOpen: () =>
-      library.has === "query" &&
+      run === byQuery &&
       tx.readyForQuery === true &&
       !tx.pipeline &&
       tx.getTransactionStatus?.() === "T",
-    notOpen: () =>
-      new InvalidOptionsError(
-        `tx must be an open transaction; no task was enqueued. ${library.advice}, and await ` +
-          "delay() before the transaction ends.",
-      ),
+    notOpen,
   };
+}
+
+/** The value is not shown, because it may hold a password. */
+function unrecognized(given: unknown): InvalidOptionsError {
+  const rule =
+    "tx must be a transaction of pg, postgres.js, Drizzle, Kysely, Knex, MikroORM, Prisma, " +
+    "Sequelize or TypeORM";
+  if (given instanceof Promise) return new InvalidOptionsError(`${rule}; got a promise: await it.`);
+  if (given === null) return new InvalidOptionsError(`${rule}; got null.`);
+  return new InvalidOptionsError(
+    `${rule}; got another ${typeof given}. For any other library, pass the adapter ${ADAPTER}.`,
+  );
+}
+
+/** Reads the column by position, because libraries can be set to rename columns. */
+function answerIn(result: unknown): string {
+  const rows: unknown = Array.isArray(result) ? result : Object(result).rows;
+  if (!Array.isArray(rows)) throw malformed("no array of rows");
+  if (rows.length !== 1) throw malformed(`${rows.length} rows`);
+  const columns = typeof rows[0] === "object" ? Object.values(rows[0] ?? {}) : [];
+  if (columns.length !== 1) throw malformed(`a row with ${columns.length} columns`);
+  const [answer] = columns;
+  if (typeof answer === "string") return answer;
+  // In binary mode, a type parser may leave text as bytes.
+  if (answer instanceof Uint8Array) return Buffer.from(answer).toString();
+  throw malformed(answer === null ? "null" : `a column of type ${typeof answer}`);
+}
+
+function malformed(got: string): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `tx must return one row with one text column; got ${got}. Roll the transaction back, because ` +
+      `it may contain the task. Pass the adapter ${ADAPTER}.`,
+  );
 }

@@ -1,4 +1,9 @@
-import { type CancelTimer, type Clock, holdProcess, releaseProcess } from "../../base/clock.ts";
+import {
+  type CancelTimer,
+  type Clock,
+  holdProcess,
+  releaseProcess,
+} from "../../base/time/clock.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent, WatchOptions } from "../store.ts";
 import {
@@ -21,11 +26,13 @@ const SILENT_REVISIONS_MAX = 1_000;
 /** Pause after a failed read of the log. */
 const AGAIN_MS = 250;
 /** The listener stays for this long after the last watch, because the next one often follows. */
-const LINGER_MS = 10_000;
+const KEEP_IDLE_MS = 10_000;
 
 interface Place {
   /** Everything up to here is in the watch's buffer. */
   position: Revision;
+  /** It is catching up, and its consumer has not asked for the next batch yet. */
+  awaitsConsumer?: boolean;
   readonly holdsProcess: boolean;
 }
 
@@ -35,6 +42,7 @@ interface Place {
  * A watch is a position in the log. Watches at the same position share one statement, in which the
  * server selects their ranges; since that moves all of them to the newest revision, one statement
  * serves all watches that keep up. A watch whose buffer is full stays behind until it has room.
+ * One that is catching up reads a batch only when asked, because a poll leaves after the first.
  *
  * - **The server restarts**: watches go on without a gap.
  * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
@@ -47,7 +55,7 @@ export class Watches implements SubscriptionOwner {
   readonly #clock: Clock;
   readonly #places = new Map<Subscription, Place>();
   #listener: Listener | undefined;
-  #cancelLinger: CancelTimer = () => {};
+  #cancelIdleTimer: CancelTimer = () => {};
   /** The last revision that was seen before a jump, while there were watches; it may be lost. */
   #doubted: Revision | undefined;
   /** Whether there may be revisions above `database.seen`. */
@@ -59,7 +67,7 @@ export class Watches implements SubscriptionOwner {
     this.#database = database;
     this.#location = location;
     this.#clock = clock;
-    database.pool.onLost = () => this.#listener?.renew();
+    database.statements.onLost = () => this.#listener?.renew();
     database.onRevision = (revision) => {
       const { seen } = database;
       // A jump starts from the revision that was restored, which may be below `seen`.
@@ -68,13 +76,17 @@ export class Watches implements SubscriptionOwner {
     };
   }
 
+  get count(): number {
+    return this.#places.size;
+  }
+
   watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
     if (this.#isClosed) watch.close(new StoreClosedError());
     if (watch.over || this.#isClosed) return watch;
     this.#places.set(watch, { position: after, holdsProcess: !background });
     if (!background) holdProcess();
-    this.#cancelLinger();
+    this.#cancelIdleTimer();
     this.#listener ??= new Listener(this.#location, this.#clock, (revision) => {
       // Only a hint: any role may send a notification.
       if (revision !== undefined && revision <= this.#database.seen) return;
@@ -91,17 +103,24 @@ export class Watches implements SubscriptionOwner {
     this.#read();
   }
 
+  waiting(watch: Subscription): void {
+    const place = this.#places.get(watch);
+    if (!place?.awaitsConsumer) return;
+    place.awaitsConsumer = false;
+    this.#read();
+  }
+
   left(watch: Subscription): void {
     if (this.#places.get(watch)?.holdsProcess) releaseProcess();
     if (!this.#places.delete(watch) || this.#places.size > 0) return;
     this.#doubted = undefined;
-    this.#cancelLinger = this.#clock.after(LINGER_MS, () => this.#stopListening());
+    this.#cancelIdleTimer = this.#clock.after(KEEP_IDLE_MS, () => this.#stopListening());
   }
 
   close(): void {
     this.#isClosed = true;
     for (const watch of [...this.#places.keys()]) watch.close(new StoreClosedError());
-    this.#cancelLinger();
+    this.#cancelIdleTimer();
     this.#stopListening();
   }
 
@@ -133,8 +152,9 @@ export class Watches implements SubscriptionOwner {
   /** The watches that may lack something, by position. */
   #behind(): Map<Revision, Subscription[]> {
     const groups = new Map<Revision, Subscription[]>();
-    for (const [watch, { position }] of this.#places) {
-      if (watch.paused || (position >= this.#database.seen && !this.#isStale)) continue;
+    for (const [watch, { position, awaitsConsumer }] of this.#places) {
+      if (watch.paused || awaitsConsumer) continue;
+      if (position >= this.#database.seen && !this.#isStale) continue;
       const group = groups.get(position) ?? [];
       groups.set(position, group);
       group.push(watch);
@@ -146,7 +166,12 @@ export class Watches implements SubscriptionOwner {
   async #checkDoubted(): Promise<void> {
     if (this.#doubted === undefined) return;
     const text = `select ${this.#database.s}.readable($1)`;
-    const checked = this.#database.read({ text, values: [this.#doubted], isOnce: true });
+    const checked = this.#database.read({
+      text,
+      values: [this.#doubted],
+      columns: ["integer"],
+      isOnce: true,
+    });
     await checked.catch((error) => this.#fail([...this.#places.keys()], error));
     this.#doubted = undefined;
   }
@@ -155,7 +180,8 @@ export class Watches implements SubscriptionOwner {
     const text = `select * from ${this.#database.s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const { seen } = this.#database;
-    const read = this.#database.read({ text, values, isOnce: true });
+    const columns = ["integer", "integer", "hex?"] as const;
+    const read = this.#database.read({ text, values, columns, isOnce: true });
     const [row] = (await read.catch((error) => this.#fail(watches, error))) ?? [];
     if (!row) return;
     const [reached, newest, changes] = row;
@@ -167,10 +193,15 @@ export class Watches implements SubscriptionOwner {
     }
     await this.#checkDoubted();
     const events = eventsIn(changes);
-    for (const watch of watches) this.#deliver(watch, events, Number(reached));
+    for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
   }
 
-  #deliver(watch: Subscription, all: readonly WatchEvent[], reached: Revision): void {
+  #deliver(
+    watch: Subscription,
+    all: readonly WatchEvent[],
+    reached: Revision,
+    newest: Revision,
+  ): void {
     const place = this.#places.get(watch);
     if (!place) return;
     place.position = reached;
@@ -179,8 +210,9 @@ export class Watches implements SubscriptionOwner {
     if (events.length > 0) feed.accept({ events, fragment: false });
     else if (reached - feed.position >= SILENT_REVISIONS_MAX) feed.progress(reached);
     else return;
+    place.awaitsConsumer = events.length > 0 && reached < newest;
     watch.paused = feed.full;
-    watch.ring();
+    watch.wake();
   }
 
   /** Ends the watches with a final error, and throws any other. */

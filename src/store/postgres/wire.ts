@@ -103,7 +103,7 @@ export function entriesIn(hex: string | null | undefined): Entry[] {
   return entries;
 }
 
-/** The members of an array of numbers in its text format. */
+/** The items of an array of numbers in its text format. */
 export function membersIn(text: string | null | undefined): string[] {
   return text?.match(/\d+/g) ?? [];
 }

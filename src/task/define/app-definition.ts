@@ -1,13 +1,13 @@
 /** The options of an app as its definition, which commands, runners and tests read and change. */
-import { processWide } from "../../base/process-wide.ts";
+import { processWide } from "../../base/process/process-wide.ts";
 import type { RegisteredTask } from "./task.ts";
 
-/** `AppOptions`. `app/app.ts` adds the other members, because this floor cannot import them. */
+/** `AppOptions`. `app/app.ts` adds the other fields, because this floor cannot import them. */
 export interface AppDefinition {
   readonly tasks?: readonly RegisteredTask[];
 }
 
-/** The member of an app, and of its promise, that holds its options; the same in every copy. */
+/** The field of an app, and of its promise, that holds its options; the same in every copy. */
 export const DEFINITION: unique symbol = Symbol.for("etask.definition");
 
 /** The options of an app or of its promise; `undefined` for any other value. */

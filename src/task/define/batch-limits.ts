@@ -1,6 +1,6 @@
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
 
 /** When the handler of a batched task is called. */
@@ -17,7 +17,7 @@ export interface BatchLimits {
   readonly waitMs: number;
 }
 
-/** The members of a task that decide whether it can be batched. */
+/** The fields of a task that decide whether it can be batched. */
 interface MayBeBatched {
   readonly name: string;
   readonly batch?: BatchLimits;

@@ -9,10 +9,10 @@
  * Without such a meeting, as in a test that calls `run` itself, the batch has one task.
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import type { Arrived } from "../../base/arrived.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import type { Arrived } from "../../base/async/arrived.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { FinalError, isError } from "../failure.ts";
 import { type BatchOptions, refuseIsolatedBatch, resolveBatch } from "./batch-limits.ts";
@@ -88,7 +88,7 @@ export interface BatchMeeting {
   join(call: BatchedCall, callTogether: CallTogether): void;
 }
 
-/** The additional member of a worker's context for batched tasks. */
+/** The additional field of a worker's context for batched tasks. */
 export interface MayMeet {
   readonly meeting: BatchMeeting | undefined;
 }

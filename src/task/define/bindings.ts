@@ -10,8 +10,8 @@
  * store continues them (`app/enqueuers.ts`).
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { publish } from "../../base/events.ts";
-import { processWide } from "../../base/process-wide.ts";
+import { publish } from "../../base/events/events.ts";
+import { processWide } from "../../base/process/process-wide.ts";
 import type { HandlerApp } from "./context.ts";
 import { type Enqueuer, TaskUnboundError } from "./enqueuer.ts";
 

@@ -1,7 +1,7 @@
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskSteps } from "./steps.ts";
 
-/** Additional members of a worker's context, for tasks that an agent runs. */
+/** Additional fields of the context, for tasks that run on an agent. */
 export interface AttemptFacts {
   /** Changes when a task with this id is created again, by a retry or after its removal. */
   readonly edition: string;
@@ -14,27 +14,30 @@ export interface AttemptFacts {
   readonly calls: AgentCalls;
 }
 
-/** What an attempt knows of its call at an agent that records calls (`acceptances.ts`). */
+/** The status of an attempt's call to an agent that records its calls (`acceptances.ts`). */
 export type CallStatus =
-  /** It was sent; `seen` is the revision of the record before, or 0. */
+  /** The call was sent. `seen` is the revision of its record before sending, or 0 if none. */
   | { readonly is: "offered"; readonly seen: Revision }
   /**
-   * `open`: the method may be running. `stored`: the record has its end. `returned`: the handler
-   * has its result or failure. `stopped`: it was cut off, and may begin again. `lost`: its agent is
-   * gone.
+   * - `open`: the method may be running.
+   * - `stored`: the outcome is in the call's record.
+   * - `returned`: the handler has received the result or error.
+   * - `stopped`: the call was interrupted, and may start again.
+   * - `lost`: the agent is gone.
+   * - `down`: the call shut the agent down, and the agent did not come back in time.
    */
-  | { readonly is: "open" | "stored" | "returned" | "stopped" | "lost" };
+  | { readonly is: "open" | "stored" | "returned" | "stopped" | "lost" | "down" };
 
-/** What the calls of agents need from their attempt, and tell it. */
+/** The interface between an attempt and the calls that it makes to agents. */
 export interface AgentCalls {
-  /** The attempt's worker and the revision of the task's state, which guard an acceptance. */
+  /** The agent accepts a call only if the task still has this worker and state revision. */
   readonly worker: string;
   readonly revision: Revision;
-  /** The task's place in the line of its agent. */
+  /** The task's sort key among the tasks waiting for its agent. */
   readonly order: string;
   /** How often an agent has begun a method for the task. */
   readonly begun: number;
-  /** How often no agent has accepted it. */
+  /** How many times the task was offered without any agent accepting it. */
   readonly refused: number;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string): void;
@@ -43,15 +46,17 @@ export interface AgentCalls {
   /** Whether an agent may have a record of the task. */
   mayBeAt(agent: string): boolean;
   note(agent: string, status: CallStatus): void;
+  /** Cancels the task if it was meant for a forgotten node of this name. Returns whether it did. */
+  cancelIfForgotten(agent: string): Promise<boolean>;
   /** Call this before a call that its agent will not record. */
   beginUnrecorded(): Promise<void>;
   /** An agent has begun a method for the task, for the `begun`th time. */
   accepted(agent: string, begun: number): void;
-  /** The handler gives up its slot and its time limit until the returned function has resolved. */
+  /** Releases the handler's slot and pauses its timeout. The returned function restores both. */
   rest(): () => Promise<void>;
 }
 
-/** The `App` of a handler. `app/app.ts` adds its members, because this floor cannot import them. */
+/** The `App` of a handler. This layer cannot import it, so `app/app.ts` augments the interface. */
 // biome-ignore lint/suspicious/noEmptyInterface: only an interface can be augmented
 export interface HandlerApp {}
 

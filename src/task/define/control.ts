@@ -1,8 +1,8 @@
 /**
  * Operations on a task from outside its handler. The broker implements them, handles offer them.
  */
-import type { Instant } from "../../base/date.ts";
-import type { Duration } from "../../base/duration.ts";
+import type { Instant } from "../../base/time/date.ts";
+import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { IfRevision } from "../if-revision.ts";
 import type { TaskState } from "../records/state.ts";
@@ -57,6 +57,32 @@ export interface EditOptions extends IfRevision {
 export interface ManualRetryOptions extends EditOptions {
   /** The name of a step. It runs again, and so does every step that started after it had ended. */
   readonly from?: string;
+  /**
+   * Steps that run again although the plan would keep them: failures, and work that followed an
+   * undone step. Name them as the plan does.
+   */
+  readonly rerun?: readonly string[];
+}
+
+/** The options of a retry that may be a dry run. */
+export interface RetryPlanOptions extends ManualRetryOptions {
+  /** Returns the {@link RetryPlan}, and changes nothing. */
+  readonly dryRun?: boolean;
+}
+
+/** What a retry would do with the recorded steps. A child's steps are named `child/step`. */
+export interface RetryPlan {
+  /** The steps that run again or continue, if the handler requests them again. */
+  readonly reruns: string[];
+  /** The steps whose results or failures stay. */
+  readonly keeps: string[];
+  /** What a person should check before the retry. */
+  readonly warnings: string[];
+  /**
+   * The first 100 tasks that take the result of an earlier call, instead of calling their agent
+   * again. `pending`: the task will wait for that result. Absent if there are none.
+   */
+  readonly lateResults?: { readonly task: string; readonly pending: boolean }[];
 }
 
 /** The result of a manual retry. */
@@ -65,6 +91,8 @@ export interface ManualRetryReceipt {
   readonly revision: Revision;
   /** 2 after the first retry. */
   readonly generation: number;
+  /** The warnings of its {@link RetryPlan}. */
+  readonly warnings: string[];
 }
 
 /** @deprecated Use {@link ManualRetryOptions}. */
@@ -90,7 +118,9 @@ export interface TaskControl {
    */
   sendAsking(...sent: SignalArguments): Promise<{ readonly key: string; readonly at: Revision }>;
   /** See `TaskHandle.retry`. */
-  retry(id: string, options?: ManualRetryOptions): Promise<ManualRetryReceipt>;
+  retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
+  retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
 }
 
 /** What sending a signal to a task takes. */

@@ -1,7 +1,7 @@
-import { type Instant, instantMs } from "../../base/date.ts";
-import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/options.ts";
+import { type Instant, instantMs } from "../../base/time/date.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
 import {
   type ClaimOptions,
   checkClaims,
@@ -45,9 +45,9 @@ export interface KeyedOptions<In = never> extends ClaimOptions<In> {
   readonly limit?: LimitsOption<In>;
 }
 
-/** Options of a task's definition and of a single enqueue, which takes precedence. */
+/** Options for a task's definition or a single enqueue. The enqueue's options take precedence. */
 export interface TaskOptions extends KeyedOptions {
-  /** Its name has 1 to 64 letters, digits and `_ . -`. Default `"default"`. */
+  /** The queue's name: 1 to 64 letters, digits and `_ . -`. Default `"default"`. */
   readonly queue?: string;
   /** 0 to 9; 9 runs first. Default 5. */
   readonly priority?: number;
@@ -63,8 +63,8 @@ export interface TaskOptions extends KeyedOptions {
   /** How long one attempt may take. Default: no limit. */
   readonly timeout?: Duration | TimeoutOptions;
   /**
-   * How long the task may take in all from when it is first ready: waiting, attempts and the pauses
-   * between them. From 1 s to 10 years. Default: no limit.
+   * Time limit for the whole task, counted from when it first becomes ready. It includes time in
+   * the queue, all attempts and retry delays. From 1 s to 10 years. Default: no limit.
    */
   readonly totalTimeout?: Duration;
   /**
@@ -83,11 +83,16 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly preempt?: boolean;
   /**
-   * Once the task has begun, only a manual retry starts it again. Where another attempt would
-   * follow a lost worker, a stop or a preemption, it fails with `OUTCOME_UNKNOWN`; `retry` applies
-   * only to attempts that fail before it has begun. Default false.
+   * Once the task has begun, only a manual retry starts it again. If its worker dies or stops, or
+   * the task is preempted, it fails with `OUTCOME_UNKNOWN`; `retry` applies only to attempts that
+   * fail before it has begun. Default false.
    */
   readonly atMostOnce?: boolean;
+  /**
+   * An `rpcTask` that names its agent runs even if the node is drained. Use it for maintenance,
+   * such as a reboot. Default false.
+   */
+  readonly whileDrained?: boolean;
   /**
    * Where the handler runs: in the worker (`"inline"`, the default), in a thread or in a process of
    * its own, which can be ended by force. Only for definitions.
@@ -98,8 +103,8 @@ export interface TaskOptions extends KeyedOptions {
 /** Options of a single enqueue. */
 export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   /**
-   * The whole id; if a task has it already, none is created, and its handle is returned with
-   * `created: false`.
+   * The task's full id. If a task with this id exists, its handle is returned with `created:
+   * false`, and nothing is enqueued.
    */
   readonly id?: string;
   /** Replaces the definition's policy. It is stored, so it holds no functions. */
@@ -118,8 +123,8 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * An open transaction of pg, Drizzle, Kysely, Knex or Prisma, on a PostgreSQL store: the task
-   * exists exactly if it commits.
+   * An open transaction of your SQL library or ORM. The task is enqueued if and only if the
+   * transaction commits. Requires a PostgreSQL store.
    */
   readonly tx?: object | undefined;
 }
@@ -145,8 +150,8 @@ type Place = "definition" | "delay" | "program" | "schedule" | "step";
  * All options of a task; {@link TaskOptions} and {@link DelayOptions} describe them.
  *
  * - `for`: where it is allowed; `"step"` means `ctx.run` and `ctx.map`, and `"program"` a `delay`
- *   that does not come over HTTP or from the command.
- * - `stored`: the member of {@link TaskSettings} that holds the result of `check`, unless that is
+ *   that does not come over HTTP or from the CLI.
+ * - `stored`: the field of {@link TaskSettings} that holds the result of `check`, unless that is
  *   `undefined`. With `inherits` the definition's value is stored as the default; without it the
  *   worker takes the default from its own definition.
  */
@@ -195,6 +200,14 @@ export const OPTION_TABLE = {
     for: ["definition", "delay", "schedule", "step"],
     stored: "atMostOnce",
     check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
+    inherits: true,
+    default: false,
+  },
+  whileDrained: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "whileDrained",
+    check: (given: unknown): 1 | undefined =>
+      requireBoolean("whileDrained", given) ? 1 : undefined,
     inherits: true,
     default: false,
   },
@@ -269,10 +282,12 @@ export const LATE = [
   "when",
   "preempt",
   "atMostOnce",
+  "whileDrained",
   "expiresIn",
   "totalTimeout",
 ] as const;
-const DELAY_OPTIONS = [...optionsFor("delay"), ...optionsFor("program")];
+/** The options of `delay`. */
+export const DELAY_OPTIONS: readonly string[] = [...optionsFor("delay"), ...optionsFor("program")];
 
 /**
  * Merges a definition's options with those of one enqueue; `undefined`: the definition is unknown.
@@ -309,8 +324,8 @@ function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSett
     const row = STORED[index] as (typeof STORED)[number];
     let value: unknown = given[row.option];
     if (row.inherits) value ??= (definition as DelayOptions)[row.option];
-    const isSaid = value !== undefined && !(value === null && row.hasDefault);
-    const checked = isSaid ? row.check(value as never) : row.otherwise;
+    const isStated = value !== undefined && !(value === null && row.hasDefault);
+    const checked = isStated ? row.check(value as never) : row.otherwise;
     if (checked !== undefined) settings[row.stored] = checked;
   }
   if (definition.atMostOnce && !settings.atMostOnce) {
@@ -370,7 +385,7 @@ export const DEFAULT_RETENTION: RetentionRecord = {
   failedMs: 7 * 86_400_000,
 };
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the invalid field. */
 export function resolveRetention(given: Duration | RetentionOptions): RetentionRecord {
   if (typeof given !== "object") {
     const ms = durationMs("retention", given, 0, TEN_YEARS_MS);

@@ -1,3 +1,4 @@
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { resolveClaim } from "../claim.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
@@ -7,16 +8,16 @@ import { resolveLimits, withOnceMore } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
 import { withChanges } from "./variant.ts";
 
-/** The members of a task that a request needs. */
+/** The fields of a task that a request needs. */
 export type RequestedTask = TaskOptions &
-  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf">;
+  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf" | "callsAgent">;
 
 /**
  * Creates the request for one call of a task, or of a name without a definition.
  *
- * Without a schema this is synchronous, so that the broker gets the input as it is at the call. A
- * schema may take its time, so the input is first copied as JSON. The schema then sees what the
- * worker will see: an input that passes here passes there.
+ * Without a schema this is synchronous, so the broker gets the input before the caller can mutate
+ * it. Validation may be asynchronous, so the input is first copied as JSON. The schema then sees
+ * what the worker will see: an input that passes here passes there.
  *
  * @throws InvalidOptionsError, InvalidInputError, NotJsonError or PayloadTooLargeError.
  */
@@ -30,6 +31,12 @@ export function requestOf(
   const task: RequestedTask = typeof known === "string" ? { name: known } : known;
   const { name } = task;
   const options = resolveDelayOptions(task === known ? task : undefined, withChanges(task, delay));
+  if (options.settings.whileDrained && task === known && !task.callsAgent) {
+    throw new InvalidOptionsError(
+      `whileDrained only applies to an rpcTask, and ${name} is not one. Set it on the task that ` +
+        "calls the agent.",
+    );
+  }
   const requested = (input: unknown, checked: unknown): EnqueueRequest => {
     const stored = task.wrap ? task.wrap(input, delay) : input;
     const claim = resolveClaim(task, delay, checked);
@@ -37,7 +44,8 @@ export function requestOf(
     const scoped = scope ? { ...claim, key: `${scope}/${claim.key}` } : claim;
     const own = resolveLimits(name, task.limit, delay.limit, checked);
     const limits = withOnceMore(name, scoped, own);
-    const settings = limits ? { ...options.settings, limits } : options.settings;
+    const limited = limits ? { ...options.settings, limits } : options.settings;
+    const settings = delay.limit === undefined ? limited : { ...limited, limitsGiven: 1 };
     const alone = { name, input: stored, options: { ...options, settings }, claim: scoped };
     const request = delay.tx === undefined ? alone : { ...alone, tx: delay.tx };
     const agent = task.agentOf?.(checked as never);

@@ -4,6 +4,7 @@ import type { ParentRecord } from "../records/records.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import type { EnqueuedKind } from "./middleware.ts";
+import type { Signal } from "./steps.ts";
 
 /** One task to enqueue, checked and ready to be written. */
 export interface EnqueueRequest {
@@ -17,10 +18,16 @@ export interface EnqueueRequest {
   readonly parent?: ParentRecord;
   /** The agent that it will call. */
   readonly agent?: string;
-  /** Its handler runs for each member of its input. */
+  /** Its handler runs for each item of its input. */
   readonly chunk?: true;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
+  /** The signal of `signalOrStart`. */
+  readonly signal?: {
+    readonly signal: Signal;
+    readonly value: unknown;
+    readonly id: string | undefined;
+  };
 }
 
 /** A value, or a promise of it. */

@@ -1,10 +1,17 @@
-import type { Arrived } from "../../base/arrived.ts";
-import type { Duration } from "../../base/duration.ts";
+import type { Arrived } from "../../base/async/arrived.ts";
+import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import type { LogOptions, LogPage } from "../log.ts";
 import type { TaskView } from "../read/view.ts";
-import type { CancelOptions, CancelReceipt, ManualRetryOptions, Reschedule } from "./control.ts";
+import type {
+  CancelOptions,
+  CancelReceipt,
+  ManualRetryOptions,
+  Reschedule,
+  RetryPlan,
+  RetryPlanOptions,
+} from "./control.ts";
 import type { SendSignalOptions, Signal } from "./steps.ts";
 
 /** Limits of a wait; the first one reached ends the wait, never the task. */
@@ -111,10 +118,16 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
   /**
    * Runs the task again after it has ended, in whatever state, as a new generation with the same id
    * and with fresh attempts and time limits. Resolves to a handle of that generation, which this
-   * handle follows, too.
+   * handle follows, too, with the `warnings` of its plan. With `dryRun`, only returns the plan.
    *
    * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs; nothing was changed.
    * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
    */
-  retry(options?: ManualRetryOptions): Promise<TaskHandle<Out, Progress>>;
+  retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  retry(
+    options?: ManualRetryOptions & { dryRun?: false },
+  ): Promise<TaskHandle<Out, Progress> & Pick<RetryPlan, "warnings">>;
+  retry(
+    options?: RetryPlanOptions,
+  ): Promise<(TaskHandle<Out, Progress> & Pick<RetryPlan, "warnings">) | RetryPlan>;
 }

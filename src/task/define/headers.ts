@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { shown } from "../../base/values/options.ts";
 
 /** Short texts that are stored with a task; its handler finds them in `ctx.headers`. */
 export type TaskHeaders = Readonly<Record<string, string>>;

@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { shown } from "../../base/values/options.ts";
 
 /**
  * The input does not fit the task's schema. Correct it; another attempt would fail in the same way.
@@ -31,7 +31,7 @@ export function requireSchema(schema: unknown, option = "input"): void {
  *
  * `what` names the value in the message, as in `input of disk.format`.
  *
- * @throws InvalidInputError (`INVALID_INPUT`) naming each member that does not fit, up to five.
+ * @throws InvalidInputError (`INVALID_INPUT`) naming each field that does not fit, up to five.
  */
 export async function parseWith(
   schema: StandardSchemaV1 | undefined,

@@ -1,8 +1,8 @@
 import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type ByteSize, byteSize } from "../../base/byte-size.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
+import { type ByteSize, byteSize } from "../../base/values/byte-size.ts";
+import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
 
 /** Where a handler runs: in the worker itself, in a thread, or in a process of its own. */
 export type IsolateKind = "inline" | "thread" | "process";
@@ -43,7 +43,7 @@ const KINDS: readonly IsolateKind[] = ["inline", "thread", "process"];
 /**
  * Reads a definition's `isolate`; `undefined` for a task that runs inline.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
  */
 export function resolveIsolate(
   given: IsolateKind | IsolateOptions | undefined,

@@ -4,8 +4,8 @@
  * limit.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
-import { parseRate, type RateBounds, rateText } from "../../base/rate.ts";
+import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
+import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import type { KeyOf, ResolvedClaim } from "../claim.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import { requireTaskName } from "../keys/names.ts";
@@ -58,7 +58,7 @@ const MEMBERS = ["key", "across", ...LIMIT_KINDS];
 /**
  * The limits of one enqueue: its own if it has any, else those of the task's definition.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed, or when a
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed, or when a
  *   function that returns a key throws.
  */
 export function resolveLimits(
@@ -97,7 +97,8 @@ interface TaskWithLimits {
   readonly limits?: readonly LimitRecord[];
 }
 
-function onceMoreName(task: string): string {
+/** The name of the limit of {@link withOnceMore}. */
+export function onceMoreName(task: string): string {
   return `${task}.again`;
 }
 

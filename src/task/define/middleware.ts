@@ -5,11 +5,11 @@
  * A middleware can observe, add headers and refuse. It cannot change the outcome, which counts as
  * soon as it is known, so no middleware can lose or delay a task.
  */
-import { onAbort } from "../../base/aborted.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { onAbort } from "../../base/async/aborted.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { publish } from "../../base/events.ts";
-import { shown } from "../../base/options.ts";
+import { publish } from "../../base/events/events.ts";
+import { shown } from "../../base/values/options.ts";
 import { givenUp } from "../../store/bounded-store.ts";
 import type { AttemptEnding } from "../records/statistics.ts";
 import type { TaskContext } from "./context.ts";
@@ -107,7 +107,7 @@ export function aroundEnqueue<Result>(
   middleware: readonly Middleware[],
   call: EnqueueCall,
   action: (headers: TaskHeaders) => Promise<Result>,
-  told: (result: Result) => Enqueued,
+  summarize: (result: Result) => Enqueued,
   signal?: AbortSignal,
 ): Promise<Result> {
   if (signal?.aborted) return Promise.reject(givenUp(signal));
@@ -116,7 +116,7 @@ export function aroundEnqueue<Result>(
     each.enqueue ? [(next) => each.enqueue?.(call, next)] : [],
   );
   const result = createDeferred<Result>();
-  const ended = result.promise.then(told);
+  const ended = result.promise.then(summarize);
   // A middleware that does not await `next()` must not cause an unhandled rejection.
   ended.catch(() => {});
   const forget = signal && onAbort(signal, () => result.reject(givenUp(signal)));

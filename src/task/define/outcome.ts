@@ -1,6 +1,6 @@
-import { type Instant, instantMs } from "../../base/date.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { type Instant, instantMs } from "../../base/time/date.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { AgentChoice } from "../keys/call-keys.ts";
 
@@ -111,6 +111,12 @@ export function isAgain(value: unknown): value is Again {
 /** Whether a handler returned any {@link Directive}. */
 export function isDirective(value: unknown): value is Directive {
   return brandOf(value) !== undefined;
+}
+
+/** The message for a directive that was thrown instead of returned. */
+export function thrownDirectiveText(directive: Directive): string {
+  const name = isRetryAt(directive) ? "retryAt" : directive[BRAND];
+  return `${name}() was thrown, but must be returned. Write: return ${name}(…)`;
 }
 
 function brandOf(value: unknown): unknown {

@@ -1,6 +1,6 @@
 import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { shown } from "../../base/options.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
 import { CANVAS } from "../keys/canvas-names.ts";
 import { checkTask, type RegisteredTask } from "./task.ts";
 import { noteListed } from "./variant.ts";

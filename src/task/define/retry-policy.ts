@@ -1,6 +1,11 @@
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import {
+  requireInteger,
+  requireKnownKeys,
+  requireOneOf,
+  shown,
+} from "../../base/values/options.ts";
 import type { RetryRecord } from "../records/records.ts";
 
 /** How the pause before the next attempt grows. */
@@ -68,12 +73,12 @@ const JITTERS: readonly Jitter[] = ["none", "half", "full"];
  *   false; and whatever `retryIf` throws.
  */
 export function refusesRetry({ retryIf, noRetryClasses }: RetryPolicy, thrown: unknown): boolean {
-  if (retryIf && !saysYes(retryIf(thrown))) return true;
+  if (retryIf && !returnsTrue(retryIf(thrown))) return true;
   return noRetryClasses.some((each) => thrown instanceof each);
 }
 
 /** Refuses other values, because a promise would always count as true. */
-function saysYes(answer: unknown): boolean {
+function returnsTrue(answer: unknown): boolean {
   if (typeof answer === "boolean") return answer;
   throw new InvalidOptionsError(`retry.retryIf must return true or false; got ${shown(answer)}.`);
 }
@@ -81,9 +86,9 @@ function saysYes(answer: unknown): boolean {
 /** The policy without retries. */
 export const NO_RETRY: RetryRecord = resolveStoredRetry({});
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed. */
 export function resolveRetry(given: RetryOptions): RetryPolicy {
-  requireKnownKeys("retry", given, [...MEMBERS, "retryIf"]);
+  requireRetryKeys(given, [...MEMBERS, "retryIf"]);
   const { backoff, retryIf, noRetry = [], ...rest } = given;
   if (retryIf !== undefined && typeof retryIf !== "function") {
     throw new InvalidOptionsError(`retry.retryIf must be a function; got ${shown(retryIf)}.`);
@@ -107,10 +112,10 @@ export function resolveRetry(given: RetryOptions): RetryPolicy {
 /**
  * Resolves the policy of a single enqueue or a queue. It is stored, so it holds no functions.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
  */
 export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
-  requireKnownKeys("retry", given, MEMBERS);
+  requireRetryKeys(given, MEMBERS);
   if (typeof given.backoff === "function") {
     throw new InvalidOptionsError(
       "retry.backoff must be a name here, because it is stored. A function is only allowed in " +
@@ -126,6 +131,17 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
     ...(jitter === undefined ? {} : { jitter: requireOneOf("retry.jitter", jitter, JITTERS) }),
     ...(noRetry === undefined ? {} : { noRetry: requireNames(noRetry) }),
   };
+}
+
+function requireRetryKeys(given: object | number | boolean, known: readonly string[]): void {
+  if (typeof given === "number" || typeof given === "boolean") {
+    const attempts = given === true ? 3 : given || 1;
+    throw new InvalidOptionsError(
+      `retry must be an object of options; got ${shown(given)}. ` +
+        `Write retry: { attempts: ${attempts} }; the first attempt counts too.`,
+    );
+  }
+  requireKnownKeys("retry", given, known);
 }
 
 function requireNames(names: unknown): readonly string[] {

@@ -1,9 +1,10 @@
 /** The steps of a task, for its handler and for those that send it signals. */
 
-import type { Arrived } from "../../base/arrived.ts";
-import type { Instant } from "../../base/date.ts";
-import type { Duration } from "../../base/duration.ts";
+import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
+import type { Instant } from "../../base/time/date.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { requireNoOptions } from "../../base/values/options.ts";
 import { type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
 import { requireSignalName } from "../step-names.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
@@ -18,9 +19,25 @@ export interface UndoOptions<Out = unknown> {
    * Called with the step's result if the workflow fails for good, is cancelled or runs out of time,
    * or if the step's branch loses a race. It runs like the function of a step.
    */
-  undo?(result: Out, step: StepContext): unknown;
+  undo?(result: Out, step: UndoContext): unknown;
+  /** With `true`, a step without a result is undone too; see {@link UndoIfUnsureOptions}. */
+  readonly undoIfUnsure?: false;
   /** The retry policy of `undo`. Default: the `retry` option of this call, else the workflow's. */
   readonly undoRetry?: StoredRetryOptions;
+}
+
+/** How a step is undone that may have had its effect although it has no result. */
+export interface UndoIfUnsureOptions<Out = unknown> extends Pick<UndoOptions, "undoRetry"> {
+  /** Also calls `undo` if the step has failed or was cut off. */
+  readonly undoIfUnsure: true;
+  /** Gets `undefined` if the step has no result. Look up by `stepId` what it has done. */
+  readonly undo: (result: Out | undefined, step: UndoContext) => unknown;
+}
+
+/** What an undo gets. `id`, `attempt` and `signal` are those of the undo itself. */
+export interface UndoContext extends StepContext {
+  /** The `id` that the step's function got, or the id of the step's task. */
+  readonly stepId: string;
 }
 
 /** Options of a function that runs as a step. */
@@ -125,6 +142,12 @@ export interface TaskSteps {
    * before the first one, when it was first called. The same in every replay, unlike `Date.now()`.
    */
   now(): number;
+  /** Runs a function as a step that is undone even if it has failed or was cut off. */
+  step<Out>(
+    name: string,
+    work: (step: StepContext) => Out | Directive | Promise<Out | Directive>,
+    options: Pick<StepOptions, "retry" | "timeout"> & UndoIfUnsureOptions<NoInfer<Arrived<Out>>>,
+  ): Promise<Arrived<Out>>;
   /**
    * Runs a function as a step. Its result is stored, and returned at once when the handler is
    * called again. A failure is retried by the task's `retry` policy; the function may also return
@@ -148,6 +171,12 @@ export interface TaskSteps {
     task: BaseTask<In, Out>,
     input: In | Promise<In>,
     options?: RunOptions & UndoOptions<NoInfer<Out>>,
+  ): Promise<Out>;
+  /** The same for a task that is undone even if it has failed or was cut off. */
+  run<In, Out>(
+    task: BaseTask<In, Out>,
+    input: In | Promise<In>,
+    options: RunOptions & UndoIfUnsureOptions<NoInfer<Out>>,
   ): Promise<Out>;
   /** The same for a task without an input. */
   run<Out>(task: BaseTask<void, Out>): Promise<Out>;
@@ -214,7 +243,11 @@ export interface TaskSteps {
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
  */
-export function defineSignal<Value = void, Answer = unknown>(name: string): Signal<Value, Answer> {
+export function defineSignal<Value = void, Answer = unknown>(
+  name: string,
+  ...extra: []
+): Signal<Value, Answer> {
+  requireNoOptions("defineSignal", extra);
   return { name: requireSignalName(name) };
 }
 

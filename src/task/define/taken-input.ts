@@ -4,12 +4,14 @@ import { parseWith } from "./input.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
 
-/** The members that differ between the tasks of one `ctx.map`. */
+/** The fields that differ between the tasks of one `ctx.map`. */
 export interface TakenInput {
   /** The input as it is stored. */
   readonly input?: unknown;
   /** Its limits, if they depend on the input. */
   readonly limits?: readonly LimitRecord[];
+  /** The agent that it will call, if that is known. */
+  readonly agent?: string;
 }
 
 /**
@@ -28,9 +30,11 @@ export function takeInput(
   const { name, input: schema, limit } = task;
   const taken = (value: unknown, checked: unknown): TakenInput => {
     const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at);
-    if (!limitsFollowInput(limit)) return { input };
+    const agent = task.agentOf?.(checked as never);
+    const routed = agent === undefined ? { input } : { input, agent };
+    if (!limitsFollowInput(limit)) return routed;
     const limits = resolveLimits(name, limit, undefined, checked);
-    return { input, ...(limits && { limits }) };
+    return { ...routed, ...(limits && { limits }) };
   };
   if (!schema) return taken(given, given);
   const copy = inputOf(given, bytesMax, name, at);

@@ -1,9 +1,10 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/arrived.ts";
+import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, shown } from "../../base/options.ts";
+import { requireKnownKeys, requireNoOptions, shown } from "../../base/values/options.ts";
 import { replaces } from "../claim.ts";
 import { requireId, requireTaskName } from "../keys/names.ts";
+import { inputOf } from "../read/task-payloads.ts";
 import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
 import { bindTask, enqueuerOf } from "./bindings.ts";
 import type { TaskContext } from "./context.ts";
@@ -29,6 +30,8 @@ import {
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
 import type { Directive } from "./outcome.ts";
+import { checkSignalOrStart, type SignalOrStartOptions } from "./signal-or-start-options.ts";
+import type { Signal } from "./steps.ts";
 import { noteDerived } from "./variant.ts";
 
 export type { Handler, TaskDefinition, TaskExtension } from "./definition.ts";
@@ -65,6 +68,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly when?: NonNullable<TaskOptions["when"]>;
   readonly preempt?: NonNullable<TaskOptions["preempt"]>;
   readonly atMostOnce?: NonNullable<TaskOptions["atMostOnce"]>;
+  readonly whileDrained?: NonNullable<TaskOptions["whileDrained"]>;
   readonly unique?: NonNullable<TaskOptions["unique"]>;
   readonly throttle?: NonNullable<TaskOptions["throttle"]>;
   readonly debounce?: NonNullable<TaskOptions["debounce"]>;
@@ -149,6 +153,31 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   }
 
   /**
+   * Sends a signal to the task with `options.id`. If there is none, or it has ended, starts it with
+   * `input` and the signal. A run that succeeds before it has read the signal starts again.
+   *
+   * @throws TaskEndedError (`TASK_ENDED`) when the task has failed; retry or remove it first.
+   * @throws TaskCancellingError (`TASK_CANCELLING`) while it is being cancelled or undone.
+   * @throws like {@link BaseTask.delay}. With a `signalId`, repeating the call is safe.
+   */
+  async signalOrStart<Value>(
+    input: In,
+    signal: Signal<Value>,
+    value: NoInfer<Value>,
+    options: SignalOrStartOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle<Out, Progress> & Methods> {
+    checkSignalOrStart(options);
+    const { signalId: id, ...delay } = options;
+    const enqueuer = enqueuerOf(this);
+    const bytesMax = enqueuer.payloadBytesMax;
+    const sent = { signal, id, value: inputOf(value, bytesMax, `the signal for ${this.name}`) };
+    const coming = requestOf(this, input, bytesMax, delay);
+    const request = coming instanceof Promise ? await coming : coming;
+    return this.#equipped(await enqueuer.enqueue({ ...request, signal: sent }, wait));
+  }
+
+  /**
    * Enqueues any number of tasks, in order and in as few commits as possible. All are checked
    * before the first is written. A long list is read in portions, so do not change its inputs until
    * the call has ended. `wait` applies to all of them together.
@@ -204,7 +233,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
    * Returns the handle of a task of this kind that was enqueued earlier or elsewhere. Reads
    * nothing, so it does not check that the id belongs to such a task.
    */
-  handle(id: string): TaskHandle<Out, Progress> & Methods {
+  handle(id: string, ...extra: []): TaskHandle<Out, Progress> & Methods {
+    requireNoOptions("handle", extra);
     return this.#equipped(enqueuerOf(this).handle(requireId(id)));
   }
 
@@ -410,8 +440,6 @@ export interface RegisteredTask extends TaskOptions {
   mapError?(error: unknown, context: TaskContext<never>): unknown;
   /** Converts an input to the value that is stored. */
   wrap?(input: unknown, options?: DelayOptions): unknown;
-  /** The name of the step whose result becomes that of the task, if the stored input tells it. */
-  lastStep?(input: unknown): string | undefined;
   /** Prefix of its claims' keys, for different tasks that share a name. */
   readonly claimScope?: string;
   bind(enqueuer: Enqueuer): () => void;

@@ -1,6 +1,6 @@
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 import type { TimeoutRecord } from "../records/records.ts";
 
 /** Time limits of one attempt, from 10 ms to 24 days each. */
@@ -21,7 +21,7 @@ const GRACE_MS = 10_000;
 /**
  * Resolves the option `timeout`; a duration alone is the soft limit.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the member that is not allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
  */
 export function resolveTimeout(given: Duration | TimeoutOptions): TimeoutRecord {
   if (typeof given !== "object") return withGrace(durationMs("timeout", given, MS_MIN, MS_MAX));

@@ -85,7 +85,7 @@ export function isListed(task: Named): boolean {
   return false;
 }
 
-/** The first member that only workers with this definition can follow. */
+/** The first field that only workers with this definition can follow. */
 function fixedIn(changes: TaskOptions): string | undefined {
   const member = ["run", "mapError", "isolate"].find((each) => each in changes);
   if (member !== undefined || !changes.retry) return member;

@@ -8,7 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { shown } from "../../base/values/options.ts";
 import { ID_LENGTH_MAX, isId } from "./names.ts";
 
 /** Longest stored key of a limit; other keys can be as long as ids. */

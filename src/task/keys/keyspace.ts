@@ -206,6 +206,14 @@ export function workerKey(worker: string): string {
 /** All live workers. */
 export const WORKERS_RANGE: KeyRange = prefixRange("worker/");
 
+/** `reclaimed/{worker}`: this worker has lost its lease, but still runs tasks with `atMostOnce`. */
+export function reclaimedKey(worker: string): string {
+  return `reclaimed/${worker}`;
+}
+
+/** The keys of {@link reclaimedKey}. */
+export const RECLAIMED_RANGE: KeyRange = prefixRange("reclaimed/");
+
 /** `lost/{worker}`: this worker died while it ran tasks. */
 export function lostKey(worker: string): string {
   return `lost/${worker}`;

@@ -6,7 +6,7 @@
  * other lines are not blocked. The names and keys of several limits are joined by `+`, and a `/` in
  * a key is written as `~`; no name or key contains either.
  */
-import { hash } from "../../base/hash.ts";
+import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { LimitRecord } from "../limit-record.ts";
 import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
@@ -52,6 +52,16 @@ export function wantKey(permit: string): string {
 /** The permit in a key of {@link wantKey}; `undefined` for other keys. */
 export function wantedPermit(key: string): string | undefined {
   return key.startsWith(WANTS) ? `${PERMITS}${key.slice(WANTS.length)}` : undefined;
+}
+
+/** `held/{id}#{permit}`: the permit outlasts this task; see `broker/limits/held-permits.ts`. */
+export function heldKey({ id, permit }: { readonly id: string; readonly permit: string }): string {
+  return `held/${id}#${permit}`;
+}
+
+/** The held permits of the tasks whose ids begin with `prefix`. */
+export function heldRange(prefix: string): KeyRange {
+  return prefixRange(`held/${prefix}`);
 }
 
 /** The permits of one pool, or of all pools of a limit. */

@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireText, shown } from "../../base/options.ts";
+import { requireInteger, requireText, shown } from "../../base/values/options.ts";
 
 /** Longest task id. */
 export const ID_LENGTH_MAX = 200;
@@ -19,7 +19,7 @@ export const PRIORITY_MAX = 9;
 export const DEFAULT_PRIORITY = 5;
 
 const ID = /^[A-Za-z0-9][A-Za-z0-9._:@/-]*$/;
-/** Names are members of records. `__proto__` is not allowed, because JSON readers refuse it. */
+/** Names are fields of records. `__proto__` is not allowed, because JSON readers refuse it. */
 const NAME = /^(?!__proto__$)[A-Za-z0-9_][A-Za-z0-9_.-]*$/;
 
 /** Whether `id` may be a task's id. */
@@ -121,7 +121,7 @@ export function requireLabels(option: string, labels: unknown): Readonly<Record<
   return { ...labels };
 }
 
-/** The only member of a worker's `queues` if it takes from all of them. No queue has this name. */
+/** The only item of a worker's `queues` if it takes from all of them. No queue has this name. */
 export const ALL_QUEUES = "*";
 
 /** Whether a worker with these `queues` takes from a queue. */

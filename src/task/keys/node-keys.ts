@@ -24,3 +24,11 @@ export function unreachableKey(name: string): string {
 
 /** All agents that are unreachable. */
 export const UNREACHABLE_RANGE: KeyRange = prefixRange(unreachableKey(""));
+
+/** `forgotten/{name}`: tasks that are older than this key were meant for a node that is gone. */
+export function forgottenNodeKey(name: string): string {
+  return `forgotten/${name}`;
+}
+
+/** All nodes that were forgotten with their tasks. */
+export const FORGOTTEN_NODES_RANGE: KeyRange = prefixRange(forgottenNodeKey(""));

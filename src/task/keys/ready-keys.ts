@@ -3,7 +3,7 @@
  * are in `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
-import { hash } from "../../base/hash.ts";
+import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { LEVELS } from "../apart.ts";
 import { PRIORITY_MAX } from "./names.ts";

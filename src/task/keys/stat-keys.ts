@@ -1,5 +1,5 @@
 /** The keys of statistics, per worker and minute, and per hour for all workers. */
-import { MINUTE_MS } from "../../base/minute.ts";
+import { MINUTE_MS } from "../../base/time/minute.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 
 /** `stat/{minute}/{worker}`: the statistics of a worker in that minute of UTC. */

@@ -7,9 +7,15 @@
  * state: if the process dies, the same call does the rest, because tasks already done no longer
  * match or get the same change again.
  */
+
+import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
-import { inLanes } from "../../base/lanes.ts";
-import { requireBoolean, requireInteger, requireKnownKeys, shown } from "../../base/options.ts";
+import {
+  requireBoolean,
+  requireInteger,
+  requireKnownKeys,
+  shown,
+} from "../../base/values/options.ts";
 import type { IfRevision } from "../if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";

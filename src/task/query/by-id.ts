@@ -13,7 +13,7 @@ import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import type { IndexPart, Listing } from "./listing.ts";
 
-/** If more are waiting, reading all tasks finds enough of them. */
+/** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
 const WAITING_MAX = 1_000;
 
 /** All tasks with the prefix; a cursor is an id. */
@@ -37,16 +37,17 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexPart, void> {
       return task ? [{ id, cursor: id, task }] : [];
     });
     const last = groups.at(-1)?.id;
-    // Keys of other programs give no cursor.
+    // A page that has only keys written by other programs has no task id to use as a cursor.
     if (!rest || last !== undefined) yield { listed, cursor: rest && last, revision, keys };
     range = rest;
   }
 }
 
 /**
- * The ids in a range that may be in the wanted states, if these are running and pending, and few
- * are: nobody has to read a million tasks to find the three that run. Tasks change state meanwhile,
- * so each one has to be checked.
+ * A shortcut that avoids reading a million tasks to find the three that are running. Returns the
+ * ids in the range that may be in the wanted states. Returns `undefined` unless only running or
+ * pending tasks are wanted, or if too many are pending. Tasks change state meanwhile, so the caller
+ * has to check each one.
  */
 export async function rareTasks(
   { store, states }: Listing,

@@ -1,11 +1,12 @@
-import type { Instant } from "../../base/date.ts";
-import type { Duration } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { momentMs } from "../../base/moment.ts";
-import { requireKnownKeys, requireOneOf, requireText } from "../../base/options.ts";
+import type { Instant } from "../../base/time/date.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { momentMs } from "../../base/time/moment.ts";
+import { requireKnownKeys, requireOneOf, requireText } from "../../base/values/options.ts";
 import type { TaskFailure } from "../failure.ts";
 import { requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
+import { agentOfTask } from "../read/task-agent.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { TaskView } from "../read/view.ts";
 import { FAIL_REASONS, type FailReason } from "../records/records.ts";
@@ -19,6 +20,8 @@ export interface TaskFilter {
   readonly queue?: string | readonly string[];
   /** Only tasks with this name, or one of these. */
   readonly name?: string | readonly string[];
+  /** Only tasks that are meant for this agent, run on it or have ended on it; or one of these. */
+  readonly agent?: string | readonly string[];
   /** Only tasks in this state, or in one of these. */
   readonly state?: TaskState | readonly TaskState[];
   /** Only tasks whose last attempt ended with an error of this name or code. */
@@ -66,7 +69,7 @@ export interface Selection {
 
 /** The fields of {@link TaskFilter}. */
 export const FILTERS: readonly string[] = [
-  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until"],
+  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until", "agent"],
 ];
 
 /**
@@ -83,6 +86,7 @@ export function selectionOf(
   const prefix = prefixOf(filter.prefix);
   const queues = listOf("queue", filter.queue, requireQueue);
   const names = listOf("name", filter.name, (name) => requireTaskName(name, "name"));
+  const agents = listOf("agent", filter.agent, (agent) => requireTaskName(agent, "agent"));
   const states = listOf("state", filter.state, (each) => requireOneOf("state", each, TASK_STATES));
   const reasons = listOf("reason", filter.reason, (each) =>
     requireOneOf("reason", each, FAIL_REASONS),
@@ -102,7 +106,9 @@ export function selectionOf(
     facts.changedMs >= sinceMs;
   const queue = queues?.length === 1 ? queues[0] : undefined;
   const fits = (task: StoredTask, view: TaskView) =>
-    matches(factsOf(task, view)) && also(task, view);
+    matches(factsOf(task, view)) &&
+    (agents?.includes(agentOfTask(task) ?? "") ?? true) &&
+    also(task, view);
   return { prefix, queue, states, untilMs, matches, fits };
 }
 

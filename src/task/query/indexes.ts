@@ -2,8 +2,9 @@
  * The tasks in one state, each state by an index of its own, so that a page costs the same however
  * many tasks there are.
  */
-import { INSTANT_MS_MAX } from "../../base/date.ts";
-import { inLanes } from "../../base/lanes.ts";
+
+import { inLanes } from "../../base/async/lanes.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import {
@@ -62,7 +63,7 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Pa
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   failed: newestFailureFirst,
-  /** Failed tasks by queue, the oldest failure first. The index alone can apply the filter. */
+  /** Failed tasks by queue, the oldest failure first. The index applies all filters but `agent`. */
   letters: (listing) =>
     inKeyOrder(listing, failedRange(listing.queue), (entry) => {
       const letter = readLetter(entry);

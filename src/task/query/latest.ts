@@ -20,7 +20,7 @@
  * Tasks are sorted by the time in their id, or else their creation time, and then by id. Both times
  * are from the clock of the producer.
  */
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, overlap } from "../../store/range.ts";

@@ -1,7 +1,8 @@
 /** What a query asks of an index, and what the index answers. */
-import type { Clock } from "../../base/clock.ts";
+
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { shown } from "../../base/values/options.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { Selection } from "./filter.ts";

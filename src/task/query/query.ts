@@ -3,8 +3,8 @@
  * ends when it is full or has cost enough. So a page with few matches may be short or even empty,
  * although its cursor says that there is more.
  */
-import { inLanes } from "../../base/lanes.ts";
-import { requireInteger } from "../../base/options.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import type { Revision } from "../../store/store.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";

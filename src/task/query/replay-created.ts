@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { inRange, type KeyRange, prefixRange } from "../../store/range.ts";
 import { type Replayed, replay } from "../../store/replay.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
@@ -37,10 +37,10 @@ export async function* replayCreated(
   for (let revisions = REVISIONS_FIRST, changes = 0; changes * GROWTH < KEYS_READ_MAX; ) {
     const wanted = Math.max(0, revision - revisions);
     const asked = { after: wanted, until: revision, silenceMs: SILENCE_MS };
-    const told = await replay(store, clock, EVERYTHING, asked);
-    yield { groups: createdIn(range, told), revision };
-    if (told.after > wanted || told.after === 0) return;
-    changes = told.events.length;
+    const replayed = await replay(store, clock, EVERYTHING, asked);
+    yield { groups: createdIn(range, replayed), revision };
+    if (replayed.after > wanted || replayed.after === 0) return;
+    changes = replayed.events.length;
     revisions *= GROWTH;
   }
 }

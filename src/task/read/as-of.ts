@@ -3,11 +3,11 @@
  * that the Beat writes every 10 s give their times.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { decodeJson } from "../../base/json.ts";
-import { momentMs } from "../../base/moment.ts";
-import { requireInteger } from "../../base/options.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { momentMs } from "../../base/time/moment.ts";
+import { decodeJson } from "../../base/values/json.ts";
+import { requireInteger } from "../../base/values/options.ts";
 import { BoundedStore } from "../../store/bounded-store.ts";
 import { PastStore } from "../../store/past-store.ts";
 import { keyRange } from "../../store/range.ts";

@@ -3,7 +3,7 @@
  * outcomes of calls that stopped an agent. `src/tasks/rpc/` describes agents and how they are
  * called.
  */
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow, listAll } from "../../coordination/follower.ts";
 import { del, put, type Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";

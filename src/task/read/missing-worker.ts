@@ -1,4 +1,4 @@
-/** Whether any live worker could ever take a task. `why`, the findings and the log ask here. */
+/** Checks whether any live worker could take a task. Used by `why`, the diagnosis and the log. */
 import { canRun, kindOf } from "../keys/canvas-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { mayTouch, newestFeature } from "../records/may-touch.ts";
@@ -6,7 +6,7 @@ import { positionOf } from "../records/position.ts";
 import type { LiveWorker } from "./live-workers.ts";
 import type { StoredTask } from "./task-reader.ts";
 
-/** The worker that a task lacks. */
+/** Why no live worker can run a task, and how to fix that. */
 export interface MissingWorker {
   readonly code: "no-worker" | "unknown-kind" | "workers-outdated";
   readonly text: string;

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { handKey, handRange, taskKey, workerOfHandKey } from "../keys/keyspace.ts";

@@ -1,5 +1,5 @@
 /** Inputs and results of tasks as they are stored. */
-import { payloadOf } from "../../base/payload.ts";
+import { payloadOf } from "../../base/values/payload.ts";
 
 const SETTING = "payloadBytesMax (up to 1 MiB)";
 

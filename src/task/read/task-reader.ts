@@ -1,5 +1,5 @@
 import { RecordMalformedError } from "../../base/errors.ts";
-import { publish } from "../../base/events.ts";
+import { publish } from "../../base/events/events.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
@@ -11,6 +11,7 @@ import {
   decodeSpec,
   decodeState,
 } from "../records/decode.ts";
+import { isNewerRecord } from "../records/record-members.ts";
 import type {
   AttemptRecord,
   CancelRecord,
@@ -18,6 +19,7 @@ import type {
   SpecRecord,
   StateRecord,
 } from "../records/records.ts";
+import { isFinal } from "../records/state.ts";
 
 /** The records of one task, as of one revision. */
 export interface StoredTask {
@@ -59,6 +61,8 @@ export interface TaskRecords {
   readonly task: StoredTask | undefined;
   /** The state, even without a spec; `undefined` if it is missing or damaged. */
   readonly state: StateRecord | undefined;
+  /** Why `task` is missing although its records exist. Such a task must not count as removed. */
+  readonly unreadable?: "damaged-spec" | "damaged-state" | "newer" | undefined;
   /** 0 if there is no spec; likewise the next one for the state. */
   readonly specRevision: Revision;
   readonly stateRevision: Revision;
@@ -68,17 +72,45 @@ export interface TaskRecords {
 /** Reads one task like {@link readTask}, and also returns the records of an incomplete one. */
 export async function readRecords(store: Store, id: string): Promise<TaskRecords> {
   const { entries, revision } = await store.range(taskRange(id), { limit: TASK_KEYS_MAX });
+  return joinRecords(id, entries, revision);
+}
+
+/** Joins the entries of one task like {@link joinTask}, even if they are not a whole task. */
+export function joinRecords(
+  id: string,
+  entries: readonly Entry[],
+  revision: Revision,
+): TaskRecords {
   const spec = entries.find(({ key }) => key === taskKey(id, "spec"));
   const state = entries.find(({ key }) => key === taskKey(id, "state"));
   const task = joinTask(entries, revision);
+  const decoded = task ? task.state : state && readOr(state, decodeState);
   return {
     id,
     task,
-    state: task ? task.state : state && readOr(state, decodeState),
+    state: decoded,
+    unreadable: task ? undefined : whyUnreadable(spec, decoded ? undefined : state),
     specRevision: spec?.modRevision ?? 0,
     stateRevision: state?.modRevision ?? 0,
     readRevision: revision,
   };
+}
+
+function whyUnreadable(
+  spec: Entry | undefined,
+  unreadableState: Entry | undefined,
+): TaskRecords["unreadable"] {
+  if ([spec, unreadableState].some((entry) => entry && isNewerRecord(entry.value))) return "newer";
+  return unreadableState ? "damaged-state" : spec && "damaged-spec";
+}
+
+/**
+ * Whether an unreadable task may still need its index entries, claims and permits, so that none of
+ * them may be deleted. A task with a damaged spec needs them until its state says that it ended.
+ */
+export function mustKeepEntries({ unreadable, state }: TaskRecords): boolean {
+  if (unreadable === "damaged-spec") return !state || !isFinal(state.state);
+  return unreadable !== undefined;
 }
 
 /** Joins the entries of one task, in any order. */

@@ -9,6 +9,7 @@ import type {
   CancelRecord,
   FailReason,
   ProgressRecord,
+  ResolvedRecord,
   SpecRecord,
   StateRecord,
   TaskSettings,
@@ -24,13 +25,21 @@ export interface SettingsView {
   readonly preempt: boolean;
   /** Set if only a manual retry starts it again once it has begun. */
   readonly atMostOnce?: true;
+  /** Set if it runs even if its node is drained. */
+  readonly whileDrained?: true;
   readonly headers: Readonly<Record<string, string>>;
 }
 
 /** Fills in the defaults. */
 export function settingsView(settings: TaskSettings): SettingsView {
   const { when = "always", preempt = false, headers = {} } = settings;
-  return { when, preempt, ...(settings.atMostOnce && { atMostOnce: true }), headers };
+  return {
+    when,
+    preempt,
+    ...(settings.atMostOnce && { atMostOnce: true }),
+    ...(settings.whileDrained && { whileDrained: true }),
+    headers,
+  };
 }
 
 /** A task with its state, settings and attempts, as of one moment. */
@@ -68,8 +77,10 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly agent?: string | undefined;
   /** The return value of the handler, if the task succeeded. */
   readonly result: unknown;
-  /** What its method returned at an agent after the task had ended without it. */
-  readonly lateResult?: { readonly agent: string; readonly result?: unknown };
+  /** What its handler, or its method at an agent, returned after the task had ended without it. */
+  readonly lateResult?: { readonly agent?: string; readonly result?: unknown };
+  /** Set if a person has given the result, with `app.tasks.resolve`. */
+  readonly resolved?: ResolvedView;
   /** Why it failed, or why the last attempt did. */
   readonly error: TaskFailure | undefined;
   /** Of a failed task: the kind of reason. */
@@ -89,7 +100,7 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly createdAt: Date;
   readonly startedAt: Date | undefined;
   readonly finishedAt: Date | undefined;
-  /** Of a scheduled task: when it becomes ready. */
+  /** Of a scheduled task: when it becomes ready, if it waits for a time. */
   readonly dueAt: Date | undefined;
   /** When it expires if it has not started. */
   readonly expiresAt: Date | undefined;
@@ -129,6 +140,21 @@ export interface CancelView {
   readonly forced: boolean;
 }
 
+/** Who has resolved a task or a step, when and why. */
+export interface ResolvedView {
+  readonly at: Date;
+  readonly by?: string;
+  readonly reason?: string;
+}
+
+/** The field `resolved` of a view, if the record has one. */
+export function resolvedOf(record: {
+  readonly resolved?: ResolvedRecord;
+}): Pick<TaskView, "resolved"> {
+  const { resolved } = record;
+  return resolved ? { resolved: { ...resolved, at: new Date(resolved.at) } } : {};
+}
+
 /** The records of one task, as far as they exist, and the newest of their revisions. */
 export interface ViewedRecords {
   readonly spec: SpecRecord;
@@ -162,6 +188,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     worker: current.worker,
     agent: agentOf(progress, current),
     result: current.result,
+    ...resolvedOf(current),
     ...(progress?.late && { lateResult: progress.late }),
     error: current.asleep?.failing?.error ?? current.error,
     reason: current.reason,
@@ -173,8 +200,10 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     // A task that no agent has accepted was taken, but has not begun.
     startedAt: current.refused && current.attempt === 0 ? undefined : dateOf(current.takenAt),
     finishedAt: isFinal(current.state) ? dateOf(current.at) : undefined,
-    // While a task sleeps between steps, its record's `dueAt` is only when the Beat checks on it.
-    dueAt: dateOf(current.asleep ? current.asleep.until : current.dueAt),
+    // While a task waits for a step or an agent, the stored `dueAt` is when the Beat checks on it.
+    dueAt: current.calls
+      ? undefined
+      : dateOf(current.asleep ? current.asleep.until : current.dueAt),
     expiresAt: dateOf(spec.expiresAt),
     deadlineAt: dateOf(spec.deadlineAt),
     revision: rest.revision,

@@ -1,4 +1,5 @@
 import type { Counts, ReadyRecord, SpecRecord, StateRecord } from "./records.ts";
+import { isFinal } from "./state.ts";
 
 /** A task's state; without a state record the task waits as its spec says. */
 export function currentState(spec: SpecRecord, state: StateRecord | undefined): StateRecord {
@@ -39,4 +40,12 @@ export function hasFamily(
   { steps }: Partial<Counts> = {},
 ): boolean {
   return parent !== undefined || steps === 1;
+}
+
+/** Whether a task waits, and no worker has taken it yet, or no agent has accepted it. */
+export function isUnstarted(state: StateRecord | undefined): boolean {
+  if (!state) return true;
+  if (state.state === "running" || isFinal(state.state)) return false;
+  if (state.takenAt === undefined) return true;
+  return Boolean(state.refused) && outcomesOf(state) === 0 && !state.steps;
 }

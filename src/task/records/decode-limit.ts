@@ -1,5 +1,7 @@
 /** Decodes the records of limits, see `limit-record.ts`. */
 import {
+  HOLD,
+  type HoldRecord,
   LIMIT_KINDS,
   LIMIT_NUMBER,
   LIMIT_PAUSE,
@@ -39,7 +41,7 @@ const settingsIn: Decoder<LimitSettings> = decoder(GUARDS, {
   ...LIMIT_SETTINGS,
 });
 
-/** Whether these are the limits of a task. */
+/** Whether `given` is a non-empty list of valid limit records, as stored with a task. */
 export function isLimitRecords(given: unknown): boolean {
   const isLimit = (each: unknown) => isRecord(each) && isTimed(each);
   return isListOf(given, isLimit) && (given as unknown[]).length > 0;
@@ -69,10 +71,16 @@ export function isGivenBack(permit: Uint8Array): boolean {
   return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(PREEMPT);
 }
 
-/** Whether a permit is for a start and counts for a period; also searches the bytes. */
+/**
+ * Whether a permit belongs to a rate limit (`starts`), and so counts for a period. Like
+ * {@link isGivenBack}, this searches the bytes without decoding them.
+ */
 export function isForStart(permit: Uint8Array): boolean {
   return Buffer.from(permit.buffer, permit.byteOffset, permit.byteLength).includes(START);
 }
 
 /** Reads a permit. */
 export const decodePermit: Decoder<PermitRecord> = decoder(COMMON, PERMIT);
+
+/** Reads the record of a permit that outlasts its task. */
+export const decodeHold: Decoder<HoldRecord> = decoder(COMMON, HOLD);

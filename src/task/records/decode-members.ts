@@ -15,7 +15,9 @@ import {
   type MemberKinds,
   type NodeRecord,
   OBSTACLE,
+  RECLAIMED,
   RESTART,
+  type ReclaimedRecord,
   type RestartRecord,
   ROOM,
   UNREACHABLE,
@@ -49,6 +51,9 @@ export const decodeAway: Decoder<AwayRecord> = decoder(COMMON, AWAY);
 
 /** Reads what a lost worker has left. */
 export const decodeLost: Decoder<LostRecord> = decoder(COMMON, LOST);
+
+/** Decodes `reclaimed/{worker}`. */
+export const decodeReclaimed: Decoder<ReclaimedRecord> = decoder(COMMON, RECLAIMED);
 
 /** Reads the outcome of a call that stopped its agent. */
 export const decodeRestart: Decoder<RestartRecord> = decoder(COMMON, RESTART);

@@ -2,7 +2,7 @@
  * Decodes the records of `task/records/records.ts`, and checks them: other programs may write to
  * the store.
  */
-import { decodeJson } from "../../base/json.ts";
+import { decodeJson } from "../../base/values/json.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
 import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import { isLimitRecords } from "./decode-limit.ts";

@@ -1,5 +1,6 @@
 /** Records besides a task's spec and state: its history, and entries that name it. */
 import { COMMIT_PARTS_MAX } from "../../store/limits.ts";
+import type { AcceptanceRecord } from "./member-records.ts";
 import {
   COMMON,
   type Decoder,
@@ -37,7 +38,7 @@ function isLogLine(line: unknown): boolean {
   return Number.isFinite(at) && Number.isFinite(attempt) && typeof text === "string";
 }
 
-/** The checked members of {@link CancelFacts}. */
+/** The checked fields of {@link CancelFacts}. */
 export const CANCEL_FACTS = {
   reason: "text?",
   by: "text?",
@@ -49,6 +50,8 @@ export const CANCEL_FACTS = {
 export interface CancelFacts extends RecordOf<typeof CANCEL_FACTS> {
   /** The handler did not stop in time. */
   readonly forced?: boolean;
+  /** The handler of a child workflow has returned after the cancel; its steps were undone. */
+  readonly returned?: boolean;
 }
 
 const CANCEL = {
@@ -107,8 +110,10 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly agent?: string;
   /** There is no progress yet; the record only names the agent. */
   readonly silent?: 1;
-  /** What a method returned after its task had ended. */
-  readonly late?: { readonly agent: string; readonly result?: unknown };
+  /** What a handler or method returned after its task had ended. */
+  readonly late?: LateResult;
+  /** The call that returned it, which a manual retry restores. */
+  readonly lateCall?: Omit<AcceptanceRecord, "end">;
 }
 
 /** Reads a progress report. */
@@ -155,7 +160,7 @@ const EXPIRE = {
   attempts: "number?",
   /** When it failed; set if it has an entry under `failed/`. */
   failedAt: "number?",
-  /** The tasks of a shared entry: `bytes` is their sum, the other members apply to each. */
+  /** The tasks of a shared entry: `bytes` is their sum, the other fields apply to each. */
   ids: "sharing?",
 } as const;
 
@@ -211,3 +216,10 @@ export interface HandRecord extends RecordOf<typeof HAND, EntryKinds> {}
 
 /** Reads which tasks a worker took in one batch. */
 export const decodeHand: Decoder<HandRecord> = decoder(GUARDS, HAND);
+
+/** A result that arrived after its task had ended. */
+export interface LateResult {
+  /** Absent if no agent ran the task. */
+  readonly agent?: string;
+  readonly result?: unknown;
+}

@@ -239,7 +239,7 @@ function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Arr
   return form.encode({ ...briefOf(task), ...counted });
 }
 
-/** The members that a worker needs to take a task without reading its spec. */
+/** The fields that a worker needs to take a task without reading its spec. */
 export function briefOf(task: ReadyRecord): ReadyRecord {
   const { id, name, expiresAt, preempt, parent, limits, atMostOnce, round } = task;
   return {

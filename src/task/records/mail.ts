@@ -1,5 +1,5 @@
 /** Signals that a task has not received yet. */
-import { decodeJson } from "../../base/json.ts";
+import { decodeJson } from "../../base/values/json.ts";
 import type { Entry } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 
@@ -8,8 +8,10 @@ export interface MailRecord {
   readonly value?: unknown;
   /** When it was sent, by the sender's clock. */
   readonly at: number;
-  /** Its sender waits for an answer: the digest in the key of its {@link SentRecord}. */
+  /** Set if the sender awaits an answer: the digest in the key of the {@link SentRecord}. */
   readonly ask?: string;
+  /** Set if `signalOrStart` sent the signal. */
+  readonly starts?: 1;
 }
 
 /** `mail/{id}#/~sent/{digest}` */
@@ -28,7 +30,7 @@ export function decodeMail(bytes: Uint8Array): MailRecord {
   return Object(decodeJson(bytes)) as MailRecord;
 }
 
-/** Signals in the order in which they were accepted; the keys of older versions go by clocks. */
+/** Sorts signals by commit order. Key order is unreliable: older versions used timestamps. */
 export function inOrder(entries: readonly Entry[]): Entry[] {
   return entries.toSorted((a, b) => a.createRevision - b.createRevision);
 }

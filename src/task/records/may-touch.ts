@@ -2,12 +2,17 @@
 import { LEVELS, neededLevel, type TaskNeeds } from "../apart.ts";
 import { firstShardLike } from "../keys/ready-keys.ts";
 import type { Knowledge } from "./member-records.ts";
+import { LAYOUT_MAX } from "./meta.ts";
 import type { Counts } from "./records.ts";
 
 const LEVEL = LEVELS.length - 1;
 
 /** The knowledge of processes of this version. */
-export const KNOWLEDGE: Knowledge = { steps: true, ...(LEVEL > 1 && { knows: LEVEL }) };
+export const KNOWLEDGE: Knowledge = {
+  steps: true,
+  ...(LEVEL > 1 && { knows: LEVEL }),
+  layout: LAYOUT_MAX,
+};
 
 /** Whether a process with this knowledge may handle a task; `counts` as in `formOf`. */
 export function mayTouch(knowledge: Knowledge, task: TaskNeeds, counts?: Partial<Counts>): boolean {

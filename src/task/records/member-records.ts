@@ -11,7 +11,9 @@ export interface Knowledge {
   readonly steps?: true;
   /** The highest level that it knows, if that is more. */
   readonly knows?: number;
-  /** It replays events by their recorded positions, and not by their revisions alone. */
+  /** The newest layout of the store that it reads; absent: 1. */
+  readonly layout?: number;
+  /** For workers of 0.3.0, which record the positions of events only if all peers have this. */
   readonly positions?: true;
 }
 
@@ -28,7 +30,7 @@ export const OBSTACLE_CODES = [
 /** One of the `OBSTACLE_CODES`. */
 export type ObstacleCode = (typeof OBSTACLE_CODES)[number];
 
-/** The members of {@link ObstacleRecord}. */
+/** The fields of {@link ObstacleRecord}. */
 export const OBSTACLE = {
   /** One of `OBSTACLE_CODES`, or a code of a newer version. */
   code: "text",
@@ -41,7 +43,7 @@ export const OBSTACLE = {
 /** The reason why a worker has not filled a free slot for at least a second. */
 export interface ObstacleRecord extends RecordOf<typeof OBSTACLE> {}
 
-/** Kinds of members in these records. */
+/** Kinds of fields in these records. */
 export interface MemberKinds extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
@@ -53,7 +55,7 @@ export interface MemberKinds extends Kinds {
   readonly awake: Readonly<Record<string, number>> | undefined;
 }
 
-/** The checked members of {@link WorkerRecord}. */
+/** The checked fields of {@link WorkerRecord}. */
 export const WORKER = {
   host: "text",
   pid: "number",
@@ -65,6 +67,8 @@ export const WORKER = {
   hanging: "hanging?",
   /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
   awake: "awake?",
+  /** How many retries it has left to other workers so far. They search when this rises. */
+  handoffs: "number?",
   /** Absent: nothing keeps it from starting tasks, or no slot is free. */
   obstacle: "obstacle?",
   startedAt: "number",
@@ -78,7 +82,7 @@ export const WORKER = {
 /** `worker/{worker}` */
 export interface WorkerRecord extends Knowledge, RecordOf<typeof WORKER, MemberKinds> {}
 
-/** The checked members of {@link RoomRecord}. */
+/** The checked fields of {@link RoomRecord}. */
 export const ROOM = {
   /** Why there is no room, as text; empty while there is. */
   why: "texts",
@@ -102,7 +106,7 @@ export interface RoomRecord extends RecordOf<typeof ROOM> {
   readonly idle: boolean;
 }
 
-/** The members of {@link LostRecord}. */
+/** The fields of {@link LostRecord}. */
 export const LOST = {
   /** When its tasks were put back, by the clock of the process that did it. */
   at: "number",
@@ -126,7 +130,7 @@ export interface LeaderRecord extends Knowledge {
   readonly calls?: true;
 }
 
-/** The members of {@link AwayRecord}. */
+/** The fields of {@link AwayRecord}. */
 export const AWAY = {
   /** When its key disappeared. */
   since: "number",
@@ -139,10 +143,12 @@ export const AWAY = {
 /** `away/{name}` */
 export interface AwayRecord extends RecordOf<typeof AWAY> {}
 
-/** The members of {@link NodeRecord}. */
+/** The fields of {@link NodeRecord}. */
 export const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
+  /** The newest layout of the store that its agent reads; absent: 1. */
+  layout: "number?",
   /** When its agent last registered. */
   at: "number",
 } as const;
@@ -150,13 +156,13 @@ export const KNOWN_NODE = {
 /** `node/{name}` */
 export interface NodeRecord extends RecordOf<typeof KNOWN_NODE> {}
 
-/** The members of {@link DrainRecord}. */
+/** The fields of {@link DrainRecord}. */
 export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;
 
 /** `drain/{name}` */
 export interface DrainRecord extends RecordOf<typeof DRAIN> {}
 
-/** The members of {@link UnreachableRecord}. */
+/** The fields of {@link UnreachableRecord}. */
 export const UNREACHABLE = {
   /** The life of the agent that was called. */
   incarnation: "text",
@@ -176,14 +182,14 @@ export type CallLoss = "AGENT_GONE" | "AGENT_RESTARTED" | "AGENT_NOT_BACK";
 /** How the method of an accepted call has ended. */
 export type MethodEnd =
   | { readonly is: "result"; readonly result?: unknown }
-  /** `failure` has the members of `Failure` in `agent.proto`. */
+  /** `failure` has the fields of `Failure` in `agent.proto`. */
   | { readonly is: "failure"; readonly failure: TaskFailure }
   /** It was told to stop, by its agent or a worker that stopped in good order, or preempted. */
   | { readonly is: "stopped" }
-  /** Its agent is gone, and has left no result. */
-  | { readonly is: "lost"; readonly code: CallLoss };
+  /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
+  | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true };
 
-/** The members of {@link AcceptanceRecord}. */
+/** The fields of {@link AcceptanceRecord}. */
 export const ACCEPTANCE = {
   /** The life of the agent that has accepted the call, and its address. */
   incarnation: "text",
@@ -197,6 +203,8 @@ export const ACCEPTANCE = {
   /** How often a method has begun for the task, including this time. */
   begun: "number",
   at: "number",
+  /** The edition of the manual retry that takes the call's result. */
+  retriedAs: "text?",
   /** Absent while the method runs. */
   end: "methodEnd?",
 } as const;
@@ -204,13 +212,15 @@ export const ACCEPTANCE = {
 /** `accepted/{agent}/{id}` */
 export interface AcceptanceRecord extends RecordOf<typeof ACCEPTANCE, MemberKinds> {}
 
-/** The checked members of {@link RestartRecord}. */
+/** The checked fields of {@link RestartRecord}. */
 export const RESTART = {
   method: "text",
   /** The task's edition, which changes when the task is created again. */
   edition: "text",
-  /** When the agent must be back, by its clock. */
+  /** When the agent must be back, by its own clock while `withinMs` is set. */
   by: "number",
+  /** The time that it has. The first worker or Beat to read this replaces it by its own `by`. */
+  withinMs: "number?",
 } as const;
 
 /** `restart/{agent}/{id}`: the outcome of a call that stopped its agent. */
@@ -218,7 +228,7 @@ export interface RestartRecord extends RecordOf<typeof RESTART> {
   readonly result?: unknown;
 }
 
-/** The checked members of {@link AgentRecord}. */
+/** The checked fields of {@link AgentRecord}. */
 export const AGENT = {
   /** A random id, new for each start of the agent. */
   incarnation: "text",
@@ -228,6 +238,8 @@ export const AGENT = {
   methods: "texts",
   /** The version of the agent's protocol. */
   protocol: "number",
+  /** The newest layout of the store that it reads; absent: 1. */
+  layout: "number?",
   /** The version of etask that it runs. */
   version: "text",
   host: "text",
@@ -240,6 +252,8 @@ export const AGENT = {
    * not reported.
    */
   free: "number?",
+  /** While its node is drained: the same for tasks with `whileDrained`. */
+  freeWhileDrained: "number?",
   /** Its host's room for idle calls; absent: not reported. */
   room: "room?",
 } as const;
@@ -257,3 +271,12 @@ export interface AgentRecord extends RecordOf<typeof AGENT, MemberKinds> {
   /** Its node is drained, and its last call has ended. */
   readonly drained?: true | undefined;
 }
+
+/** The fields of a {@link ReclaimedRecord}. */
+export const RECLAIMED = {
+  /** The keys of the worker's own permits that these tasks use. */
+  permits: "texts",
+} as const;
+
+/** `reclaimed/{worker}`: a worker that has lost its lease, but still runs tasks. */
+export type ReclaimedRecord = RecordOf<typeof RECLAIMED>;

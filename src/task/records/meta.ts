@@ -1,52 +1,81 @@
-import type { Clock } from "../../base/clock.ts";
-import { EtaskError, RecordMalformedError } from "../../base/errors.ts";
+/**
+ * The layout of a store: a number in `meta` that says which records it may contain. A process
+ * refuses a layout that is newer than it knows, so it never damages such records.
+ */
+
+import { messageOf, RecordMalformedError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { keyAbsent, put } from "../../store/part.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import { prefixRange } from "../../store/range.ts";
+import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
+import { StoreError } from "../../store/store-errors.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { decodeMeta } from "./decode.ts";
 import { encodeRecord, type MetaRecord } from "./records.ts";
 
-/** Version of the key layout that this package reads and writes. */
-export const SCHEMA_VERSION = 1;
+/** The newest layout that this release reads. It also reads all earlier ones. */
+export const LAYOUT_MAX = 2;
 
-/** The store has the key layout of another version of etask. Nothing was changed. */
-export class SchemaVersionError extends EtaskError {
+/** A feature that an app uses, and the oldest layout in which its records are safe. */
+export interface LayoutNeed {
+  /** As the user knows it, such as "the option codec". */
+  readonly feature: string;
+  readonly layout: number;
+}
+
+/** The store's layout is too new for this etask, or too old for a feature. Nothing was changed. */
+export class SchemaVersionError extends StoreError {
   readonly code = "SCHEMA_VERSION";
+  readonly applied = "no";
 }
 
 /**
- * Checks the store's layout version, and records it in a new store.
+ * Checks the store's layout, and returns the revision of `meta`. An empty store gets the oldest
+ * layout that meets `needs`.
  *
- * @throws SchemaVersionError (`SCHEMA_VERSION`) when it is another version.
+ * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.
  */
-export async function ensureSchema(store: Store, clock: Clock): Promise<void> {
-  const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock));
-  if (!entry) return;
+export async function ensureLayout(
+  store: Store,
+  clock: Clock,
+  needs: readonly LayoutNeed[],
+): Promise<Revision> {
+  const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock, needs));
   const { schema } = readMeta(entry);
-  if (schema === SCHEMA_VERSION) return;
+  const unmet = needs.find(({ layout }) => layout > schema);
+  if (!unmet) return entry.modRevision;
   throw new SchemaVersionError(
-    `The store has layout version ${schema}; this etask reads version ${SCHEMA_VERSION}. ` +
+    `The store has layout version ${schema}, but ${unmet.feature} needs version ${unmet.layout}. ` +
+      "Upgrade etask in all processes that use the store, then run: etask store upgrade",
+  );
+}
+
+/** Decodes `meta`. @throws SchemaVersionError or RecordMalformedError when it cannot be used. */
+export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
+  let meta: MetaRecord;
+  try {
+    meta = decodeMeta(value);
+  } catch (error) {
+    throw new RecordMalformedError(
+      `The record ${META_KEY} is damaged or was not written by etask: ${messageOf(error)} ` +
+        "Nothing was changed. Use another namespace or directory, or restore this one from a backup.",
+      { cause: error },
+    );
+  }
+  if (Number.isInteger(meta.schema) && meta.schema >= 1 && meta.schema <= LAYOUT_MAX) return meta;
+  throw new SchemaVersionError(
+    `The store has layout version ${meta.schema}; this etask reads up to version ${LAYOUT_MAX}. ` +
       "Upgrade etask, or use another namespace or directory.",
   );
 }
 
-function readMeta(entry: Entry): MetaRecord {
-  try {
-    return decodeMeta(entry.value);
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new RecordMalformedError(
-      `The record ${META_KEY} is damaged or was not written by etask: ${reason} Nothing was ` +
-        "changed. Use another namespace or directory, or restore this one from a backup.",
-      { cause: error },
-    );
-  }
-}
-
 /** Creates the record; returns the existing one if another process was faster. */
-async function createMeta(store: Store, clock: Clock) {
-  const value = encodeRecord({ schema: SCHEMA_VERSION, createdAt: clock.now() });
+async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed[]) {
+  const needed = Math.max(1, ...needs.map(({ layout }) => layout));
+  // A store whose `meta` was deleted may still be in use.
+  const schema = needed > 1 && (await isEmpty(store)) ? needed : 1;
+  const value = encodeRecord({ schema, createdAt: clock.now() });
   const [result] = await store.commit([
     {
       guards: [keyAbsent(META_KEY)],
@@ -55,5 +84,10 @@ async function createMeta(store: Store, clock: Clock) {
       witness: META_KEY,
     },
   ]);
-  return result?.reads[0];
+  const { reads, revision } = result as PartResult;
+  return reads[0] ?? { value, modRevision: revision };
+}
+
+async function isEmpty(store: Store): Promise<boolean> {
+  return (await store.range(prefixRange(""), { limit: 1 })).entries.length === 0;
 }

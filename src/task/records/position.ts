@@ -1,7 +1,7 @@
 import { type ReadyPosition, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import type { SpecRecord, StateRecord } from "./records.ts";
 
-/** The members of a task that determine its place in the queue. */
+/** The fields of a task that determine its place in the queue. */
 export type PlacedTask = Pick<SpecRecord, "id" | "queue" | "priority"> &
   Partial<Pick<SpecRecord, "sequence" | "when">>;
 

@@ -30,7 +30,7 @@ const QUEUE = {
   keep: "keep?",
 } as const;
 
-/** `queue/{queue}`: the settings of a queue. Every member may be absent. */
+/** `queue/{queue}`: the settings of a queue. Every field may be absent. */
 export interface QueueRecord extends RecordOf<typeof QUEUE, QueueKinds> {
   /** `"strict"`: tasks start in order across the whole queue. Default `"sharded"`. */
   readonly order?: "sharded" | "strict";
@@ -58,7 +58,7 @@ const settingsIn: Decoder<QueueRecord> = decoder(
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a queue's settings. */
 export function decodeQueue(bytes: Uint8Array): QueueRecord {
-  // Without the version: callers count the members to find out whether a queue has settings.
+  // Without the version: callers count the fields to find out whether a queue has settings.
   const { v: _version, ...settings } = settingsIn(bytes) as QueueRecord & { readonly v?: unknown };
   return settings;
 }

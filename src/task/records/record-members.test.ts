@@ -43,7 +43,7 @@ const retry = { attempts: 3, delayMs: 1, maxMs: 2 };
 const retention = { succeededMs: 1, failedMs: 2 };
 const times = { sumMs: 1, counts: [1] };
 
-/** Records of every sort with all the members that are checked, and only these. */
+/** Records of every sort with all the fields that are checked, and only these. */
 const whole: readonly (readonly [what: string, Decoder<object>, object])[] = [
   [
     "spec",

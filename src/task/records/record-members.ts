@@ -1,6 +1,6 @@
 /**
  * Each record is described once: its type and the check of stored records both follow from a table
- * of its members.
+ * of its fields.
  *
  * ```ts
  * const PAUSE = { at: "number", until: "number?" } as const;
@@ -11,12 +11,12 @@
  * ```
  */
 import { RecordMalformedError } from "../../base/errors.ts";
-import { decodeJson } from "../../base/json.ts";
+import { decodeJson } from "../../base/values/json.ts";
 import { LEVELS } from "../apart.ts";
 import type { TaskFailure } from "../failure.ts";
 import { isId, isQueue, isTaskName, PRIORITY_MAX } from "../keys/names.ts";
 
-/** The kinds of members that all records share. A file with kinds of its own extends this. */
+/** The kinds of fields that all records share. A file with kinds of its own extends this. */
 export interface Kinds {
   readonly text: string;
   readonly number: number;
@@ -55,7 +55,7 @@ export const COMMON: Guards<Kinds> = {
 
 type Name<Known> = keyof Known & string;
 
-/** The members of a record, each with its kind; a `?` after the kind marks an optional member. */
+/** The fields of a record, each with its kind; a `?` after the kind marks an optional field. */
 export type Members<Known = Kinds> = Readonly<Record<string, Name<Known> | `${Name<Known>}?`>>;
 
 type OptionalIn<Table> = {
@@ -68,7 +68,7 @@ type Valued<Table, Member extends keyof Table, Known> = {
     : Known[Table[Each] & keyof Known];
 };
 
-/** A record with the members of a table. */
+/** A record with the fields of a table. */
 export type RecordOf<Table, Known = Kinds> = Valued<
   Table,
   Exclude<keyof Table, OptionalIn<Table>>,
@@ -81,7 +81,7 @@ export type RecordOf<Table, Known = Kinds> = Valued<
  */
 export type Decoder<Decoded> = (bytes: Uint8Array) => Decoded;
 
-/** Creates a decoder for records with the members of a table; other members are not checked. */
+/** Creates a decoder for records with the fields of a table; other fields are not checked. */
 export function decoder<
   Known,
   const Table extends Members<Known>,
@@ -93,7 +93,7 @@ export function decoder<
 
 /**
  * Creates a function that returns a value as a record, or throws a RecordMalformedError
- * (`RECORD_MALFORMED`) that names the first invalid member.
+ * (`RECORD_MALFORMED`) that names the first invalid field.
  */
 export function checked<
   Known,
@@ -109,7 +109,7 @@ export function checked<
   };
 }
 
-/** Creates the guard of a kind whose values are objects with the members of a table. */
+/** Creates the guard of a kind whose values are objects with the fields of a table. */
 export function fitting<Known, const Table extends Members<Known>>(
   guards: Guards<Known>,
   table: Table,
@@ -120,12 +120,12 @@ export function fitting<Known, const Table extends Members<Known>>(
 }
 
 /**
- * Finds the first invalid member of a record. Every record that is read passes here, and most have
- * few of their optional members, so it checks only those that exist.
+ * Finds the first invalid field of a record. Every record that is read passes here, and most have
+ * few of their optional fields, so it checks only those that exist.
  */
 function wrongMember<Known>(guards: Guards<Known>, table: Members<Known>) {
   const required = Object.keys(table).filter((member) => !table[member]?.endsWith("?"));
-  // Without a prototype: a damaged record may have a member such as "constructor".
+  // Without a prototype: a damaged record may have a field such as "constructor".
   const fits: Record<string, (value: unknown) => boolean> = Object.create(null);
   for (const [member, kind] of Object.entries(table)) {
     fits[member] = guards[kind.replace("?", "") as keyof Known];
@@ -140,7 +140,7 @@ function wrongMember<Known>(guards: Guards<Known>, table: Members<Known>) {
   };
 }
 
-/** The error for a record with a missing or invalid member. */
+/** The error for a record with a missing or invalid field. */
 export function malformed(member: string): RecordMalformedError {
   return new RecordMalformedError(`The record has no valid "${member}".`);
 }
@@ -149,15 +149,29 @@ export function malformed(member: string): RecordMalformedError {
 export function decodeObject(bytes: Uint8Array): Record<string, unknown> {
   const value = requireObject(decodeJson(bytes));
   if (!VERSIONS.has(value.v)) {
-    throw new RecordMalformedError(`The record has version ${String(value.v)}, not 1.`);
+    const cause = isNewerVersion(value.v) ? " A newer etask wrote it: upgrade this process." : "";
+    throw new RecordMalformedError(`The record has version ${String(value.v)}, not 1.${cause}`);
   }
-  // Dropped, because the record may be written again in another version, and of two members of the
+  // Dropped, because the record may be written again in another version, and of two fields of the
   // same name the last would win.
   value.v = undefined;
   return value;
 }
 
 const VERSIONS: ReadonlySet<unknown> = new Set(LEVELS.map(({ version }) => version));
+
+/** Whether the bytes are a record of a newer etask. It is unreadable here, but not damaged. */
+export function isNewerRecord(bytes: Uint8Array): boolean {
+  try {
+    return isNewerVersion(requireObject(decodeJson(bytes)).v);
+  } catch {
+    return false;
+  }
+}
+
+function isNewerVersion(value: unknown): boolean {
+  return Number.isInteger(value) && LEVELS.every(({ version }) => Number(value) > version);
+}
 
 function requireObject(value: unknown): Record<string, unknown> {
   if (isObject(value)) return value;

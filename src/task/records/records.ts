@@ -20,13 +20,13 @@ export type {
 } from "./entry-records.ts";
 
 /**
- * Values are JSON with a version member `v`. Readers ignore members that they do not know, so a new
- * member needs no new version. The members in a table are checked when a record is read, see
+ * Values are JSON with a version field `v`. Readers ignore fields that they do not know, so a new
+ * field needs no new version. The fields in a table are checked when a record is read, see
  * `record-members.ts`; those that are only shown to people are in the interface alone.
  */
 export const RECORD_VERSION = 1;
 
-/** Kinds of members in these records. */
+/** Kinds of fields in these records. */
 export interface TaskKinds extends Kinds {
   readonly state: TaskState;
   readonly idle: "idle";
@@ -49,7 +49,7 @@ export interface TaskKinds extends Kinds {
   readonly task: BriefTask;
 }
 
-/** The checked members of {@link TaskSettings}. */
+/** The checked fields of {@link TaskSettings}. */
 export const SETTINGS = {
   queue: "queue",
   priority: "priority",
@@ -68,11 +68,15 @@ export const SETTINGS = {
   limits: "limits?",
   /** 1: once it has begun, only a person starts it again. */
   atMostOnce: "number?",
+  /** 1: its agent accepts it even if the node is drained. */
+  whileDrained: "number?",
   /**
    * Present if the producer lacked the task's definition: the options that it set itself. A worker
    * takes the others from its definition, see `worker/run/by-name.ts`.
    */
   byName: "texts?",
+  /** 1: its limits were given with the call, so a new input does not change them. */
+  limitsGiven: "number?",
 } as const;
 
 /** The settings of a task with defaults filled in, as its spec and a schedule store them. */
@@ -83,7 +87,7 @@ export interface TaskSettings extends RecordOf<typeof SETTINGS, TaskKinds> {
   readonly preempt?: true;
 }
 
-/** The checked members of {@link SpecRecord}. */
+/** The checked fields of {@link SpecRecord}. */
 export const SPEC = {
   id: "id",
   name: "text",
@@ -110,16 +114,29 @@ export const SPEC = {
   debounce: "debounce?",
   /** The task that it is a step of. */
   parent: "parent?",
-  /** The agent that it will call, if its producer knew that. Only for its place in the order. */
+  /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
+  /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */
+  requestRevision: "number?",
   /** 1, plus the number of times that it has started over. Set once it forgets or undoes steps. */
   round: "whole?",
+  /** Set if this run was started for a signal: how many from `signalOrStart` were read before. */
+  signalsRead: "number?",
   /** Set when its steps are undone: how it ends after that. */
   ending: "ending?",
+  /** Set if this run has inherited permits: all its limits, of which `limits` then lacks those. */
+  inherited: "limits?",
+  /** Permits from before this revision were taken for another input, and are not inherited. */
+  inputSince: "number?",
 } as const;
 
-/** The checked members of {@link EndingRecord}. */
-export const ENDING = { at: "number", generation: "number" } as const;
+/** The checked fields of {@link EndingRecord}. */
+export const ENDING = {
+  at: "number",
+  generation: "number",
+  /** The task's own priority. Until its end it has the highest. */
+  priority: "number?",
+} as const;
 
 /** The end of a task, with the time and the generation in which it was decided. */
 export interface EndingRecord extends RecordOf<typeof ENDING> {
@@ -138,15 +155,28 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
    * Its place among tasks of the same priority; absent if it is the last 26 characters of the id.
    */
   readonly sequence?: string;
-  /** Its handler runs for each member of its input. */
+  /** Its handler runs for each item of its input. */
   readonly chunk?: true | undefined;
   /** The steps of this round that retries have forgotten, each with the generation that did. */
   readonly forgot?: Readonly<Record<string, number>>;
+  /** What the last manual retry of a workflow has decided. */
+  readonly retried?: {
+    /** The generation that it has started. */
+    readonly generation: number;
+    /** The keys of the steps whose failures stay. */
+    readonly keeps: readonly string[];
+    /** The keys of the steps that stay although they ran after an undone step. */
+    readonly stale: readonly string[];
+    /** The `rerun` of child workflows: pairs of the key of a step and a name within its tasks. */
+    readonly below?: readonly (readonly [key: string, name: string])[];
+  };
+  /** For a step that was run again: the `askedAfter` of its parent's latest request. */
+  readonly askedAfter?: readonly [revision: number, key: string, count: number];
   /** For a step that has started over: the digest of the input that its parent gave it. */
   readonly origin?: string;
 }
 
-/** The checked members of {@link ParentRecord}. */
+/** The checked fields of {@link ParentRecord}. */
 export const PARENT = {
   id: "id",
   generation: "number",
@@ -154,6 +184,8 @@ export const PARENT = {
   root: "id?",
   /** 1: its success wakes the parent like a failure, because it makes room for another task. */
   wakes: "number?",
+  /** 1: its failure stops a map, whose other tasks must not start with its permits. */
+  stops: "number?",
   /** 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it. */
   atMostOnce: "number?",
 } as const;
@@ -170,7 +202,7 @@ export interface ParentRecord extends RecordOf<typeof PARENT> {
   readonly held?: Readonly<Record<string, string>>;
 }
 
-/** The checked members of {@link RetryRecord}. */
+/** The checked fields of {@link RetryRecord}. */
 export const RETRY = { attempts: "number", delayMs: "number", maxMs: "number" } as const;
 
 /** A retry policy with every default filled in. */
@@ -182,7 +214,7 @@ export interface RetryRecord extends RecordOf<typeof RETRY> {
   readonly noRetry?: readonly string[];
 }
 
-/** The members of {@link TimeoutRecord}. */
+/** The fields of {@link TimeoutRecord}. */
 export const TIMEOUT = {
   /** After this time the handler is told to stop. */
   softMs: "number?",
@@ -193,13 +225,13 @@ export const TIMEOUT = {
 /** Time limits of one attempt. */
 export interface TimeoutRecord extends RecordOf<typeof TIMEOUT> {}
 
-/** The members of {@link RetentionRecord}. */
+/** The fields of {@link RetentionRecord}. */
 export const RETENTION = { succeededMs: "number", failedMs: "number" } as const;
 
 /** How long a task is kept after its end; 0: not at all. */
 export interface RetentionRecord extends RecordOf<typeof RETENTION> {}
 
-/** The members of {@link Counts}, in the order in which they are written. */
+/** The fields of {@link Counts}, in the order in which they are written. */
 export const COUNTED = {
   /** Attempts begun, not counting those given back or snoozed. */
   attempt: "number",
@@ -240,6 +272,8 @@ export const COUNTED = {
   toldAt: "number?",
   /** How long its handler stays awake, if a branch of it was left behind too early. */
   awakeMs: "number?",
+  /** Since when its replays have thrown; see `task/paused.ts`. */
+  pausedAt: "number?",
   /** The keys of permits that it holds until it ends. */
   kept: "permits?",
 } as const;
@@ -247,7 +281,7 @@ export const COUNTED = {
 /** The counters of a task. */
 export interface Counts extends RecordOf<typeof COUNTED, TaskKinds> {}
 
-/** The checked members of {@link ReadyRecord}, besides {@link COUNTED} and its spec. */
+/** The checked fields of {@link ReadyRecord}, besides {@link COUNTED} and its spec. */
 export const READY = {
   id: "id",
   name: "text",
@@ -293,7 +327,7 @@ export const FAIL_REASONS = [
   "worker-lost",
 ] as const;
 
-/** The checked members of {@link StateRecord}, besides {@link COUNTED}. */
+/** The checked fields of {@link StateRecord}, besides {@link COUNTED}. */
 export const STATE = {
   state: "state",
   /** The worker that runs the task, or ran the last attempt. */
@@ -304,7 +338,7 @@ export const STATE = {
   takenAt: "number?",
   /** Running: the keys of permits that it holds while it runs. */
   permits: "permits?",
-  /** Running: 1 if it has `atMostOnce`, and this attempt has begun. */
+  /** Running: once an attempt with `atMostOnce` has begun, its worker's lease time in ms, or 1. */
   began: "number?",
   /** Running: how often it has changed its worker since its method ended at an agent. */
   adopted: "number?",
@@ -338,6 +372,8 @@ export interface StateRecord extends Counts, RecordOf<typeof STATE, TaskKinds> {
   /** The worker that requeued or failed it, after `worker` had vanished. */
   readonly by?: string;
   readonly result?: unknown;
+  /** Succeeded: a person has given the result. */
+  readonly resolved?: ResolvedRecord;
   /** Failed: the kind of reason. */
   readonly reason?: FailReason;
   /** As `queue`, `priority` and `sequence`. */
@@ -348,7 +384,14 @@ export interface StateRecord extends Counts, RecordOf<typeof STATE, TaskKinds> {
   readonly calls?: AgentChoice;
 }
 
-/** The members of {@link AsleepRecord}. */
+/** Who has resolved a task or a step, when and why. */
+export interface ResolvedRecord {
+  readonly at: number;
+  readonly by?: string;
+  readonly reason?: string;
+}
+
+/** The fields of {@link AsleepRecord}. */
 export const ASLEEP = {
   /** The tasks whose end wakes it; at most 16. */
   on: "ids",
@@ -362,7 +405,7 @@ export const ASLEEP = {
   until: "number?",
   /** Progress in percent that the end of each step adds; see `step-progress.ts`. */
   share: "number?",
-  /** The members of the task that are needed to wake it. */
+  /** The fields of the task that are needed to wake it. */
   task: "task",
 } as const;
 
@@ -378,7 +421,7 @@ export interface FailingStep {
   readonly error: TaskFailure;
 }
 
-/** The checked members of {@link NextStep}. */
+/** The checked fields of {@link NextStep}. */
 export const NEXT_STEP = {
   after: "ids",
   names: "texts?",
@@ -394,12 +437,12 @@ export interface NextStep extends Joined, RecordOf<typeof NEXT_STEP, TaskKinds> 
 
 /** How the results of steps form an input: as an object, a list, or the only result itself. */
 export interface Joined {
-  /** The names of the object's members, one per result. */
+  /** The names of the object's fields, one per result. */
   readonly names?: readonly string[];
   readonly list?: 1;
 }
 
-/** The members of a task that its index entries need besides its state. */
+/** The fields of a task that its index entries need besides its state. */
 export interface BriefTask
   extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
     Pick<SpecRecord, "round">,
@@ -415,13 +458,13 @@ export interface MetaRecord {
 /** Writes a record. */
 export type RecordEncoder = (record: object) => Buffer;
 
-/** Creates an encoder for records of a version: `v` first, then the members in their order. */
+/** Creates an encoder for records of a version: `v` first, then the fields in their order. */
 export function recordEncoder(version: number): RecordEncoder {
   const head = `{"v":${version}`;
   return (record) => {
     const members = JSON.stringify(record);
     if (members === "{}") return Buffer.from(`${head}}`, "latin1");
-    // The comma after the version overwrites the brace before the members, so no text is copied.
+    // The comma after the version overwrites the brace before the fields, so no text is copied.
     const bytes = Buffer.allocUnsafe(head.length + Buffer.byteLength(members));
     bytes.write(members, head.length, "utf8");
     bytes.write(`${head},`, 0, "latin1");

@@ -1,8 +1,13 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { type ByteSize, wholeBytes } from "../../base/values/byte-size.ts";
+import {
+  requireInteger,
+  requireKnownKeys,
+  requireOneOf,
+  shown,
+} from "../../base/values/options.ts";
 import { TASK_OPTIONS, type TaskDefinition } from "../../task/define/task-kind.ts";
 import type { ProgressRule } from "./command-output.ts";
 import type { ProcessLimits } from "./process-group.ts";

@@ -1,10 +1,15 @@
-import { decodeAnswer } from "../../base/json.ts";
-import type { TaskContext } from "../../task/define/task-kind.ts";
+import { decodeAnswer } from "../../base/values/json.ts";
 import { LineSplitter } from "./line-splitter.ts";
 import { TailBuffer } from "./tail-buffer.ts";
 
 /** How a program reports progress: see `progress` of {@link CommandTaskOptions}. */
 export type ProgressRule = RegExp | "json-lines" | undefined;
+
+/** Receives the log and the progress of a program. */
+export interface CommandReporter {
+  log(text: string): void;
+  progress(percent: number, detail?: unknown): void;
+}
 
 const LINE_LENGTH_MAX = 65_536;
 /** Characters of a line that a progress pattern is matched with, because patterns may be slow. */
@@ -23,7 +28,7 @@ export function createOutputStream(
   name: "stdout" | "stderr",
   bytesMax: number,
   progress: ProgressRule,
-  context: Pick<TaskContext, "log" | "progress">,
+  context: CommandReporter,
 ): OutputStream {
   const tail = new TailBuffer(bytesMax);
   const splitter = new LineSplitter(LINE_LENGTH_MAX);
@@ -45,13 +50,13 @@ export function createOutputStream(
   };
 }
 
-function reportMatch(pattern: RegExp, line: string, context: Pick<TaskContext, "progress">): void {
+function reportMatch(pattern: RegExp, line: string, context: CommandReporter): void {
   const percent = Number(pattern.exec(line.slice(0, MATCHED_LENGTH_MAX))?.[1] ?? Number.NaN);
   if (Number.isFinite(percent)) context.progress(percent);
 }
 
 /** Whether the line was a progress report: `{ "progress": 42, "detail": … }`. */
-function reportJson(line: string, context: Pick<TaskContext, "progress">): boolean {
+function reportJson(line: string, context: CommandReporter): boolean {
   if (!line.startsWith("{") || !line.includes('"progress"')) return false;
   try {
     const { progress, detail } = decodeAnswer(Buffer.from(line)) as Record<string, unknown>;

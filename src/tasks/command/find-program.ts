@@ -31,7 +31,7 @@ export async function findProgram(
   }
   if (found !== undefined) {
     throw new CommandNotExecutableError(
-      `${found} is not executable for the user that the worker runs as.`,
+      `${found} is not executable for the user that etask runs as. Run: chmod +x ${found}`,
     );
   }
   const where = named ? resolve(cwd, program) : `${program} in ${path}`;

@@ -34,8 +34,8 @@ import {
 import { once } from "node:events";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { finished } from "node:stream/promises";
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { CommandFailedError, CommandNotExecutableError } from "./command-errors.ts";
 import { MAKE_PIPES, openPipes, TAKE_PIPES } from "./real-pipes.ts";
 
@@ -49,6 +49,8 @@ export interface ProcessOrder {
   /** Content of the standard input; empty if `undefined`. */
   readonly stdin: Uint8Array | string | undefined;
   readonly limits: ProcessLimits;
+  /** Whether the program gets a socket to this process as descriptor 3. */
+  readonly control?: boolean;
 }
 
 /** Limits for each process of the group. `undefined`: those of the worker. */
@@ -79,8 +81,11 @@ ${TAKE_PIPES}
 [ "$3" = - ] || ulimit -d "$3" || { echo memoryBytes >&3; exit 125; }
 [ "$4" = - ] || ulimit -n "$4" || { echo openFiles >&3; exit 125; }
 shift 4
-exec "$@" 3<&-
 `;
+const EXEC = 'exec "$@" 3<&-';
+/** The gate uses descriptors 3 to 6 itself, so it receives the control socket as 7. */
+const CONTROL_STDIO = ["ignore", "ignore", "ignore", "pipe"] as const;
+const EXEC_WITH_CONTROL = 'exec "$@" 3<&7 7<&-';
 const WARDEN = `
 trap '' TERM INT HUP QUIT
 read -r nothing
@@ -100,14 +105,17 @@ interface Started {
   readonly stdout: Readable;
   readonly stderr: Readable;
   readonly gate: Duplex;
+  readonly control: Duplex | undefined;
   /** The gate's output so far. */
-  readonly said: () => string;
+  readonly errorOutput: () => string;
 }
 
 /** A started program with its descendants. Always dispose of it, however it ended. */
 export class ProcessGroup implements AsyncDisposable {
   readonly stdout: Readable;
   readonly stderr: Readable;
+  /** Our end of the program's descriptor 3, if it has one. */
+  readonly control: Duplex | undefined;
   /** Resolves when the program has exited; never rejects. */
   readonly exited: Promise<ProcessEnd>;
   readonly #started: Started;
@@ -118,7 +126,8 @@ export class ProcessGroup implements AsyncDisposable {
 
   /** Use {@link startProcessGroup}. */
   constructor(started: Started, clock: Clock) {
-    const { leader, stdout, stderr, gate } = started;
+    const { leader, stdout, stderr, gate, control } = started;
+    this.control = control;
     this.stdout = stdout;
     this.stderr = stderr;
     this.#started = started;
@@ -127,6 +136,7 @@ export class ProcessGroup implements AsyncDisposable {
       finished(stdout),
       finished(stderr),
       finished(gate, { writable: false }),
+      control && finished(control, { writable: false }),
     ]);
     this.exited = ended(leader).then(() => {
       this.#hasExited = true;
@@ -145,6 +155,11 @@ export class ProcessGroup implements AsyncDisposable {
     await this.#isOver(this.exited, KILL_MS);
   }
 
+  /** Kills the group at once, so that no signal handler runs. */
+  kill(): void {
+    this.#signal("SIGKILL");
+  }
+
   /**
    * Call this after the program has exited: reads the rest of its output, kills what is left of the
    * group, and waits for that.
@@ -152,13 +167,13 @@ export class ProcessGroup implements AsyncDisposable {
    * @throws CommandNotExecutableError when a limit could not be set; the program was not started.
    */
   async close(): Promise<void> {
-    const { warden, stdin, stdout, stderr, gate, said } = this.#started;
+    const { warden, stdin, stdout, stderr, gate, errorOutput } = this.#started;
     await this.#isOver(this.#read, DRAIN_MS);
     warden.stdin?.end();
     await this.#isOver(ended(warden), KILL_MS);
     await this.#isOver(this.#read, DRAIN_MS);
-    for (const stream of [stdin, stdout, stderr, gate]) stream?.destroy();
-    const limit = said().trim();
+    for (const stream of [stdin, stdout, stderr, gate, this.control]) stream?.destroy();
+    const limit = errorOutput().trim();
     if (limit === "") return;
     throw new CommandNotExecutableError(
       `limits.${limit} cannot be set on this system, or exceeds the worker's own limit.`,
@@ -212,14 +227,27 @@ export async function startProcessGroup(order: ProcessOrder, clock: Clock): Prom
   }
   const leader = await startShell(
     program,
-    [GATE, "etask", ...limitArgs(limits), program, ...args],
+    [
+      GATE + (order.control ? EXEC_WITH_CONTROL : EXEC),
+      "etask",
+      ...limitArgs(limits),
+      program,
+      ...args,
+    ],
     {
       ...{ cwd, env, detached: true },
-      stdio: [stdin === undefined ? "ignore" : "pipe", "pipe", "pipe", "pipe"],
+      stdio: [
+        stdin === undefined ? "ignore" : "pipe",
+        "pipe",
+        "pipe",
+        "pipe",
+        ...(order.control ? CONTROL_STDIO : []),
+      ],
     },
   );
   const gate = leader.stdio[3] as Duplex;
-  const { isReady, said } = listen(gate);
+  const control = order.control ? (leader.stdio.at(-1) as Duplex) : undefined;
+  const { isReady, errorOutput } = listen(gate);
   let warden: ChildProcess;
   try {
     warden = await startShell(program, [WARDEN, "etask", `${leader.pid}`], {
@@ -239,7 +267,7 @@ export async function startProcessGroup(order: ProcessOrder, clock: Clock): Prom
     stderr,
   } = pipes ?? (leader as ChildProcessByStdio<Writable | null, Readable, Readable>);
   const group = new ProcessGroup(
-    { leader, warden, stdin: input, stdout, stderr, gate, said },
+    { leader, warden, stdin: input, stdout, stderr, gate, control, errorOutput },
     clock,
   );
   // A program need not read its input.
@@ -288,7 +316,7 @@ async function ended(child: ChildProcess): Promise<void> {
  * Collects the short output of the gate; `isReady` resolves at the first output or when the gate is
  * gone.
  */
-function listen(gate: Readable): { isReady: Promise<void>; said: () => string } {
+function listen(gate: Readable): { isReady: Promise<void>; errorOutput: () => string } {
   const { promise: isReady, resolve } = createDeferred<void>();
   let text = "";
   gate.on("data", (chunk: Buffer) => {
@@ -296,5 +324,5 @@ function listen(gate: Readable): { isReady: Promise<void>; said: () => string } 
     resolve();
   });
   gate.once("close", resolve);
-  return { isReady, said: () => text };
+  return { isReady, errorOutput: () => text };
 }

@@ -12,7 +12,7 @@
 import { type LookupAddress, lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shown } from "../../base/options.ts";
+import { shown } from "../../base/values/options.ts";
 import { HttpRefusedAddressError } from "./http-errors.ts";
 
 /** Decides whether a host and its addresses may be called. */

@@ -1,15 +1,15 @@
 import { validateHeaderName, validateHeaderValue } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { type ByteSize, wholeBytes } from "../../base/byte-size.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { type ByteSize, wholeBytes } from "../../base/values/byte-size.ts";
 import {
   requireInteger,
   requireKnownKeys,
   requireOneOf,
   requireText,
   shown,
-} from "../../base/options.ts";
+} from "../../base/values/options.ts";
 import { requireSchema, TASK_OPTIONS, type TaskDefinition } from "../../task/define/task-kind.ts";
 import { type AddressGuard, createAddressGuard } from "./address-guard.ts";
 import { isHttp } from "./exchange.ts";

@@ -8,8 +8,10 @@
  * server can recognize work that it has already done. They also send a fence that grows, so it can
  * refuse an attempt that was overtaken.
  */
-import { type Clock, systemClock } from "../../base/clock.ts";
-import { encodePayload } from "../../base/payload.ts";
+
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import { encodePayload } from "../../base/values/payload.ts";
 import { VERSION } from "../../base/version.ts";
 import { type BaseTask, defineTask, type TaskContext } from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
@@ -39,8 +41,10 @@ import { signBody } from "./signature.ts";
  */
 export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   options: HttpTaskOptions<Parsed, Out, In>,
-  { clock }: { readonly clock: Clock } = { clock: systemClock },
+  runtime: { readonly clock: Clock } = { clock: systemClock },
 ): BaseTask<In, Out> {
+  requireKnownKeys("The second argument of httpTask", runtime, ["clock"]);
+  const { clock } = runtime;
   const resolved = resolveHttpOptions(options);
   const { url, allowAll, guard, responseTimeoutMs, responseBytesMax } = resolved;
   const trusted = url instanceof URL ? url.origin : undefined;

@@ -10,8 +10,8 @@
  * failed poll says nothing about the work itself, so a few in a row are tolerated. After that, or
  * after `max`, the attempt fails and may be retried.
  */
-import type { Clock } from "../../base/clock.ts";
-import { decodeAnswer } from "../../base/json.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { decodeAnswer } from "../../base/values/json.ts";
 import type { TaskContext } from "../../task/define/task-kind.ts";
 import { exchange, getOf } from "./exchange.ts";
 import {

@@ -1,7 +1,7 @@
 import { STATUS_CODES } from "node:http";
 import { TextDecoder } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { decodeAnswer, decodeJson } from "../../base/json.ts";
+import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
 import { HttpBadResponseError, HttpStatusError, isRetryable } from "./http-errors.ts";
@@ -98,10 +98,10 @@ function isOwnConflict({ status, request, header }: HttpAnswer, body: string): b
 function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const { status } = answer;
   const body = new TextDecoder().decode(answer.body).trim().slice(0, EXCERPT_LENGTH_MAX);
-  const says = body === "" ? "." : `: ${body}`;
+  const suffix = body === "" ? "." : `: ${body}`;
   return new HttpStatusError(
     `${describeRequest(answer.request)} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd() +
-      says,
+      suffix,
     {
       status,
       body,

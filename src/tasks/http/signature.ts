@@ -1,5 +1,6 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 
 /** Default name of the header with the signature. */
 export const SIGNATURE_HEADER = "etask-signature";
@@ -26,6 +27,7 @@ export function verifySignature(
   body: Uint8Array | string,
   options: { readonly toleranceMs?: number; readonly clock?: Pick<Clock, "now"> } = {},
 ): boolean {
+  requireKnownKeys("verifySignature", options, ["toleranceMs", "clock"]);
   const { toleranceMs = TOLERANCE_MS, clock = systemClock } = options;
   const [, seconds, digest = ""] = FORM.exec(String(header)) ?? [];
   if (seconds === undefined) return false;

@@ -1,8 +1,8 @@
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import type { MethodDefinition } from "@grpc/proto-loader";
-import type { Clock } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import type { TlsMaterial } from "../../base/tls-files.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import type { TlsMaterial } from "../../base/security/tls-files.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { createGrpcClient } from "./grpc-client.ts";
 import {
   AGENT_SERVICE,
@@ -22,7 +22,7 @@ export type AgentClient = Pick<Client, "makeServerStreamRequest" | "makeUnaryReq
 export type Dial = (address: string, tls: TlsMaterial | undefined) => AgentClient;
 
 /** What callers of agents depend on. */
-export interface DialWorld extends LoopWorld {
+export interface DialRuntime extends Runtime {
   readonly dial: Dial;
 }
 

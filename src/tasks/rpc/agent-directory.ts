@@ -2,7 +2,7 @@
  * The live agents of a store as one process sees them, from a single watch.
  *
  * All tasks that call agents of a store share one directory. It follows the keys under `agent/`
- * while somebody uses it and for {@link LINGER_MS} afterwards, so that successive calls cost no
+ * while somebody uses it and for {@link KEEP_IDLE_MS} afterwards, so that successive calls cost no
  * listing; then it drops everything and closes its connections. The incarnation identifies one life
  * of an agent. Calls are notified when their agent's key goes, and when another life has taken its
  * name. An agent without a key is remembered as long as it has calls.
@@ -12,12 +12,12 @@
  * the directory ends. Its watch and its timers do not keep a process alive.
  */
 
-import { type CancelTimer, systemClock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { runLoop } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
 import { isEtaskError } from "../../base/errors.ts";
-import { runLoop } from "../../base/loop.ts";
-import { systemRandom } from "../../base/random.ts";
-import { within } from "../../base/within.ts";
+import { type CancelTimer, systemClock } from "../../base/time/clock.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { nameOfKey } from "../../task/keys/keyspace.ts";
@@ -27,37 +27,37 @@ import {
   agentIn,
   followAgents,
 } from "../../task/read/live-agents.ts";
-import { type DialWorld, dialByGrpc } from "./agent-connection.ts";
+import { type DialRuntime, dialByGrpc } from "./agent-connection.ts";
 import { KnownAgent } from "./known-agent.ts";
 
-const LINGER_MS = 5_000;
+const KEEP_IDLE_MS = 5_000;
 const LISTED_MS_MAX = 10_000;
 
-const REAL: DialWorld = { clock: systemClock, random: systemRandom, dial: dialByGrpc };
+const REAL: DialRuntime = { clock: systemClock, random: systemRandom, dial: dialByGrpc };
 
 const directories = new WeakMap<Store, AgentDirectory>();
 
 /** Finds live agents, and is shared by all callers of a store. */
 export class AgentDirectory {
-  readonly world: DialWorld;
+  readonly runtime: DialRuntime;
   readonly #store: Store;
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
   #following: AbortController | undefined;
   #known = false;
   #changed: Deferred<void> = createDeferred<void>();
-  #cancelLinger: CancelTimer = () => {};
+  #cancelIdleTimer: CancelTimer = () => {};
 
-  constructor(store: Store, world: DialWorld) {
+  constructor(store: Store, runtime: DialRuntime) {
     this.#store = store;
-    this.world = world;
+    this.runtime = runtime;
   }
 
-  /** The directory of a store. The first caller's `world` counts. */
-  static of(store: Store, world: DialWorld = REAL): AgentDirectory {
+  /** The directory of a store. The first caller's `runtime` counts. */
+  static of(store: Store, runtime: DialRuntime = REAL): AgentDirectory {
     const known = directories.get(store);
     if (known) return known;
-    const directory = new AgentDirectory(store, world);
+    const directory = new AgentDirectory(store, runtime);
     directories.set(store, directory);
     return directory;
   }
@@ -74,7 +74,7 @@ export class AgentDirectory {
    * @throws the reason of `signal` when that aborts first.
    */
   async listed(signal?: AbortSignal): Promise<void> {
-    const { clock } = this.world;
+    const { clock } = this.runtime;
     const until = clock.monotonic() + LISTED_MS_MAX;
     while (!this.#known) {
       signal?.throwIfAborted();
@@ -87,7 +87,7 @@ export class AgentDirectory {
   /** Follows the agents until the returned function is called. */
   use(): () => void {
     this.#users += 1;
-    this.#cancelLinger();
+    this.#cancelIdleTimer();
     this.#following ??= this.#follow();
     let used = true;
     return () => {
@@ -95,7 +95,7 @@ export class AgentDirectory {
       used = false;
       this.#users -= 1;
       if (this.#users > 0) return;
-      this.#cancelLinger = this.world.clock.after(LINGER_MS, () => this.close());
+      this.#cancelIdleTimer = this.runtime.clock.after(KEEP_IDLE_MS, () => this.close());
     };
   }
 
@@ -130,7 +130,7 @@ export class AgentDirectory {
       if (this.get(name)) return undefined;
       agent?.replace();
       const record = { ...life, labels: {}, methods: [], ttlMs: 0, keeps: true };
-      agent = new KnownAgent(name, 0, record as unknown as AgentRecord, this.world);
+      agent = new KnownAgent(name, 0, record as unknown as AgentRecord, this.runtime);
       agent.vanish();
       this.#agents.set(name, agent);
     }
@@ -159,9 +159,9 @@ export class AgentDirectory {
       reset: (entries: readonly Entry[]) => this.#reset(entries),
       apply: (batch: WatchBatch) => this.#apply(batch),
     };
-    const done = runLoop("agents", this.world, signal, async () => {
+    const done = runLoop("agents", this.runtime, signal, async () => {
       try {
-        await followAgents(this.#store, sink, signal, this.world.clock);
+        await followAgents(this.#store, sink, signal, this.runtime.clock);
       } catch (error) {
         if (!isEtaskError(error) || error.code !== "STORE_CLOSED") throw error;
       }
@@ -178,7 +178,7 @@ export class AgentDirectory {
     for (const name of [...this.#agents.keys()]) if (!seen.has(name)) this.#remove(name);
     for (const entry of entries) this.#put(entry);
     this.#known = true;
-    this.#tell();
+    this.#notify();
   }
 
   #apply({ events }: WatchBatch): void {
@@ -186,7 +186,7 @@ export class AgentDirectory {
       if (event.type === "put") this.#put(event.entry);
       else this.#remove(nameOfKey(event.key));
     }
-    if (events.length > 0) this.#tell();
+    if (events.length > 0) this.#notify();
   }
 
   #put(entry: Entry): void {
@@ -198,7 +198,8 @@ export class AgentDirectory {
       return;
     }
     this.#agents.delete(name);
-    if (record) this.#agents.set(name, new KnownAgent(name, entry.modRevision, record, this.world));
+    if (record)
+      this.#agents.set(name, new KnownAgent(name, entry.modRevision, record, this.runtime));
     known?.replace();
   }
 
@@ -211,7 +212,7 @@ export class AgentDirectory {
     }
   }
 
-  #tell(): void {
+  #notify(): void {
     const changed = this.#changed;
     this.#changed = createDeferred<void>();
     changed.resolve();

@@ -1,8 +1,8 @@
-import type { Duration } from "../../base/duration.ts";
-import { durationMs } from "../../base/duration.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { untilOver } from "../../base/within.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { durationMs } from "../../base/time/duration.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { CallRequest } from "./protocol.ts";
 import type { Restarts } from "./restarts.ts";
@@ -16,7 +16,7 @@ const WITHIN_MS_MAX = 86_400_000;
 const TOGETHER_MS = 2_000;
 
 /** What an agent provides for calls that end it. */
-export interface AgentEndWorld extends LoopWorld {
+export interface AgentEndDeps extends Runtime {
   /** Aborts when the agent stops. */
   readonly stopping: AbortSignal;
   /** `undefined` until the agent is registered. */
@@ -25,16 +25,17 @@ export interface AgentEndWorld extends LoopWorld {
 
 /** Handles a call that ends its agent, from the moment when its method has announced it. */
 export class AgentEnd {
-  readonly #world: AgentEndWorld;
+  readonly #deps: AgentEndDeps;
   readonly #request: CallRequest;
   readonly #withinMs: number;
-  #by = 0;
+  /** When the time is over, by the monotonic clock. */
+  #until = 0;
 
   /**
    * @throws InvalidOptionsError for an invalid time, or for a call that may go to another agent
    *   next.
    */
-  constructor(world: AgentEndWorld, request: CallRequest, within: Duration) {
+  constructor(deps: AgentEndDeps, request: CallRequest, within: Duration) {
     this.#withinMs = durationMs("endsAgent.within", within, 1_000, WITHIN_MS_MAX);
     if (request.keep !== true) {
       throw new InvalidOptionsError(
@@ -43,8 +44,14 @@ export class AgentEnd {
           "older version.",
       );
     }
-    this.#world = world;
+    this.#deps = deps;
     this.#request = request;
+  }
+
+  get #timeLeft(): { by: number; withinMs: number } {
+    const { clock } = this.#deps;
+    const withinMs = Math.max(0, Math.round(this.#until - clock.monotonic()));
+    return { by: clock.now() + withinMs, withinMs };
   }
 
   /**
@@ -54,10 +61,10 @@ export class AgentEnd {
    */
   async promise(signal: AbortSignal): Promise<void> {
     const promise = async () => {
-      this.#by = this.#world.clock.now() + this.#withinMs;
-      await this.#world.restarts()?.promise(this.#request, this.#by);
+      this.#until = this.#deps.clock.monotonic() + this.#withinMs;
+      await this.#deps.restarts()?.promise(this.#request, this.#timeLeft);
     };
-    await untilAnswered(promise, this.#world, signal);
+    await untilAnswered(promise, this.#deps, signal);
   }
 
   /**
@@ -67,10 +74,10 @@ export class AgentEnd {
    *   told to stop.
    */
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
-    const { clock, stopping } = this.#world;
+    const { clock, stopping } = this.#deps;
     // Without the result, the next life still knows that the method was called.
-    const keep = async () => this.#world.restarts()?.promise(this.#request, this.#by, result);
-    if (result !== undefined) await untilAnswered(keep, this.#world, stopping).catch(() => {});
+    const keep = async () => this.#deps.restarts()?.promise(this.#request, this.#timeLeft, result);
+    if (result !== undefined) await untilAnswered(keep, this.#deps, stopping).catch(() => {});
     // A cancel does not undo a reboot, so a recorded call keeps its permits.
     const signals = this.#request.worker ? [stopping] : [stopping, signal];
     await untilOver({ ms: this.#withinMs, clock, signals });
@@ -87,12 +94,14 @@ export class AgentEnd {
    * withdrawn.
    */
   async isUnderWay(signal: AbortSignal): Promise<boolean> {
-    const { clock, stopping } = this.#world;
-    await untilOver({ ms: TOGETHER_MS, clock, signals: [stopping, signal] });
+    const { clock, stopping } = this.#deps;
+    // A cancel may have interrupted the method after it had triggered the reboot.
+    const signals = this.#request.worker ? [stopping] : [stopping, signal];
+    await untilOver({ ms: TOGETHER_MS, clock, signals });
     if (stopping.aborted) return true;
     // Must happen before the failure is reported, or the next life might report a success.
-    const withdraw = async () => this.#world.restarts()?.withdraw(this.#request);
-    await untilAnswered(withdraw, this.#world, stopping).catch(() => {});
+    const withdraw = async () => this.#deps.restarts()?.withdraw(this.#request);
+    await untilAnswered(withdraw, this.#deps, stopping).catch(() => {});
     return false;
   }
 }

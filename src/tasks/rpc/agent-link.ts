@@ -12,9 +12,9 @@
  * only the worker has to stop, the call is left to the next one, provided that the agent keeps it.
  */
 import { type ServiceError, status } from "@grpc/grpc-js";
-import type { CancelTimer } from "../../base/clock.ts";
-import type { TlsFiles } from "../../base/tls-files.ts";
-import { within } from "../../base/within.ts";
+import { within } from "../../base/async/within.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
 import type { AgentChoice } from "../../task/read/live-agents.ts";
@@ -79,11 +79,11 @@ export async function link(
 ): Promise<LinkEnd> {
   const { directory, context, tls } = options;
   const stream = agent.connection(tls).call(requestOf(options, agent));
-  const call = new ClientCall(stream, options, directory.world.clock, {
+  const call = new ClientCall(stream, options, directory.runtime.clock, {
     ...events,
     begun: () => {
       events.begun();
-      stopping.tell();
+      stopping.notify();
     },
   });
   const stopping = cancelWhenAborted(call, options, agent);
@@ -131,7 +131,7 @@ async function endOf(
   options: CallOptions,
   agent: KnownAgent,
 ): Promise<CallEnd | Whereabouts> {
-  const { clock } = options.directory.world;
+  const { clock } = options.directory.runtime;
   for (;;) {
     const isListed = !agent.gone.aborted;
     const bounds = isListed ? { ms: QUIET_MS, signals: [agent.gone] } : { ms: SETTLE_MS };
@@ -160,10 +160,10 @@ function reasonOf(reason: unknown): string {
   return reason instanceof AttemptAbortedError ? reason.reason : "cancelled";
 }
 
-/** Tells the agent when the attempt must stop, and by `tell` if it had to before the call. */
+/** Tells the agent when the attempt must stop, and by `notify` if it had to before the call. */
 function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownAgent) {
   const { directory, context, tls, choice } = options;
-  const { clock } = directory.world;
+  const { clock } = directory.runtime;
   const { signal } = context;
   const wasAborted = signal.aborted;
   let cancelTimer: CancelTimer = () => {};
@@ -183,7 +183,7 @@ function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownA
   };
   signal.addEventListener("abort", onAbort, { once: true });
   return {
-    tell: () => void (wasAborted && onAbort()),
+    notify: () => void (wasAborted && onAbort()),
     end: () => {
       signal.removeEventListener("abort", onAbort);
       cancelTimer();
@@ -199,17 +199,21 @@ const ALWAYS_AGAIN: GrpcVerdicts = {
 };
 
 function endOfStatus(agent: KnownAgent, error: ServiceError) {
-  const said = saidBy(agent, error);
+  const reported = reportedBy(agent, error);
   // Its key may remain for a while, but no other call needs to find out again.
-  if (said instanceof AgentGoneError || said instanceof AgentRestartedError) agent.trust = "lost";
-  if (!said && isConnectionLost(error)) {
+  if (reported instanceof AgentGoneError || reported instanceof AgentRestartedError)
+    agent.trust = "lost";
+  if (!reported && isConnectionLost(error)) {
     return { kind: "broken", error: unavailable(agent.text, error) } as const;
   }
-  return { kind: "refused", error: said ?? statusError(agent.text, error, ALWAYS_AGAIN) } as const;
+  return {
+    kind: "refused",
+    error: reported ?? statusError(agent.text, error, ALWAYS_AGAIN),
+  } as const;
 }
 
 /** The error that the agent itself expressed by its status. */
-function saidBy(agent: KnownAgent, error: ServiceError): Error | undefined {
+function reportedBy(agent: KnownAgent, error: ServiceError): Error | undefined {
   const [code] = error.metadata?.get(CODE_TRAILER) ?? [];
   const text = `The ${agent.text} rejected the call: ${errorTextOf(error)}`;
   switch (code) {

@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import type { Duration } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, shown } from "../../base/options.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { parseWith, requireSchema } from "../../task/define/task-kind.ts";
 
 /** The context of a method while it serves one call. */
@@ -51,6 +51,7 @@ export interface AgentCall {
    * From then on the agent accepts no other call. While the store is away, this waits for it.
    *
    * @throws InvalidOptionsError for another time, and for tasks that choose their agent by labels.
+   * @throws AgentGoneError if the agent was cut off for so long that the call counts as lost.
    * @throws the store's error if the call must stop first, or for good: then the method must not go
    *   on.
    */

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { addressText } from "../../base/address-text.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { addressText } from "../../base/text/address-text.ts";
 import { type AgentOptions, resolveAgentOptions } from "./agent-options.ts";
 
 const GIVEN: AgentOptions = { store: "memory:", name: "node-1", methods: { ping: () => 1 } };

@@ -1,11 +1,11 @@
 import { hostname } from "node:os";
-import { isLoopback } from "../../base/address-text.ts";
-import { type Clock, systemClock } from "../../base/clock.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireInteger, requireKnownKeys, requireText, shown } from "../../base/options.ts";
-import { type Random, systemRandom } from "../../base/random.ts";
-import { readTls, type TlsFiles } from "../../base/tls-files.ts";
+import { readTls, type TlsFiles } from "../../base/security/tls-files.ts";
+import { isLoopback } from "../../base/text/address-text.ts";
+import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireInteger, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
+import { type Random, systemRandom } from "../../base/values/random.ts";
 import {
   type IdleOptions,
   type ResolvedIdleOptions,
@@ -13,6 +13,7 @@ import {
 } from "../../host/room/idle-room.ts";
 import { requireStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
+import type { StoreConfig } from "../../store/store-url.ts";
 import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
 import type { AgentMethod } from "./agent-method.ts";
 
@@ -28,7 +29,7 @@ export interface AgentTlsOptions {
 /** Options of {@link serveAgent}. */
 export interface AgentOptions {
   /** The URL of the callers' store, or that store itself, which then stays open. */
-  readonly store: string | Store;
+  readonly store: string | StoreConfig | Store;
   /** A unique name, such as that of the node. 1 to 100 of letters, digits and `_ . -`. */
   readonly name: string;
   /**
@@ -77,7 +78,7 @@ export interface HostPort {
 
 /** {@link AgentOptions}, validated and with all defaults. */
 export interface ResolvedAgentOptions {
-  readonly store: string | Store;
+  readonly store: string | StoreConfig | Store;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly methods: ReadonlyMap<string, AgentMethod>;

@@ -8,13 +8,13 @@ import {
   type ServiceDefinition,
   type sendUnaryData,
 } from "@grpc/grpc-js";
-import { onAbort } from "../../base/aborted.ts";
-import { addressText } from "../../base/address-text.ts";
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { onAbort } from "../../base/async/aborted.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
-import { within } from "../../base/within.ts";
+import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
+import { addressText } from "../../base/text/address-text.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { ResolvedAgentOptions } from "./agent-options.ts";
 import type { CallStream } from "./outbox.ts";
 import {

@@ -13,23 +13,25 @@
  * step, its lease expires.
  */
 import { hostname } from "node:os";
-import { aborted, onAbort } from "../../base/aborted.ts";
-import type { Duration } from "../../base/duration.ts";
-import { publish } from "../../base/events.ts";
-import { leaveAtSignals } from "../../base/leave-at-signals.ts";
-import { runLoop } from "../../base/loop.ts";
-import { requireKnownKeys } from "../../base/options.ts";
-import { Standstill } from "../../base/standstill.ts";
-import { stoppedBySignals } from "../../base/stop-signals.ts";
+import { aborted, onAbort } from "../../base/async/aborted.ts";
+import { runLoop } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { publish } from "../../base/events/events.ts";
+import { leaveAtSignals } from "../../base/process/leave-at-signals.ts";
+import { stoppedBySignals } from "../../base/process/stop-signals.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { Standstill } from "../../base/time/standstill.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
-import { within } from "../../base/within.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
-import { openStore } from "../../store/open-store.ts";
+import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
+import { LayoutMonitor } from "../../task/layout-monitor.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes.ts";
 import { waitingFor } from "../../task/read/live-agents.ts";
-import { ensureSchema } from "../../task/records/meta.ts";
+import { LAYOUT_MAX } from "../../task/records/meta.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
+import { AgentDrain } from "./agent-drain.ts";
 import {
   type AgentOptions,
   drainMsOf,
@@ -40,10 +42,10 @@ import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from 
 import { CallBook } from "./call-book.ts";
 import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallLine } from "./call-line.ts";
+import { CapacityReporter } from "./capacity-reporter.ts";
 import { type AgentPresence, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
-import { RoomTeller } from "./room-teller.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
@@ -59,13 +61,15 @@ export class Agent implements AsyncDisposable {
   readonly name: string;
   readonly #options: ResolvedAgentOptions;
   readonly #store: Store;
+  readonly #layout: LayoutMonitor;
   readonly #dial: Dial;
   readonly #dispatcher: CallDispatcher;
   readonly #line: CallLine;
   readonly #book: CallBook;
+  readonly #drain: AgentDrain;
   readonly #idleRoom: IdleRoom;
   readonly #standstill: Standstill;
-  readonly #teller = new RoomTeller();
+  readonly #capacityReporter = new CapacityReporter();
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   #server: AgentServer | undefined;
@@ -83,23 +87,25 @@ export class Agent implements AsyncDisposable {
     this.name = name;
     this.#options = options;
     this.#store = store;
+    this.#layout = new LayoutMonitor(store, options);
     this.#dial = dial;
     this.#standstill = new Standstill(clock);
     this.#line = new CallLine(store, name, clock);
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
     this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
+    this.#drain = new AgentDrain(store, options);
     this.#idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
       this.#dispatcher.preempt();
-      this.#teller.tell();
+      this.#capacityReporter.notify();
     });
     this.#dispatcher = new CallDispatcher({
       ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
-      ...{ line: this.#line, book: this.#book, idleRoom: this.#idleRoom },
+      ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
       restarts: () => this.#restarts,
       isWanted: ({ task }) => isTaskWanted(store, task),
       wasAway: () => this.#standstill.lately,
-      refused: () => this.#teller.tell(),
-      freed: () => this.#teller.freed(),
+      refused: () => this.#capacityReporter.notify(),
+      freed: () => this.#capacityReporter.freed(),
     });
   }
 
@@ -108,21 +114,25 @@ export class Agent implements AsyncDisposable {
     const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
     try {
       this.#server = await listen(handlersOf(dispatcher), options, stop);
-      await ensureSchema(this.#store, options.clock);
+      await this.#layout.open();
       await this.#register(newIncarnation(options.random));
     } catch (error) {
       await this.stop().catch(() => {});
       throw error;
     }
-    const say = async (what: Parameters<AgentPresence["say"]>[0]) => this.#presence?.say(what);
+    const report = async (what: Parameters<AgentPresence["report"]>[0]) =>
+      this.#presence?.report(what);
     const waits = async () => waitingFor(this.#store, await this.#line.read());
     this.#lives = Promise.all([
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
-      this.#teller.run({ places: dispatcher, say, waits }, options, stop),
+      this.#capacityReporter.run({ places: dispatcher, report, waits }, options, stop),
+      this.#drain.run(() => this.#reportDrained(), stop),
       this.#idleRoom.run(stop),
     ]);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
+    const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
+    onAbort(stop, stopWatching);
     return this;
   }
 
@@ -158,6 +168,8 @@ export class Agent implements AsyncDisposable {
    * Resolves when the agent has stopped, which it does at SIGTERM, SIGINT or SIGHUP, or when
    * `signal` aborts. If the program has its own listener for SIGHUP, that signal does not stop the
    * agent.
+   *
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     requireKnownKeys("agent.run", options, ["signal"]);
@@ -166,6 +178,7 @@ export class Agent implements AsyncDisposable {
     await stoppedBySignals(this.#options.clock, stop, options.signal, async () => {
       await aborted(this.#stop.signal);
       await this.stop();
+      if (this.#layout.error) throw this.#layout.error;
     });
   }
 
@@ -199,8 +212,9 @@ export class Agent implements AsyncDisposable {
     };
     const life = { address, incarnation, dial: this.#dial };
     this.#presence = await register(this.#store, this.#options, life, open);
-    this.#teller.renewed(free);
-    this.#teller.freed();
+    this.#capacityReporter.renewed(free);
+    this.#capacityReporter.freed();
+    if (this.#dispatcher.isDrained) this.#drain.changed();
     publish("etask:agent:registered", { agent, incarnation, address });
   }
 
@@ -211,7 +225,8 @@ export class Agent implements AsyncDisposable {
       this.#dispatcher,
       this.#options,
     ];
-    const enrolledAt = await enrolNode(store, name, { host: hostname(), labels, at: clock.now() });
+    const node = { host: hostname(), labels, at: clock.now(), layout: LAYOUT_MAX };
+    const enrolledAt = await enrolNode(store, name, node);
     this.#records = enrolledAt !== undefined;
     this.#line.expects = this.#records;
     if (dispatcher.open) return;
@@ -225,11 +240,11 @@ export class Agent implements AsyncDisposable {
 
   async #followDrain(): Promise<void> {
     const [dispatcher, stop] = [this.#dispatcher, this.#stop.signal];
-    const tell = (drained: boolean) => {
+    const notify = (drained: boolean) => {
       const hasChanged = drained !== dispatcher.isDrained;
       dispatcher.isDrained = drained;
-      if (hasChanged) this.#teller.tell();
-      if (hasChanged || drained) void this.#sayDrained();
+      if (hasChanged) this.#capacityReporter.notify();
+      if (hasChanged || drained) this.#drain.changed();
     };
     while (!stop.aborted) {
       const round = new AbortController();
@@ -238,7 +253,7 @@ export class Agent implements AsyncDisposable {
         this.#options.clock.after(POLL_MS, () => round.abort()),
       ];
       try {
-        if (this.#records) await followDrain(this.#store, this.name, tell, round.signal);
+        if (this.#records) await followDrain(this.#store, this.name, notify, round.signal);
         else await aborted(round.signal);
       } finally {
         for (const each of forget) each();
@@ -248,11 +263,12 @@ export class Agent implements AsyncDisposable {
     }
   }
 
-  /** Publishes whether the node is drained, once it has no calls. The next round repeats it. */
-  async #sayDrained(): Promise<void> {
-    const dispatcher = this.#dispatcher;
-    if (dispatcher.isDrained) await dispatcher.idle();
-    await this.#presence?.say({ drained: dispatcher.isDrained || undefined }).catch(() => {});
+  async #reportDrained(): Promise<void> {
+    const { isDrained, isIdle, freeWhileDrained } = this.#dispatcher;
+    await this.#presence?.report({
+      drained: (isDrained && isIdle) || undefined,
+      freeWhileDrained: isDrained ? freeWhileDrained : 0,
+    });
   }
 
   /** Another agent has taken the name, and the tasks with it. */
@@ -271,7 +287,7 @@ export class Agent implements AsyncDisposable {
     await this.#lives;
     const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
-      const left = (this.#presence as AgentPresence).say({ leaving: true }).catch(() => {});
+      const left = (this.#presence as AgentPresence).report({ leaving: true }).catch(() => {});
       await within(left, { ms: LEAVE_MS, clock });
       await within(this.#dispatcher.idle(), { ms: drainMs, clock });
     }
@@ -283,7 +299,7 @@ export class Agent implements AsyncDisposable {
     this.#giveUp.abort();
     await this.#presence?.session.close();
     await this.#server?.close();
-    if (typeof this.#options.store === "string") await this.#store.close();
+    if (!isOpenStore(this.#options.store)) await this.#store.close();
     this.#standstill.stop();
     this.#forgetSignals();
     if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
@@ -312,7 +328,7 @@ export class Agent implements AsyncDisposable {
 export async function serveAgent(given: AgentOptions): Promise<Agent> {
   const options = resolveAgentOptions(given);
   const { store: named, clock, random } = options;
-  const store = typeof named === "string" ? await openStore(named, { clock, random }) : named;
+  const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
 }
 

@@ -6,7 +6,7 @@
  * is alive and keeps calls; it fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE` if
  * not.
  */
-import type { TlsFiles } from "../../base/tls-files.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
 import { type CallOptions, link, lossOf } from "./agent-link.ts";
 import { offerRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";

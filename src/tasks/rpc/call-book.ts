@@ -2,9 +2,10 @@
  * An agent's side of `task/acceptances.ts`: it records the calls that it accepts, and the ends of
  * those that no worker has confirmed. It keeps trying while the store is away.
  */
-import { publish } from "../../base/events.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { publish } from "../../base/events/events.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type Acceptance,
@@ -21,7 +22,7 @@ import type { CallRequest } from "./protocol.ts";
 const CONFIRM_MS = 250;
 
 /** Dependencies of a {@link CallBook}. */
-interface CallBookWorld extends LoopWorld {
+interface CallBookDeps extends Runtime {
   readonly store: Store;
   readonly agent: string;
   address(): string;
@@ -31,24 +32,24 @@ interface CallBookWorld extends LoopWorld {
 
 /** The records of one agent's calls. */
 export class CallBook {
-  readonly #with: CallBookWorld;
+  readonly #deps: CallBookDeps;
   /** By task, the records whose end is not stored yet. */
   readonly #open = new Map<string, Acceptance>();
   /** By task, the last of its writes, which happen one after the other. */
   readonly #writes = new Map<string, { readonly done: Promise<unknown>; readonly hurry: Wakeup }>();
 
-  constructor(world: CallBookWorld) {
-    this.#with = world;
+  constructor(deps: CallBookDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Records that a call is accepted, unless that is recorded for its attempt. False if it is not.
    */
-  async accept(request: CallRequest, incarnation: string): Promise<boolean> {
-    const { store, agent, clock, giveUp } = this.#with;
+  async accept(request: CallRequest, incarnation: string, whileDrained = false): Promise<boolean> {
+    const { store, agent, clock, giveUp } = this.#deps;
     const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
     const { worker = "", revision = 0, order = "" } = request;
-    const [call, address] = [callDigest(method, input), this.#with.address()];
+    const [call, address] = [callDigest(method, input), this.#deps.address()];
     const accepted = await this.#write(id, async () => {
       const known = this.#open.get(id);
       if (known?.record.outcomes === outcomes && known.record.call === call) return known;
@@ -62,8 +63,8 @@ export class CallBook {
         begun,
         at: clock.now(),
       };
-      const offerer = { worker, revision, order };
-      const found = await acceptCall(store, this.#with, { agent, id, record }, offerer, giveUp);
+      const offerer = { worker, revision, order, whileDrained };
+      const found = await acceptCall(store, this.#deps, { agent, id, record }, offerer, giveUp);
       if (found) this.#open.set(id, found);
       return found;
     });
@@ -72,13 +73,13 @@ export class CallBook {
 
   /** Stores how a call has ended: at once, or if it `isSent`, unless its worker confirms it. */
   ended(task: string, end: MethodEnd, isSent: boolean): void {
-    const { store, clock, giveUp } = this.#with;
+    const { store, clock, giveUp } = this.#deps;
     if (!this.#open.has(task) && !this.isWriting(task)) return;
     void this.#write(task, async (hurry) => {
       const accepted = this.#open.get(task);
       if (!accepted) return;
       if (isSent) await hurry.waitFor(CONFIRM_MS, clock);
-      await storeEnd(store, this.#with, accepted, end, giveUp).finally(() =>
+      await storeEnd(store, this.#deps, accepted, end, giveUp).finally(() =>
         this.#open.delete(task),
       );
     });
@@ -92,7 +93,7 @@ export class CallBook {
   /** Resolves when all is stored for a task, or for all tasks. */
   async flush(task?: string): Promise<void> {
     const writes = task === undefined ? [...this.#writes.values()] : [this.#writes.get(task)];
-    for (const each of writes) each?.hurry.ring();
+    for (const each of writes) each?.hurry.wake();
     await Promise.all(writes.map((each) => each?.done));
   }
 
@@ -100,11 +101,11 @@ export class CallBook {
    * Ends the records of this life for calls that it does not have: a restore has brought them back.
    */
   async audit(incarnation: string): Promise<void> {
-    const { store, agent, giveUp } = this.#with;
+    const { store, agent, giveUp } = this.#deps;
     for (const found of await listAcceptances(store, { agent })) {
       const isKnown = this.#open.has(found.id) || this.isWriting(found.id);
       if (isKnown || !isUnderWay(found) || found.record.incarnation !== incarnation) continue;
-      await storeEnd(store, this.#with, found, { is: "lost", code: "AGENT_GONE" }, giveUp);
+      await storeEnd(store, this.#deps, found, { is: "lost", code: "AGENT_GONE" }, giveUp);
     }
   }
 

@@ -56,6 +56,7 @@ function dispatcherOf(
     },
     refused: () => {},
     freed: () => {},
+    drain: { exempts: async () => false, changed: () => {} },
     random: createSeededRandom(1),
     stopping: new AbortController().signal,
     restarts: () => undefined,

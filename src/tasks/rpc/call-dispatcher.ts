@@ -21,7 +21,8 @@
  * one could be back first.
  *
  * A call that has a place still needs its turn (`call-line.ts`) and, if its caller asks for that,
- * its record (`call-book.ts`). A node that is drained or has announced its end has no places.
+ * its record (`call-book.ts`). A node that has announced its end has no places, and a drained one
+ * has them only for tasks with `whileDrained` (`agent-drain.ts`).
  *
  * After an agent was frozen, it finds calls that arrived meanwhile, while later messages about them
  * are still on their way. So for a moment it asks the store before it starts a call that is not
@@ -35,14 +36,15 @@
  * If the agent dies, its calls die with it.
  */
 import { status } from "@grpc/grpc-js";
-import { aborted } from "../../base/aborted.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import { within } from "../../base/within.ts";
+import { aborted } from "../../base/async/aborted.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { within } from "../../base/async/within.ts";
 import type { IdleRoom } from "../../host/room/idle-room.ts";
 import type { RoomRecord } from "../../task/read/live-agents.ts";
+import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
 import type { CallBook } from "./call-book.ts";
-import type { CallLine } from "./call-line.ts";
+import type { CallLine, LinePlaces } from "./call-line.ts";
 import { EndedCalls } from "./ended-calls.ts";
 import { FenceBook } from "./fence-book.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
@@ -66,6 +68,7 @@ export interface CallDispatcherOptions extends KeepOptions {
   readonly idleRoom: IdleRoom;
   readonly line: Pick<CallLine, "admits" | "refused">;
   readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
+  readonly drain: Pick<AgentDrain, "exempts" | "changed">;
   /** Called when a call was refused or stopped, and waits for room. */
   readonly refused: () => void;
   /** Called when a call has ended. */
@@ -80,7 +83,7 @@ export class CallDispatcher {
   open = false;
   /** The node is to get no new calls. */
   isDrained = false;
-  readonly #with: CallDispatcherOptions;
+  readonly #deps: CallDispatcherOptions;
   readonly #fences = new FenceBook(TASKS_REMEMBERED);
   /** By task, the call whose handler is running. */
   readonly #running = new Map<string, ServedCall>();
@@ -89,10 +92,12 @@ export class CallDispatcher {
   readonly #ended: EndedCalls;
   /** The running calls that end the agent. */
   readonly #ending = new Set<ServedCall>();
+  /** The calls that were found to have `whileDrained`. */
+  readonly #exempt = new WeakSet<CallRequest>();
   #idle: Deferred<void> | undefined;
 
   constructor(options: CallDispatcherOptions) {
-    this.#with = options;
+    this.#deps = options;
     this.#ended = new EndedCalls(options.clock, options.graceMs);
   }
 
@@ -103,12 +108,17 @@ export class CallDispatcher {
 
   /** Number of calls that can be accepted besides those under way. */
   get free(): number {
-    if (this.#whyShut) return 0;
+    return this.isDrained ? 0 : this.freeWhileDrained;
+  }
+
+  /** The same for tasks with `whileDrained`. */
+  get freeWhileDrained(): number {
+    if (this.#ending.size > 0) return 0;
     return Math.max(0, this.callsMax - this.#running.size - this.#waiting.size);
   }
 
-  get #whyShut(): string | undefined {
-    if (this.isDrained) return "The node is drained.";
+  #whyShut(request: CallRequest): string | undefined {
+    if (this.isDrained && !this.#exempt.has(request)) return "The node is drained.";
     return this.#ending.size > 0 ? "The agent has announced that it will exit." : undefined;
   }
 
@@ -119,25 +129,41 @@ export class CallDispatcher {
 
   /** Most concurrent calls. */
   get callsMax(): number {
-    return this.#with.callsMax;
+    return this.#deps.callsMax;
   }
 
   /** The room for idle calls. */
   get room(): RoomRecord {
     const others = this.#calls().filter(({ request }) => request.idle !== true);
-    return this.#with.idleRoom.recordWith(others.length);
+    return this.#deps.idleRoom.recordWith(others.length);
   }
 
   /** Tells idle calls to stop if they are in the way, and may be stopped. */
   preempt(): void {
-    if (this.#with.idleRoom.work.running === 0 || this.room.idle) return;
+    if (this.#deps.idleRoom.work.running === 0 || this.room.idle) return;
     const inTheWay = this.#calls().filter(({ request }) => request.idle && request.preemptible);
     for (const call of inTheWay) call.abort("preempted");
-    if (inTheWay.length > 0) this.#with.refused();
+    if (inTheWay.length > 0) this.#deps.refused();
   }
 
   /** Accepts or refuses a call. */
   admit(stream: CallStream): void {
+    const { request } = stream;
+    // Only recorded calls can be exempt. One that continues must not wait for the store.
+    const known = this.#running.get(request.task) ?? this.#ended.get(request.task);
+    if (!this.isDrained || !request.worker || known?.isFor(request)) {
+      if (known && this.#exempt.has(known.request)) this.#exempt.add(request);
+      this.#admit(stream);
+      return;
+    }
+    void this.#deps.drain.exempts(request.task, request.revision).then((isExempt) => {
+      if (isExempt) this.#exempt.add(request);
+      this.#admit(stream);
+      if (isExempt) this.#deps.drain.changed();
+    });
+  }
+
+  #admit(stream: CallStream): void {
     const { request } = stream;
     const { task, fence } = request;
     const refusal = this.#refusalOf(request);
@@ -152,7 +178,7 @@ export class CallDispatcher {
       known.takeOver(stream);
       // Its record may be that of an earlier attempt, or it may have none.
       if (known.isRecorded && known === this.#running.get(task) && !known.outcome) {
-        void this.#with.book.accept(request, this.incarnation);
+        void this.#deps.book.accept(request, this.incarnation, this.#exempt.has(request));
       }
       return;
     }
@@ -165,7 +191,7 @@ export class CallDispatcher {
     const announced = () => this.#ending.add(call);
     const call: ServedCall = new ServedCall(
       stream,
-      { ...this.#with, announced },
+      { ...this.#deps, announced },
       older !== undefined,
     );
     if (older) {
@@ -197,13 +223,18 @@ export class CallDispatcher {
   refuseAll(): void {
     for (const call of this.#calls()) {
       call.refuse(GONE);
-      if (!call.endsAgent) this.#with.book.ended(call.request.task, { is: "stopped" }, false);
+      if (!call.endsAgent) this.#deps.book.ended(call.request.task, { is: "stopped" }, false);
     }
+  }
+
+  /** Whether there are no calls. */
+  get isIdle(): boolean {
+    return this.#calls().length === 0;
   }
 
   /** Resolves when there are no more calls. */
   async idle(): Promise<void> {
-    if (this.#calls().length === 0) return;
+    if (this.isIdle) return;
     this.#idle ??= createDeferred<void>();
     await this.#idle.promise;
   }
@@ -221,7 +252,7 @@ export class CallDispatcher {
       const text = "The call was meant for a previous instance of the agent.";
       return { status: status.FAILED_PRECONDITION, code: "AGENT_RESTARTED", text };
     }
-    if (!this.#with.methods.has(method)) {
+    if (!this.#deps.methods.has(method)) {
       const text = `The agent has no method ${JSON.stringify(method.slice(0, 100))}.`;
       return { status: status.UNIMPLEMENTED, code: "AGENT_METHOD_UNKNOWN", text };
     }
@@ -238,10 +269,10 @@ export class CallDispatcher {
     const newest = waiting ?? running;
     if (fence < Math.max(this.#fences.highest(task), newest?.request.fence ?? 0)) return STALE;
     if (newest?.request.fence === fence) return busy("The agent is already serving this attempt.");
-    const full = `The agent is at its limit of ${this.#with.callsMax} concurrent calls.`;
+    const full = `The agent is at its limit of ${this.#deps.callsMax} concurrent calls.`;
     const lack =
-      this.#whyShut ??
-      (this.free === 0 && !this.#before(request) ? full : undefined) ??
+      this.#whyShut(request) ??
+      (this.freeWhileDrained === 0 && !this.#before(request) ? full : undefined) ??
       (idle && !this.room.idle ? "The agent has no capacity for idle tasks." : undefined);
     if (lack) return this.#refused(request, lack);
     this.#fences.note(task, fence);
@@ -256,14 +287,14 @@ export class CallDispatcher {
 
   /** The caller may take a refusal to mean that the record of an earlier call has no end. */
   #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
-    const [{ book }, { task }] = [this.#with, stream.request];
+    const [{ book }, { task }] = [this.#deps, stream.request];
     if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal));
     else refuse(stream, refusal);
   }
 
   #refused(request: CallRequest, why: string): Refusal {
-    this.#with.line.refused(request);
-    this.#with.refused();
+    this.#deps.line.refused(request);
+    this.#deps.refused();
     return busy(why);
   }
 
@@ -273,7 +304,7 @@ export class CallDispatcher {
    */
   #before({ task, idle }: CallRequest): ServedCall | undefined {
     const older = this.#running.get(task);
-    if (older || idle || this.free > 0) return older;
+    if (older || idle || this.freeWhileDrained > 0) return older;
     return [...this.#running.values()].find(
       ({ request, signal }) => request.idle && request.preemptible && !signal.aborted,
     );
@@ -283,7 +314,7 @@ export class CallDispatcher {
   async #follow(older: ServedCall, call: ServedCall): Promise<void> {
     const { task } = call.request;
     const late = createDeferred<"late">();
-    const cancel = this.#with.clock.after(SUPERSEDE_MS, () => late.resolve("late"));
+    const cancel = this.#deps.clock.after(SUPERSEDE_MS, () => late.resolve("late"));
     const over = [older.done, call.done, aborted(call.signal), late.promise];
     const outcome = await Promise.race(over);
     cancel();
@@ -301,7 +332,7 @@ export class CallDispatcher {
 
   async #run(call: ServedCall): Promise<void> {
     const { task, idle } = call.request;
-    const { book, restarts, idleRoom } = this.#with;
+    const { book, restarts, idleRoom } = this.#deps;
     this.#running.set(task, call);
     const ended = idle ? idleRoom.work.begin() : () => {};
     const lack = await this.#whyNot(call);
@@ -310,7 +341,7 @@ export class CallDispatcher {
     else await call.run(before ? () => before.result : this.#methodOf(call));
     ended();
     if (call.outcome) book.ended(task, call.outcome, call.isSent);
-    if (call.outcome?.is === "stopped") this.#with.refused();
+    if (call.outcome?.is === "stopped") this.#deps.refused();
     this.#ending.delete(call);
     // The task's next call may have taken over already.
     if (this.#running.get(task) === call) this.#running.delete(task);
@@ -323,33 +354,48 @@ export class CallDispatcher {
 
   /** Why the method of a call that has a place must not begin. */
   async #whyNot(call: ServedCall): Promise<string | undefined> {
-    const { line, book, wasAway } = this.#with;
-    if (!(await line.admits(call.request, this))) return "An earlier task is waiting.";
+    const { line, book, wasAway } = this.#deps;
+    if (!(await line.admits(call.request, this.#places()))) return "An earlier task is waiting.";
     if (call.hasExpired) return "The task has expired.";
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
       return undefined;
     }
-    const isAccepted = !this.#whyShut && (await book.accept(call.request, this.incarnation));
+    const { request } = call;
+    const isAccepted =
+      !this.#whyShut(request) &&
+      (await book.accept(request, this.incarnation, this.#exempt.has(request)));
     if (!isAccepted)
-      return this.#whyShut ?? "The agent could not record the call as accepted in the store.";
+      return (
+        this.#whyShut(request) ?? "The agent could not record the call as accepted in the store."
+      );
     await call.accept();
     return undefined;
   }
 
+  #places(): LinePlaces {
+    if (!this.isDrained) return this;
+    return {
+      free: this.freeWhileDrained,
+      has: (task) => this.has(task),
+      isOpenTo: (task) => this.#deps.drain.exempts(task),
+    };
+  }
+
   /** Assumes yes if the store does not answer in time. */
   async #isWanted({ request }: ServedCall): Promise<boolean> {
-    const { isWanted, clock } = this.#with;
+    const { isWanted, clock } = this.#deps;
     const answer = isWanted(request).catch(() => true);
     return (await within(answer, { ms: WANTED_MS, clock })) ?? true;
   }
 
   #methodOf({ request }: ServedCall): AgentMethod {
-    return this.#with.methods.get(request.method) as AgentMethod;
+    return this.#deps.methods.get(request.method) as AgentMethod;
   }
 
   #settle(): void {
-    this.#with.freed();
+    this.#deps.freed();
+    if (this.isDrained) this.#deps.drain.changed();
     if (this.#calls().length > 0) return;
     this.#idle?.resolve();
     this.#idle = undefined;

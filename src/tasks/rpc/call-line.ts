@@ -9,9 +9,10 @@
  * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
  * worker, or is cancelled meanwhile, holds up the others.
  */
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { forgetExpected, readExpected, readLine } from "../../task/read/live-agents.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
 import type { CallRequest } from "./protocol.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
@@ -31,6 +32,8 @@ export interface LinePlaces {
   readonly free: number;
   /** Whether a task has one already. */
   has(task: string): boolean;
+  /** On a drained node: whether a task could have one. */
+  readonly isOpenTo?: (task: string) => Promise<boolean>;
 }
 
 /** The first tasks that wait for one agent. */
@@ -42,6 +45,8 @@ export class CallLine {
   readonly #clock: Clock;
   readonly #waiting: Kept = new Map();
   #expected: Kept = new Map();
+  /** The Beat neither releases nor removes these tasks, so no place is kept for them. */
+  #unreadable: readonly string[] = [];
 
   constructor(store: Store, agent: string, clock: Clock) {
     this.#store = store;
@@ -66,9 +71,14 @@ export class CallLine {
     if (order && places.free < HEAD) {
       await Promise.all([this.read(), this.#readExpected()]).catch(() => {});
       const now = this.#clock.monotonic();
-      const before = [...this.#waiting, ...this.#expected].filter(
+      let before = [...this.#waiting, ...this.#expected].filter(
         ([id, other]) => other.order < order && other.until > now && !places.has(id),
       );
+      const { isOpenTo } = places;
+      if (isOpenTo) {
+        const competes = await Promise.all(before.map(([id]) => isOpenTo(id)));
+        before = before.filter((_, index) => competes[index]);
+      }
       if (new Map(before).size > places.free) {
         for (const [id, { order }] of before) {
           if (this.#expected.get(id)?.until === NOT_YET)
@@ -81,8 +91,12 @@ export class CallLine {
     return true;
   }
 
-  /** Deletes the entries that workers of older versions have left of tasks that have ended. */
+  /** Finds unreadable tasks, and deletes the entries that older workers left of ended tasks. */
   async tidy(): Promise<void> {
+    const kept = [...this.#waiting].filter(([, { until }]) => until > this.#clock.monotonic());
+    const ids = [...this.#unreadable, ...kept.map(([id]) => id)];
+    const reads = await Promise.all(ids.map((id) => readRecords(this.#store, id)));
+    this.#unreadable = reads.filter(({ unreadable }) => unreadable).map(({ id }) => id);
     const head = await readExpected(this.#store, this.#agent, HEAD);
     const wanted = await Promise.all(head.map(({ id }) => isTaskWanted(this.#store, id)));
     await forgetExpected(
@@ -104,6 +118,7 @@ export class CallLine {
   }
 
   #keep(task: string, order: string): void {
+    if (this.#unreadable.includes(task)) return;
     const now = this.#clock.monotonic();
     this.#waiting.set(task, { order, until: now + KEPT_MS });
     if (this.#waiting.size < 2 * HEAD) return;

@@ -1,4 +1,4 @@
-import { firstFew } from "../../base/first-few.ts";
+import { firstFew } from "../../base/text/first-few.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import type { CallOptions } from "./agent-link.ts";
 import type { KnownAgent } from "./known-agent.ts";
@@ -41,14 +41,14 @@ function able(agents: readonly KnownAgent[], method: string): readonly KnownAgen
 
 function reserve(
   agents: readonly KnownAgent[],
-  { world }: AgentDirectory,
+  { runtime }: AgentDirectory,
   idle: boolean | undefined,
 ): KnownAgent {
   const trusted = agents.filter((each) => each.isReady(idle));
   const eligible = trusted.length > 0 ? trusted : agents;
   const least = Math.min(...eligible.map(({ calls }) => calls));
   const candidates = eligible.filter(({ calls }) => calls === least);
-  const agent = candidates[Math.floor(world.random.next() * candidates.length)] as KnownAgent;
+  const agent = candidates[Math.floor(runtime.random.next() * candidates.length)] as KnownAgent;
   agent.calls += 1;
   return agent;
 }

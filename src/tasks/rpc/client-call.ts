@@ -1,6 +1,6 @@
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { TaskContext } from "../../task/define/task-kind.ts";
 import type { CallOptions, LinkEvents } from "./agent-link.ts";
 import { errorOf } from "./failure-message.ts";
@@ -110,7 +110,7 @@ export class ClientCall {
     this.#hasBegun ||= !this.#waits;
     if (this.#endsAgent) this.#events.endsAgent();
     try {
-      this.#tell(event);
+      this.#notify(event);
     } catch (cause) {
       const text = "The agent sent an unreadable message.";
       this.#end({ kind: "failure", error: new AgentProtocolError(text, { cause }) });
@@ -118,7 +118,7 @@ export class ClientCall {
     }
   }
 
-  #tell(event: CallEvent): void {
+  #notify(event: CallEvent): void {
     switch (event.event) {
       case "progress": {
         const { percent, detail } = event.progress;

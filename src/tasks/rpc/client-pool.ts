@@ -1,6 +1,6 @@
 import type { Client } from "@grpc/grpc-js";
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
+import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { createGrpcClient, FILES_MS } from "./grpc-client.ts";
 
 const IDLE_MS = 30_000;

@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { ServedCall } from "./served-call.ts";
 
 const CALLS_MAX = 10_000;

@@ -1,4 +1,4 @@
-import { remember } from "../../base/remember.ts";
+import { remember } from "../../base/collections/remember.ts";
 import type { Revision } from "../../store/store.ts";
 
 /** The highest fence of each task, for a limited number of recently seen tasks. */

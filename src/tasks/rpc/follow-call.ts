@@ -5,13 +5,15 @@
  * stream fails, the record is read. Without one, the call was not accepted. With one, the node has
  * the task for as long as that life of its agent is not known to be gone, reachable or not.
  */
-import { untilOver, within } from "../../base/within.ts";
+import { untilOver, within } from "../../base/async/within.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
   type Acceptance,
   type CallLoss,
   callDigest,
   decides,
+  isDown,
+  isUnderWay,
   judgeCall,
   type MethodEnd,
   readAcceptance,
@@ -21,19 +23,25 @@ import { AttemptStaleError } from "../../task/failure.ts";
 import { type CallOptions, isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
 import { errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";
+import { deadlineOfCall } from "./restarts.ts";
 import { AgentGoneError, AgentNotBackError, NotAccepted } from "./rpc-errors.ts";
 import { whereabouts } from "./whereabouts.ts";
 
 /** How often the record is read while the agent does not answer. */
 const POLL_MS = 1_000;
 /** How long an attempt that must stop tries to tell its agent. */
-const TELL_MS = 60_000;
+const NOTIFY_MS = 60_000;
 
 /** The record of the task at the agent that it names, if there may be one. */
 export async function recordOf(options: CallOptions): Promise<Acceptance | undefined> {
   const { choice, context } = options;
   const mayBe = typeof choice === "string" && context.calls?.mayBeAt(choice);
-  return mayBe ? new RecordedCall(options).read() : undefined;
+  return mayBe ? new RecordedCall(options).readJudged() : undefined;
+}
+
+/** Whether a manual retry has to wait for the end of a call that the task has made before. */
+export function mustAwaitCall({ context }: CallOptions, call: Acceptance): boolean {
+  return call.record.retriedAs === context.edition && (isUnderWay(call) || isDown(call));
 }
 
 /** Whether a record decides this call, so that it must be followed and not offered again. */
@@ -99,6 +107,15 @@ class RecordedCall {
     return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }, this.#since));
   }
 
+  /** Reads the record, and first ends a call that {@link mustAwaitCall} if its node is back. */
+  async readJudged(): Promise<Acceptance | undefined> {
+    const { context, directory } = this.#options;
+    const found = await this.read();
+    if (!found || !mustAwaitCall(this.#options, found)) return found;
+    const judge = () => judgeCall(context.store, found, undefined, directory.runtime.clock.now());
+    return (await this.#patiently(judge)) === "ended" ? this.read() : found;
+  }
+
   async offer(agent: KnownAgent, seen: number): Promise<unknown> {
     this.#calls.note(this.#agent, { is: "offered", seen });
     const end = await this.#link(agent, this.#calls.begun + 1);
@@ -119,7 +136,7 @@ class RecordedCall {
 
   async follow(first: Acceptance, before: Doubt = {}): Promise<unknown> {
     const { directory, context } = this.#options;
-    const { clock } = directory.world;
+    const { clock } = directory.runtime;
     const { signal, store } = context;
     let giveUpAt = Number.POSITIVE_INFINITY;
     this.#calls.accepted(this.#agent, first.record.begun);
@@ -127,7 +144,7 @@ class RecordedCall {
       this.#since = Math.max(this.#since, found.revision);
       if (found.record.end) return this.#resultOf(found, found.record.end);
       this.#calls.note(this.#agent, { is: "open" });
-      if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + TELL_MS);
+      if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
       const judged = await this.#patiently(() => judgeCall(store, found, doubt.loss, clock.now()));
       if (judged === "ended") continue;
@@ -147,7 +164,7 @@ class RecordedCall {
   /** Links to the life that has accepted the call, unless that has ended as it announced. */
   async #attach({ record }: Acceptance): Promise<Doubt | { readonly output: unknown }> {
     const { directory, context, tls } = this.#options;
-    const { clock } = directory.world;
+    const { clock } = directory.runtime;
     const ms = this.#attachedAt + POLL_MS - clock.monotonic();
     const signals = context.signal.aborted ? [] : [context.signal];
     const bounds = { ms, clock, signals };
@@ -172,6 +189,8 @@ class RecordedCall {
         this.#calls.accepted(this.#agent, begun);
       },
       endsAgent: () => {
+        // If this fails, the time starts when the call is judged.
+        deadlineOfCall(this.#options).catch(() => {});
         this.#wake ??= this.#calls.rest();
       },
     });
@@ -212,6 +231,10 @@ class RecordedCall {
     if (end.code !== "AGENT_NOT_BACK") {
       throw lossOf({ text }, end.code === "AGENT_RESTARTED" ? "restarted" : "gone");
     }
+    if (end.forgotten) {
+      throw new AgentNotBackError(`Node ${this.#agent} was forgotten while it had the task.`);
+    }
+    this.#calls.note(this.#agent, { is: "down" });
     throw new AgentNotBackError(
       `The task shut down agent ${this.#agent}, which did not come back in time.`,
     );
@@ -223,12 +246,12 @@ class RecordedCall {
     for (let tries = 0; tries < 3; tries += 1) {
       const found = await this.read();
       if (found && isRecordOf(this.#options, found)) return found;
-      await untilOver({ ms: POLL_MS, clock: directory.world.clock, signals: [context.signal] });
+      await untilOver({ ms: POLL_MS, clock: directory.runtime.clock, signals: [context.signal] });
     }
     throw new AgentGoneError(`The store has no record of the call at agent ${this.#agent}.`);
   }
 
   #patiently<T>(act: () => Promise<T>): Promise<T> {
-    return untilAnswered(act, this.#options.directory.world, this.#options.context.signal);
+    return untilAnswered(act, this.#options.directory.runtime, this.#options.context.signal);
   }
 }

@@ -6,10 +6,10 @@ import type {
   Metadata,
   ServiceError,
 } from "@grpc/grpc-js";
-import type { Clock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
 import { messageOf } from "../../base/errors.ts";
-import { PayloadTooLargeError } from "../../base/payload.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { InvalidInputError, type TaskContext } from "../../task/define/task-kind.ts";
 import type { RequestRules } from "./grpc-fields.ts";
 import type { GrpcMessage, GrpcMethod } from "./grpc-service.ts";

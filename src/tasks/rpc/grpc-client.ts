@@ -1,7 +1,7 @@
 /** Settings shared by all gRPC clients, of agents and of other services. */
 import { type ChannelOptions, Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
-import type { TlsMaterial } from "../../base/tls-files.ts";
-import { tlsNameOf } from "../../base/tls-name.ts";
+import type { TlsMaterial } from "../../base/security/tls-files.ts";
+import { tlsNameOf } from "../../base/security/tls-name.ts";
 import type { FailureHints } from "../../task/failure.ts";
 import { MESSAGE_BYTES_MAX } from "./protocol.ts";
 import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
@@ -64,14 +64,14 @@ export function isConnectionLost(error: ServiceError): boolean {
 
 /** The error for a call that did not reach `where`, or whose connection broke. */
 export function unavailable(where: string, error: ServiceError, hints: FailureHints = {}): Error {
-  const said = errorTextOf(error);
+  const description = errorTextOf(error);
   if (isPermissionDenied(error)) {
     return new RpcDeniedError(
       `TLS connection to ${where} failed: check that both sides use TLS, and their certificates. ` +
-        said,
+        description,
       { cause: error },
     );
   }
-  const text = `The connection to ${where} failed or was lost. ${said}`;
+  const text = `The connection to ${where} failed or was lost. ${description}`;
   return new RpcUnavailableError(text, { cause: error }, hints);
 }

@@ -8,8 +8,8 @@ import { types } from "node:util";
 import type { MessageTypeDefinition } from "@grpc/proto-loader";
 import protobuf from "protobufjs";
 import descriptor, { type IFileDescriptorProto } from "protobufjs/ext/descriptor/index.js";
-import { firstFew } from "../../base/first-few.ts";
-import { isPlain } from "../../base/payload.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { isPlain } from "../../base/values/payload.ts";
 import type { GrpcMethod } from "./grpc-service.ts";
 
 /** What a request may contain besides the fields of its message. */
@@ -125,9 +125,9 @@ function packedType(any: protobuf.Type, url: unknown): protobuf.Type {
 }
 
 /**
- * Whether the members of a value can be checked. An instance of a class is left to the encoder.
+ * Whether the fields of a value can be checked. An instance of a class is left to the encoder.
  *
- * @throws Error for a value in which the encoder would find no members.
+ * @throws Error for a value in which the encoder would find no fields.
  */
 function hasMembers(value: unknown, path: string): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;

@@ -10,8 +10,8 @@ import {
   type ServiceDefinition,
 } from "@grpc/proto-loader";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
-import { requireText, shown } from "../../base/options.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { requireText, shown } from "../../base/values/options.ts";
 
 /** A message as JSON data: 64-bit integers, enums and bytes (in base64) are text. */
 export type GrpcMessage = Readonly<Record<string, unknown>>;
@@ -19,7 +19,7 @@ export type GrpcMessage = Readonly<Record<string, unknown>>;
 /** A service method in the form that a client needs. */
 export type GrpcMethod = MethodDefinition<GrpcMessage, GrpcMessage>;
 
-/** Where the description of a service is. */
+/** Identifies a gRPC method and the file that defines its service. */
 export interface GrpcServiceOptions {
   /** A `.proto` file. Either this or `descriptor` is required. */
   readonly proto?: string | URL;
@@ -30,7 +30,7 @@ export interface GrpcServiceOptions {
    * --descriptor_set_out` and `buf build`.
    */
   readonly descriptor?: string | URL | Uint8Array;
-  /** Including its package, as in `fleet.v1.Disks`. */
+  /** The fully qualified service name, such as `fleet.v1.Disks`. */
   readonly service: string;
   readonly method: string;
 }

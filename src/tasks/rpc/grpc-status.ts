@@ -1,6 +1,6 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireOneOf, shown } from "../../base/options.ts";
+import { requireOneOf, shown } from "../../base/values/options.ts";
 import { errorTextOf, unavailable } from "./grpc-client.ts";
 import { RpcFailedError } from "./rpc-errors.ts";
 

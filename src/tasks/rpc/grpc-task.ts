@@ -1,9 +1,9 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { systemClock } from "../../base/clock.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, requireText, shown } from "../../base/options.ts";
-import { readTls } from "../../base/tls-files.ts";
+import { readTls } from "../../base/security/tls-files.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import {
   type BaseTask,
   defineTask,

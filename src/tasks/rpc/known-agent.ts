@@ -1,11 +1,11 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
-import { sharedAbort } from "../../base/shared-abort.ts";
-import type { TlsFiles, TlsMaterial } from "../../base/tls-files.ts";
-import { within } from "../../base/within.ts";
+import { sharedAbort } from "../../base/async/shared-abort.ts";
+import { within } from "../../base/async/within.ts";
+import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { noteUnreachable } from "../../task/nodes.ts";
 import type { AgentRecord } from "../../task/read/live-agents.ts";
-import { AgentConnection, type DialWorld } from "./agent-connection.ts";
+import { AgentConnection, type DialRuntime } from "./agent-connection.ts";
 import { FILES_MS, unavailable } from "./grpc-client.ts";
 import { RpcUnavailableError } from "./rpc-errors.ts";
 
@@ -48,7 +48,7 @@ export class KnownAgent {
   trust: "untried" | "trusted" | "suspect" | "lost" = "untried";
   /** Number of calls from here that have not ended; call `end` for each that was counted. */
   calls = 0;
-  readonly #world: DialWorld;
+  readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
   #gone = sharedAbort();
@@ -58,8 +58,8 @@ export class KnownAgent {
   /** Connections with certificates that were renewed since; their calls may continue. */
   #outdated: AgentConnection[] = [];
 
-  constructor(name: string, revision: Revision, record: AgentRecord, world: DialWorld) {
-    this.#world = world;
+  constructor(name: string, revision: Revision, record: AgentRecord, runtime: DialRuntime) {
+    this.#runtime = runtime;
     this.name = name;
     this.revision = revision;
     this.record = record;
@@ -96,7 +96,7 @@ export class KnownAgent {
     patient: boolean,
   ): Promise<Error | undefined> {
     if (this.trust === "trusted") return undefined;
-    const { clock } = this.#world;
+    const { clock } = this.#runtime;
     const { at, failure } = this.probe(tls);
     const waitMs = this.trust === "suspect" ? SUSPECT_MS : patient ? PROBE_MS : UNTRIED_MS;
     const bounds = { ms: Math.max(0, at + waitMs - clock.monotonic()), clock, signals: [signal] };
@@ -113,7 +113,7 @@ export class KnownAgent {
   probe(tls: TlsFiles | undefined): AgentProbe {
     const connection = this.connection(tls);
     if (this.#probe?.connection === connection) return this.#probe;
-    const { clock } = this.#world;
+    const { clock } = this.#runtime;
     const asked = connection.health(clock, PROBE_MS).then(
       () => undefined,
       (error: ServiceError) => error,
@@ -134,7 +134,7 @@ export class KnownAgent {
 
   /** Records that this worker cannot reach the agent, at most once a second. Never rejects. */
   async reportUnreachable(store: Store, error: string): Promise<void> {
-    const { clock } = this.#world;
+    const { clock } = this.#runtime;
     if (!this.#report || this.#report.at + REPORT_MS <= clock.monotonic()) {
       const facts = { incarnation: this.record.incarnation, error, at: clock.now() };
       const done = noteUnreachable(store, this.name, facts).catch(() => {});
@@ -154,7 +154,7 @@ export class KnownAgent {
     const known = this.#connections.get(tls);
     if (known?.material === material && known) return known.connection;
     if (known) this.#outdated.push(known.connection);
-    const connection = new AgentConnection(this.record.address, material, this.#world.dial);
+    const connection = new AgentConnection(this.record.address, material, this.#runtime.dial);
     this.#connections.set(tls, { connection, material });
     return connection;
   }

@@ -1,8 +1,8 @@
-import { systemClock } from "../../base/clock.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
-import { inLanes } from "../../base/lanes.ts";
-import { requireKnownKeys } from "../../base/options.ts";
-import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { type AgentRecord, listLiveAgents } from "../../task/read/live-agents.ts";
 import { AgentConnection } from "./agent-connection.ts";

@@ -13,7 +13,7 @@
  * If the process dies at any step, the lease expires and the key goes.
  */
 import { hostname } from "node:os";
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { VERSION } from "../../base/version.ts";
 import { openSession, type Session } from "../../coordination/session.ts";
 import { untilGone } from "../../coordination/until-gone.ts";
@@ -21,6 +21,7 @@ import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
 import { type AgentRecord, agentIn, agentKey, encodeAgent } from "../../task/read/live-agents.ts";
+import { LAYOUT_MAX } from "../../task/records/meta.ts";
 import { AgentConnection, type Dial } from "./agent-connection.ts";
 import type { ResolvedAgentOptions } from "./agent-options.ts";
 import { PROTOCOL } from "./protocol.ts";
@@ -39,18 +40,20 @@ export interface AgentPresence {
    *
    * @throws what the store throws.
    */
-  say(changes: Pick<AgentRecord, "leaving" | "free" | "room" | "drained">): Promise<void>;
+  report(
+    changes: Pick<AgentRecord, "leaving" | "free" | "room" | "drained" | "freeWhileDrained">,
+  ): Promise<void>;
 }
 
 /** A new id for one life of an agent. */
-export function newIncarnation(random: LoopWorld["random"]): string {
+export function newIncarnation(random: Runtime["random"]): string {
   return random.hex(INCARNATION_BYTES);
 }
 
 /**
  * Registers an agent that can be called at `address`. `open` is called once nobody else has the
  * name and before anybody can find the agent, because calls may arrive before the store's answer
- * does. It returns further members of the agent's record.
+ * does. It returns further fields of the agent's record.
  *
  * @throws AgentNameTakenError (`AGENT_NAME_TAKEN`) when another live agent has the name.
  */
@@ -71,6 +74,7 @@ export async function register(
     methods: [...options.methods.keys()],
     protocol: PROTOCOL,
     version: VERSION,
+    layout: LAYOUT_MAX,
     host: hostname(),
     pid: process.pid,
     startedAt: clock.now(),
@@ -82,7 +86,7 @@ export async function register(
   return {
     incarnation,
     session,
-    say: async (changes) => {
+    report: async (changes) => {
       record = { ...record, ...changes };
       await session.put(encodeAgent(record));
     },
@@ -91,12 +95,12 @@ export async function register(
 
 async function enter(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   key: string,
   record: AgentRecord,
 ): Promise<Session> {
   try {
-    return await openSession(store, world, {
+    return await openSession(store, runtime, {
       key,
       value: encodeAgent(record),
       ttlMs: record.ttlMs,

@@ -1,7 +1,7 @@
 /** The protocol between workers and agents, as documented in `proto/etask/agent.proto`. */
 import { Metadata } from "@grpc/grpc-js";
 import { fromJSON, type MethodDefinition } from "@grpc/proto-loader";
-import { decodeJson, encodeJson } from "../../base/json.ts";
+import { decodeJson, encodeJson } from "../../base/values/json.ts";
 import { agentDescriptor } from "./proto/generated/agent.ts";
 
 /** The version of the protocol. */
@@ -45,6 +45,7 @@ export interface FailureMessage {
   readonly final?: boolean;
   readonly retryAfterMs?: number;
   readonly errors?: readonly FailureMessage[];
+  readonly fieldsJson?: string;
 }
 
 /** The call was accepted; with its state. */
@@ -55,7 +56,7 @@ export interface AcceptedMessage {
   readonly endsAgent?: boolean;
 }
 
-/** A message about a call, with exactly one of these members. */
+/** A message about a call, with exactly one of these fields. */
 export type CallEvent =
   | { readonly event: "accepted"; readonly accepted: AcceptedMessage }
   | {

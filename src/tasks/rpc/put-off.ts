@@ -8,6 +8,7 @@
  * this.
  */
 import type { EtaskError } from "../../base/errors.ts";
+import { type Acceptance, isDown } from "../../task/acceptances.ts";
 import { type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { type AgentChoice, beatKnowsCalls } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
@@ -23,6 +24,8 @@ const POLL_LATE_MS = 3_600_000;
 const RESTART_MS = 30_000;
 /** How long an agent that does not publish its room is left alone. */
 const BUSY_MS = 1_000;
+/** How often a retried task checks whether its earlier call has ended. */
+const EARLIER_CALL_MS = 2_000;
 
 const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
 
@@ -42,6 +45,18 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   // An agent that has come meanwhile must refuse the wait, so it does not count as seen.
   const seen = known && !known.open ? known.revision : 0;
   return { ...(await inLine(call, text, { seen })), unbegun: true };
+}
+
+/** Postpones a retried task while its node has a call from before the retry, or is down by it. */
+export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Promise<Snooze> {
+  await call.directory.listed();
+  const seen = call.directory.get(earlier.agent)?.revision ?? 0;
+  const reason = `its earlier call at agent ${earlier.agent} to end`;
+  const wait =
+    isDown(earlier) && seen === 0
+      ? await untilBack(call)
+      : await inLine(call, reason, { seen }, EARLIER_CALL_MS);
+  return { ...wait, unbegun: true };
 }
 
 /** Postpones a task whose call was not accepted, or was stopped; throws every other error. */
@@ -97,7 +112,7 @@ async function inLine(
   // An agent with these labels may have registered just now, and there is no key to guard against
   // that.
   const soon = POLL_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
-  const spread = 0.75 + 0.5 * directory.world.random.next();
+  const spread = 0.75 + 0.5 * directory.runtime.random.next();
   const delayMs = Math.round(Math.min(late, typeof choice === "string" ? late : soon) * spread);
   return { ...snooze(delayMs, reason), calls: { choice, ...wait } };
 }

@@ -8,13 +8,22 @@
  * answers the task's next call with the entry instead of calling the method again.
  *
  * An entry is removed when its task has ended: the agent checks all that it finds when it starts,
- * and then those that are left, because a task may end without calling it again.
+ * and then those that are left, because a task may end without calling it again. It stays while
+ * its call has a record, which gets the late result from it.
  */
-import type { Clock } from "../../base/clock.ts";
-import { untilOver } from "../../base/within.ts";
-import { keyPresent } from "../../store/part.ts";
+
+import { untilOver } from "../../base/async/within.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { keyAbsent, keyPresent } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { acceptanceKey } from "../../task/keys/call-keys.ts";
+import {
+  acceptanceAsRead,
+  acceptanceIn,
+  isDown,
+  isUnderWay,
+  restartDeadline,
+} from "../../task/acceptances.ts";
+import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
 import {
   listRestarts,
   type RestartRecord,
@@ -23,7 +32,7 @@ import {
 } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
 import type { CallRequest } from "./protocol.ts";
-import { AgentNotBackError } from "./rpc-errors.ts";
+import { AgentGoneError, AgentNotBackError } from "./rpc-errors.ts";
 import { isTaskWanted } from "./task-wanted.ts";
 
 const POLL_MS = 2_000;
@@ -33,25 +42,27 @@ export class Restarts {
   readonly #store: Store;
   readonly #agent: string;
   /** Promises of the agent's earlier lives. */
-  readonly #left: Map<string, RestartRecord>;
+  readonly #left = new Map<string, RestartRecord>();
+  /** Whether the agent's role allows it to record calls. */
+  readonly #records: boolean;
 
-  private constructor(store: Store, agent: string, left: Map<string, RestartRecord>) {
+  private constructor(store: Store, agent: string, records: boolean) {
     this.#store = store;
     this.#agent = agent;
-    this.#left = left;
+    this.#records = records;
   }
 
   /**
    * Reads the promises of an agent's earlier lives as of `since` or later, and removes those that
-   * nobody needs any more.
+   * nobody needs any more. `since` is 0 for an agent that does not record its calls.
    */
   static async read(store: Store, agent: string, since: Revision): Promise<Restarts> {
-    const left = new Map<string, RestartRecord>();
+    const restarts = new Restarts(store, agent, since > 0);
     for (const [task, record] of await listRestarts(store, agent, since)) {
-      if (record && (await isTaskWanted(store, task))) left.set(task, record);
-      else await write(store, agent, task, undefined);
+      if (record) restarts.#left.set(task, record);
+      await (record ? restarts.#forget(task) : write(store, agent, task, undefined));
     }
-    return new Restarts(store, agent, left);
+    return restarts;
   }
 
   /** The result of a call that an earlier life of the agent had, and that ended that life. */
@@ -61,18 +72,46 @@ export class Restarts {
     return isIt ? record : undefined;
   }
 
-  /** Records that a call will have succeeded if the agent is back by this time. */
-  async promise(request: CallRequest, by: number, result?: unknown): Promise<void> {
+  /**
+   * Records that a call will have succeeded if the agent is back by this time.
+   *
+   * @throws AgentGoneError if the call counts as lost, because its permits are free then.
+   */
+  async promise(
+    request: CallRequest,
+    time: { by: number; withinMs: number },
+    result?: unknown,
+  ): Promise<void> {
     const { task, method, edition = "" } = request;
     const record: RestartRecord = {
       method,
       edition,
-      by,
+      ...time,
       ...(result !== undefined && { result }),
     };
-    // A late duplicate must not bring the entry back after its call is over.
-    const guards = request.worker ? [keyPresent(acceptanceKey(this.#agent, task))] : [];
-    await this.#store.commit([{ guards, writes: [restartWrite(this.#agent, task, record)] }]);
+    if (!request.worker) return write(this.#store, this.#agent, task, record);
+    const key = acceptanceKey(this.#agent, task);
+    const writes = [restartWrite(this.#agent, task, record)];
+    if (result !== undefined) {
+      // The agent may end at any moment. The guards only stop a late duplicate.
+      const guards = [keyPresent(key), keyPresent(restartKey(this.#agent, task))];
+      await this.#store.commit([{ guards, writes }]);
+      return;
+    }
+    // The first commit is refused, and returns the call's record. A read could be stale.
+    let guards = [keyPresent(key), keyAbsent(key)];
+    for (;;) {
+      const [answer] = await this.#store.commit([{ guards, writes, otherwise: [key] }]);
+      if (answer?.applied) return;
+      const call = acceptanceIn(answer?.reads[0]);
+      if (!call || !(isUnderWay(call) || isDown(call))) {
+        throw new AgentGoneError(
+          `Task ${task} may not end agent ${this.#agent}, because its call counts as lost. ` +
+            "Retry the task.",
+        );
+      }
+      guards = [acceptanceAsRead(call)];
+    }
   }
 
   /** Withdraws the promise. */
@@ -92,8 +131,10 @@ export class Restarts {
 
   async #forget(task: string): Promise<void> {
     if (await isTaskWanted(this.#store, task)) return;
-    await write(this.#store, this.#agent, task, undefined);
-    this.#left.delete(task);
+    const guards = this.#records ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
+    const writes = [restartWrite(this.#agent, task, undefined)];
+    const [result] = await this.#store.commit([{ guards, writes }]);
+    if (result?.applied) this.#left.delete(task);
   }
 }
 
@@ -103,15 +144,23 @@ export class Restarts {
  *
  * @throws AgentNotBackError (`AGENT_NOT_BACK`) when the time for it is over.
  */
-export async function hasEnded({ choice, context, directory }: CallOptions): Promise<boolean> {
+export async function hasEnded(call: CallOptions): Promise<boolean> {
+  const { choice, context, directory } = call;
   if (typeof choice !== "string") return false;
   const restart = await readRestart(context.store, choice, context.id);
   if (!restart || restart.edition !== context.edition) return false;
-  if (directory.world.clock.now() <= restart.by) return true;
-  const by = new Date(restart.by).toISOString();
+  const deadline = await deadlineOfCall(call);
+  if (directory.runtime.clock.now() <= deadline) return true;
+  const by = new Date(deadline).toISOString();
   throw new AgentNotBackError(
     `The task shut down agent ${choice}, which should have been back by ${by}.`,
   );
+}
+
+/** When the agent that a task has ended must be back. Starts that time, unless it has begun. */
+export async function deadlineOfCall({ choice, context, directory }: CallOptions): Promise<number> {
+  const entry = await context.store.get(restartKey(choice as string, context.id));
+  return restartDeadline(context.store, entry, directory.runtime.clock.now());
 }
 
 async function write(store: Store, ...restart: Parameters<typeof restartWrite>): Promise<void> {

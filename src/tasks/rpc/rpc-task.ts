@@ -1,7 +1,7 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys, requireOneOf, shown } from "../../base/options.ts";
-import { readTls, type TlsFiles, type TlsOptions } from "../../base/tls-files.ts";
+import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
+import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
 import {
   type BaseTask,
   defineTask,
@@ -9,6 +9,7 @@ import {
   isSnooze,
   parseWith,
   requireSchema,
+  type Snooze,
   snooze,
   TASK_OPTIONS,
   type TaskContext,
@@ -20,9 +21,9 @@ import { AgentDirectory } from "./agent-directory.ts";
 import type { CallOptions } from "./agent-link.ts";
 import { callAgent } from "./call-agent.ts";
 import { chooseAgent } from "./choose-agent.ts";
-import { followRecorded, isRecordOf, recordOf } from "./follow-call.ts";
+import { followRecorded, isRecordOf, mustAwaitCall, recordOf } from "./follow-call.ts";
 import { encodeValue } from "./protocol.ts";
-import { putOff, untilPresent } from "./put-off.ts";
+import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
 
 /**
  * The TLS files of a task that calls agents: its own certificate and the trusted authorities. Paths
@@ -49,12 +50,21 @@ export interface RpcTaskOptions<In, Parsed, Out, Progress>
    * Default `"wait"`.
    */
   readonly ifAbsent?: "wait" | "fail";
+  /**
+   * Runs on the worker each time before the call is offered to a live agent, while the task holds
+   * its permits. Return `snooze(…)` to postpone the task, which has not started then. It does not
+   * run for a recorded call that the node already has, or for a late result.
+   */
+  readonly beforeCall?: (
+    input: Parsed,
+    context: TaskContext<Progress>,
+  ) => Snooze | undefined | Promise<Snooze | undefined>;
   /** Required for agents with TLS. */
   readonly tls?: RpcTlsOptions;
 }
 
 const OPTIONS = [
-  ...["name", "input", "output", "progress", "agent", "method", "ifAbsent", "tls"],
+  ...["name", "input", "output", "progress", "agent", "method", "ifAbsent", "beforeCall", "tls"],
   ...TASK_OPTIONS,
 ];
 
@@ -91,19 +101,31 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
     agent,
     method,
     ifAbsent = "wait",
+    beforeCall,
     tls,
     progress: _typeOnly,
     ...options
   } = given;
   requireRoute(agent);
+  if (options.whileDrained && typeof agent === "object") {
+    throw new InvalidOptionsError(
+      "whileDrained does not work with labels. Set agent to a name, or remove whileDrained.",
+    );
+  }
   requireTaskName(method, "method");
   requireOneOf("ifAbsent", ifAbsent, ["wait", "fail"]);
   requireSchema(output);
+  if (beforeCall !== undefined && typeof beforeCall !== "function") {
+    throw new InvalidOptionsError(`beforeCall must be a function; got ${shown(beforeCall)}.`);
+  }
   const route: Route<Parsed> = { agent, method, ifAbsent, tls: tls && readTls(tls) };
   const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {
     ...options,
     ...(input && { input }),
-    run: async (value, context) => (await runAt(route, value, context)) as Out,
+    run: async (value, context) => {
+      const check = beforeCall && (() => beforeCall(value, context));
+      return (await runAt(route, value, context, check)) as Out;
+    },
   };
   // Producers see the input's type before validation, handlers the type after it.
   const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
@@ -131,28 +153,32 @@ async function runAt<Input>(
   { agent: given, ...route }: Route<Input>,
   input: Input,
   context: TaskContext<never>,
+  beforeCall?: () => unknown,
 ): Promise<unknown> {
   const choice = typeof given === "function" ? requireChoice(given(input)) : given;
   const directory = AgentDirectory.of(context.store);
   const done = directory.use();
   try {
-    return await run({ ...route, directory, choice, input: encodeValue(input), context });
+    const options = { ...route, directory, choice, input: encodeValue(input), context };
+    return await run(options, beforeCall);
   } finally {
     done();
   }
 }
 
-async function run(options: CallOptions): Promise<unknown> {
-  const { choice, context, directory } = options;
+async function run(options: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
+  const { choice, context } = options;
   const record = await recordOf(options);
   if (record && isRecordOf(options, record)) {
     const stopped = (error: unknown) => putOff(error, { ...options, isRecorded: true });
     return followRecorded(options, record).catch(stopped);
   }
-  // The Beat ends it.
-  const isLate =
-    (context.calls?.expiresAt ?? Number.POSITIVE_INFINITY) <= directory.world.clock.now();
-  if (isLate) return { ...snooze(0, "its expiry"), unbegun: true };
+  const expiry = ifExpired(options);
+  if (expiry) return expiry;
+  if (typeof choice === "string" && (await context.calls?.cancelIfForgotten(choice))) {
+    return { ...snooze(0, "its cancellation"), unbegun: true };
+  }
+  if (record && mustAwaitCall(options, record)) return untilCallEnds(options, record);
   const agent = await chooseAgent(options);
   if (!agent) return untilPresent(options);
   const isRecorded = typeof choice === "string" && !!context.calls && !!agent.record.records;
@@ -160,9 +186,30 @@ async function run(options: CallOptions): Promise<unknown> {
     { ...options, isRecorded },
     { agent, seen: agent.revision },
   ];
-  return callAgent(call, agent, record?.revision ?? 0)
-    .catch((error) => putOff(error, call, called))
-    .finally(() => agent.end());
+  try {
+    const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
+    if (pause) return pause;
+    const seen = record?.revision ?? 0;
+    return await callAgent(call, agent, seen).catch((error) => putOff(error, call, called));
+  } finally {
+    agent.end();
+  }
+}
+
+/** Gives back a task that may no longer start. The Beat ends it. */
+function ifExpired({ context, directory }: CallOptions): Snooze | undefined {
+  const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
+  if (expiresAt > directory.runtime.clock.now()) return undefined;
+  return { ...snooze(0, "its expiry"), unbegun: true };
+}
+
+/** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */
+function pauseOf(answer: unknown): Snooze | undefined {
+  if (answer === undefined) return undefined;
+  if (isSnooze(answer)) return { ...answer, unbegun: true };
+  throw new InvalidOptionsError(
+    `beforeCall must return snooze(…) to wait, or nothing to call the agent; got ${shown(answer)}.`,
+  );
 }
 
 /** The agent's name as far as a producer can tell it. The worker decides, and reports errors. */

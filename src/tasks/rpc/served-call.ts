@@ -8,17 +8,17 @@
  * says that the task is over; while the store does not answer, it continues.
  */
 import { createHash } from "node:crypto";
-import { nextTurn } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
-import { requireKnownKeys } from "../../base/options.ts";
-import { outside } from "../../base/outside.ts";
-import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/payload.ts";
-import { untilOver } from "../../base/within.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import { untilOver } from "../../base/async/within.ts";
+import { outside } from "../../base/events/outside.ts";
+import { nextTurn } from "../../base/time/clock.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import type { MethodEnd } from "../../task/acceptances.ts";
 import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
 import { FinalError, type TaskFailure } from "../../task/failure.ts";
 import { requireLogText } from "../../task/log.ts";
-import { AgentEnd, type AgentEndWorld } from "./agent-end.ts";
+import { AgentEnd, type AgentEndDeps } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
 import { failureMessage } from "./failure-message.ts";
 import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
@@ -30,7 +30,7 @@ import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./r
 const POLL_MS = 2_000;
 
 /** What happens to calls without a caller. */
-export interface KeepOptions extends AgentEndWorld {
+export interface KeepOptions extends AgentEndDeps {
   /** How long they continue; 0: not at all. */
   readonly graceMs: number;
   /** Whether the task still needs an attempt, as far as is known. */
@@ -39,7 +39,7 @@ export interface KeepOptions extends AgentEndWorld {
 
 /** A call that this agent has accepted. */
 export class ServedCall {
-  readonly #with: KeepOptions & { announced(): void };
+  readonly #deps: KeepOptions & { announced(): void };
   #request: CallRequest;
   /** Whether it waits for the end of an older call. */
   #waits: boolean;
@@ -57,7 +57,7 @@ export class ServedCall {
   outcome: MethodEnd | undefined;
 
   constructor(stream: CallStream, options: KeepOptions & { announced(): void }, waits = false) {
-    this.#with = options;
+    this.#deps = options;
     this.#request = stream.request;
     this.#waits = waits;
     this.#isAccepted = !this.isRecorded;
@@ -87,7 +87,7 @@ export class ServedCall {
 
   /** Whether the call continues when its caller is gone. */
   get isKept(): boolean {
-    return this.#request.keep === true && this.#with.graceMs > 0;
+    return this.#request.keep === true && this.#deps.graceMs > 0;
   }
 
   /** Whether its acceptance and its end are recorded in the store. */
@@ -98,7 +98,7 @@ export class ServedCall {
   /** Whether it is too late for its method to begin. */
   get hasExpired(): boolean {
     const { expiresAt } = this.#request;
-    return Boolean(expiresAt) && this.#with.clock.now() >= Number(expiresAt);
+    return Boolean(expiresAt) && this.#deps.clock.now() >= Number(expiresAt);
   }
 
   /** Whether the method has announced that it ends the agent. */
@@ -158,7 +158,7 @@ export class ServedCall {
     this.#isAccepted = true;
     this.#outbox.accept({});
     // The method may block the event loop.
-    return nextTurn(this.#with.clock);
+    return nextTurn(this.#deps.clock);
   }
 
   /** Runs the handler and tells the caller its outcome. Never rejects. */
@@ -226,7 +226,7 @@ export class ServedCall {
   }
 
   async #awaitCaller(): Promise<void> {
-    const { clock, graceMs, isWanted } = this.#with;
+    const { clock, graceMs, isWanted } = this.#deps;
     const caller = new AbortController();
     this.#caller = caller;
     const { signal } = caller;
@@ -267,10 +267,10 @@ export class ServedCall {
       },
       endsAgent: async (options = {}) => {
         requireKnownKeys("call.endsAgent", options, ["within"]);
-        const end = new AgentEnd(this.#with, this.request, options.within ?? "10m");
+        const end = new AgentEnd(this.#deps, this.request, options.within ?? "10m");
         await end.promise(this.signal);
         this.#end = end;
-        this.#with.announced();
+        this.#deps.announced();
         this.#outbox.accept({ endsAgent: true });
       },
     };

@@ -1,5 +1,5 @@
 import type { Store } from "../../store/store.ts";
-import { readRecords } from "../../task/read/task-reader.ts";
+import { mustKeepEntries, readRecords } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
 
 /**
@@ -8,6 +8,8 @@ import { isFinal } from "../../task/records/state.ts";
  * @throws what the store throws.
  */
 export async function isTaskWanted(store: Store, id: string): Promise<boolean> {
-  const { task } = await readRecords(store, id);
+  const read = await readRecords(store, id);
+  if (mustKeepEntries(read)) return true;
+  const { task } = read;
   return task !== undefined && !task.cancel && !(task.state && isFinal(task.state.state));
 }

@@ -7,8 +7,8 @@
  * SILENT_MS} once that is gone.
  */
 import type { ServiceError } from "@grpc/grpc-js";
-import type { TlsFiles } from "../../base/tls-files.ts";
-import { untilOver, within } from "../../base/within.ts";
+import { untilOver, within } from "../../base/async/within.ts";
+import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import { errorTextOf } from "./grpc-client.ts";
 import type { KnownAgent } from "./known-agent.ts";
@@ -35,7 +35,7 @@ export async function whereabouts(
   signal: AbortSignal,
   expected: boolean,
 ): Promise<Whereabouts> {
-  const { clock } = directory.world;
+  const { clock } = directory.runtime;
   const begunAt = clock.monotonic();
   while (!signal.aborted) {
     if (agent.trust !== "lost") agent.trust = "suspect";
@@ -70,7 +70,7 @@ async function nextLife(
   agent: KnownAgent,
   directory: AgentDirectory,
 ): Promise<KnownAgent | undefined> {
-  const { clock } = directory.world;
+  const { clock } = directory.runtime;
   const until = clock.monotonic() + NEXT_LIFE_MS;
   for (;;) {
     const found = directory.get(agent.name);

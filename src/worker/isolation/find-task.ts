@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../../base/errors.ts";
-import { firstFew } from "../../base/first-few.ts";
+import { firstFew } from "../../base/text/first-few.ts";
 import { APP_OVERRIDE } from "../../task/define/app-definition.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
@@ -29,7 +29,10 @@ export async function findTask(place: TaskPlace): Promise<RegisteredTask> {
   // The app that lists the task is the worker's, which flags may have moved to another store.
   APP_OVERRIDE.change = (options) => {
     if (!inTest && !options.tasks?.some((task) => task.name === name)) return options;
-    return { ...options, schedules: [], ...(store === undefined ? NO_STORE : { store }) };
+    if (store === undefined) return { ...options, schedules: [], ...NO_STORE };
+    // The module's own configuration of that store has credentials, which its URL lacks.
+    const isSame = typeof options.store === "object" && options.store.url === store;
+    return { ...options, schedules: [], ...(!isSame && { store }) };
   };
   try {
     return await loadTask(place);

@@ -1,6 +1,6 @@
-import { type ByteSize, byteSize } from "../../base/byte-size.ts";
-import { type Duration, durationMs } from "../../base/duration.ts";
-import { requireInteger, requireKnownKeys } from "../../base/options.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { type ByteSize, byteSize } from "../../base/values/byte-size.ts";
+import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import { RUNNER_BYTES_MAX, RUNNER_BYTES_MIN } from "../../task/define/isolate.ts";
 
 /** Options for the threads and processes that run isolated tasks. */

@@ -11,8 +11,9 @@
  *
  * If the worker dies, its runners die with it.
  */
-import type { CancelTimer } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
@@ -47,9 +48,9 @@ export interface IsolatedPlace extends Disposable {
 }
 
 /** Dependencies of an {@link Isolation}. */
-interface IsolationWorld {
+interface IsolationDeps {
   readonly store: { readonly url: string | undefined };
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly options: ResolvedIsolationOptions;
   /** Most concurrent attempts. */
   readonly sizeMax: number;
@@ -65,13 +66,13 @@ interface Isolated {
 
 /** The isolated tasks of one worker, and their runners. */
 export class Isolation {
-  readonly #with: IsolationWorld;
+  readonly #deps: IsolationDeps;
   readonly #pool: RunnerPool;
   readonly #known = new WeakMap<RegisteredTask, Isolated | "inline">();
 
-  constructor(world: IsolationWorld) {
-    this.#with = world;
-    this.#pool = new RunnerPool(world.options, world.sizeMax, world.world);
+  constructor(deps: IsolationDeps) {
+    this.#deps = deps;
+    this.#pool = new RunnerPool(deps.options, deps.sizeMax, deps.runtime);
   }
 
   /** Whether the task runs in a runner. */
@@ -138,8 +139,8 @@ export class Isolation {
     const known = this.#known.get(task);
     if (known) return known;
     const isolate = resolveIsolate(task.isolate);
-    const { memoryBytes } = this.#with.options;
-    const worker = { store: this.#with.store.url, inTest: this.#with.inTest };
+    const { memoryBytes } = this.#deps.options;
+    const worker = { store: this.#deps.store.url, inTest: this.#deps.inTest };
     const isolated: Isolated | "inline" = isolate
       ? {
           make: { kind: isolate.kind, memoryBytes: isolate.memoryBytes ?? memoryBytes },
@@ -172,27 +173,27 @@ export class Isolation {
     context: TaskContext,
   ): Promise<unknown> {
     const { id, queue, priority, headers, attempt, fence, signal } = context;
-    const { resultBytesMax } = this.#with;
+    const { resultBytesMax } = this.#deps;
     const call = { id, queue, priority, headers, attempt, fence, input, resultBytesMax, ...place };
-    using _listening = this.#tellAborts(runner, signal);
+    using _listening = this.#forwardAborts(runner, signal);
     return resultOf(await runner.run(call, (report) => pass(report, context)));
   }
 
-  #tellAborts(runner: Runner, signal: AbortSignal): Disposable {
+  #forwardAborts(runner: Runner, signal: AbortSignal): Disposable {
     let cancel: CancelTimer = () => {};
-    const tell = () => {
+    const forward = () => {
       if (!(signal.reason instanceof AttemptAbortedError)) return;
       const { reason } = signal.reason;
       runner.abort(reason);
       if (reason === "lease-lost") {
-        cancel = this.#with.world.clock.after(OBEY_MS, () => runner.kill("over"));
+        cancel = this.#deps.runtime.clock.after(OBEY_MS, () => runner.kill("over"));
       }
     };
-    if (signal.aborted) tell();
-    else signal.addEventListener("abort", tell, { once: true });
+    if (signal.aborted) forward();
+    else signal.addEventListener("abort", forward, { once: true });
     return {
       [Symbol.dispose]: () => {
-        signal.removeEventListener("abort", tell);
+        signal.removeEventListener("abort", forward);
         cancel();
       },
     };

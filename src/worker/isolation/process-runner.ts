@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import type { Socket } from "node:net";
 import { fileURLToPath } from "node:url";
-import { shownBytes } from "../../base/byte-size.ts";
 import { threadEntryOf } from "../../base/thread.ts";
+import { shownBytes } from "../../base/values/byte-size.ts";
 import { LIFELINE_FD, lastWord, OTHER_BYTES } from "./lifeline.ts";
 import { MESSAGES_FD, onMessage, sendMessage } from "./message-pipe.ts";
 import type { FromRunner, ToRunner } from "./protocol.ts";
@@ -19,9 +19,9 @@ export function startProcessRunner(memoryBytes: number, events: RunnerBodyEvents
   // Missing if the system could not start the process.
   const pipes = (child.stdio ?? []) as readonly unknown[] as readonly (Socket | null)[];
   const [lifeline, messages] = [pipes[LIFELINE_FD], pipes[MESSAGES_FD]];
-  let heard = "";
+  let received = "";
   lifeline?.on("data", (bytes) => {
-    heard = (heard + bytes).slice(-HEARD_LENGTH_MAX);
+    received = (received + bytes).slice(-HEARD_LENGTH_MAX);
   });
   lifeline?.on("error", () => {});
   if (messages) onMessage<FromRunner>(messages, (message) => events.message(message));
@@ -38,7 +38,7 @@ export function startProcessRunner(memoryBytes: number, events: RunnerBodyEvents
   messages?.once("close", () => killGroup(child));
   // Not `exit`, after which messages may still arrive.
   child.once("close", (code, signal) => {
-    if (child.pid !== undefined) events.ended(endOf(code, signal, heard));
+    if (child.pid !== undefined) events.ended(endOf(code, signal, received));
   });
   lifeline?.unref();
   return {
@@ -79,8 +79,8 @@ function killGroup({ pid }: ChildProcess): void {
   }
 }
 
-function endOf(code: number | null, signal: string | null, heard: string): RunnerEnd {
-  const last = lastWord(heard);
+function endOf(code: number | null, signal: string | null, received: string): RunnerEnd {
+  const last = lastWord(received);
   if (last?.word === "over") {
     return { how: `used ${shownBytes(last.bytes)} of memory`, outOfMemory: true };
   }

@@ -6,7 +6,7 @@
  * the log as the task keeps anyway. Both are sent at most every {@link PERIOD_MS}, even if the
  * handler never yields, and once more at its end. Later reports are ignored.
  */
-import type { CancelTimer, Clock } from "../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";

@@ -1,23 +1,24 @@
 /**
- * Entry of the guard, a thread beside a runner process's main thread, which may be blocked.
+ * Entry point of the guard. It is a separate thread in a runner process, so that it keeps working
+ * when the main thread is blocked.
  *
  * The guard holds the lifeline, a pipe to the worker. When the worker's end closes, the worker is
  * dead, for whatever reason, and the guard kills the runner's whole process group, so that no
  * orphans remain.
  *
  * While an attempt runs, the guard checks the memory of the process every {@link PERIOD_MS}; after
- * a second without one it sleeps until it is woken. Near the limit it sends a warning on the
- * lifeline, because V8 aborts a process with a full heap without a message. Above the limit it
+ * a second without an attempt, it sleeps until it is woken. Near the limit it sends a warning on
+ * the lifeline, because V8 aborts a process with a full heap without a message. Above the limit it
  * reports that and kills the group. The worker reads these messages after the process has ended.
  */
 import { Socket } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
-import { systemClock } from "../../base/clock.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import { GuardBoard } from "./guard-board.ts";
 import { LIFELINE_FD, type LifelineWord, NEARLY } from "./lifeline.ts";
 
 const PERIOD_MS = 50;
-/** Checks without a running attempt before the guard sleeps. */
+/** How many checks in a row must find no running attempt before the guard sleeps. */
 const IDLE_SAMPLES_MAX = 20;
 
 /** The data that the guard gets at its start. */
@@ -37,7 +38,7 @@ lifeline.on("error", killGroup);
 lifeline.on("close", killGroup);
 lifeline.resume();
 
-let saidNearly = false;
+let hasWarned = false;
 let idleSamples = 0;
 port.on("message", look);
 port.postMessage("ready");
@@ -51,14 +52,14 @@ function look(): void {
 
 function checkMemory(): void {
   const rss = process.memoryUsage.rss();
-  if (rss >= memoryBytes) say("over", rss, killGroup);
-  else if (rss >= memoryBytes * NEARLY !== saidNearly) {
-    saidNearly = !saidNearly;
-    say(saidNearly ? "nearly" : "below", rss);
+  if (rss >= memoryBytes) send("over", rss, killGroup);
+  else if (rss >= memoryBytes * NEARLY !== hasWarned) {
+    hasWarned = !hasWarned;
+    send(hasWarned ? "nearly" : "below", rss);
   }
 }
 
-function say(word: LifelineWord, rss: number, then: () => void = () => {}): void {
+function send(word: LifelineWord, rss: number, then: () => void = () => {}): void {
   lifeline.write(`${word} ${rss}\n`, then);
 }
 

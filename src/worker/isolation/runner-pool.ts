@@ -9,9 +9,10 @@
  *
  * Runners that have died are forgotten. After `close` there are none, and none is started.
  */
-import type { CancelTimer } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { within } from "../../base/within.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import { RunnerDiedError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
 import { NEARLY } from "./lifeline.ts";
@@ -23,16 +24,16 @@ const CLOSE_MS_MAX = 5_000;
 export class RunnerPool {
   readonly #options: ResolvedIsolationOptions;
   readonly #sizeMax: number;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #all = new Set<Runner>();
   /** Longest idle first. */
   readonly #idle = new Map<Runner, CancelTimer>();
   #closed = false;
 
-  constructor(options: ResolvedIsolationOptions, sizeMax: number, world: LoopWorld) {
+  constructor(options: ResolvedIsolationOptions, sizeMax: number, runtime: Runtime) {
     this.#options = options;
     this.#sizeMax = sizeMax;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /** An idle runner, or a new one. @throws RunnerDiedError (`RUNNER_DIED`) after `close`. */
@@ -47,7 +48,7 @@ export class RunnerPool {
       const [other] = this.#idle.keys();
       if (other) this.#end(other, "recycled");
     }
-    const runner = new Runner(make, this.#world.clock);
+    const runner = new Runner(make, this.#runtime.clock);
     this.#all.add(runner);
     runner.ended.then(() => this.#forget(runner));
     return runner;
@@ -60,7 +61,7 @@ export class RunnerPool {
     else if (this.#worn(runner)) this.#end(runner, "recycled");
     else {
       const end = () => this.#end(runner, "idle");
-      this.#idle.set(runner, this.#world.clock.after(this.#options.idleMs, end));
+      this.#idle.set(runner, this.#runtime.clock.after(this.#options.idleMs, end));
     }
   }
 
@@ -75,7 +76,7 @@ export class RunnerPool {
     const all = [...this.#all];
     for (const runner of all) this.#end(runner, "stopped");
     const ended = Promise.all(all.map((each) => each.ended));
-    await within(ended, { ms: CLOSE_MS_MAX, clock: this.#world.clock });
+    await within(ended, { ms: CLOSE_MS_MAX, clock: this.#runtime.clock });
   }
 
   #worn({ runs, usedBytes, make }: Runner): boolean {

@@ -9,10 +9,11 @@
  *
  * If the worker dies, its threads die with it, and the guard ends a process.
  */
-import { shownBytes } from "../../base/byte-size.ts";
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import { publish } from "../../base/events.ts";
+
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { publish } from "../../base/events/events.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import { shownBytes } from "../../base/values/byte-size.ts";
 import { type AbortReason, rebuildError, type TaskFailure } from "../../task/failure.ts";
 import { MemoryLimitError, RunnerDiedError } from "./isolation-errors.ts";
 import { startProcessRunner } from "./process-runner.ts";
@@ -65,7 +66,7 @@ export class Runner {
     this.ended = this.#ended.promise;
     const start = make.kind === "thread" ? startThreadRunner : startProcessRunner;
     this.#body = start(make.memoryBytes, {
-      message: (message) => this.#hear(message),
+      message: (message) => this.#onMessage(message),
       ended: (end) => this.#over(end),
     });
     this.#cancelTimer = clock.after(START_MS_MAX, () => this.kill("late"));
@@ -121,7 +122,7 @@ export class Runner {
     return answer.promise;
   }
 
-  #hear(message: FromRunner): void {
+  #onMessage(message: FromRunner): void {
     switch (message.kind) {
       case "ready":
         this.#ready = true;

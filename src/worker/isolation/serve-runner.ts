@@ -7,14 +7,15 @@
  * Here it is reported to the worker (`crashed`), which ends this runner and fails the current
  * attempt, if there is one.
  */
-import { systemClock } from "../../base/clock.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { type FailureHints, failureOf, hintsOf } from "../../task/failure.ts";
+import { failureWithFields } from "../../task/error-fields.ts";
+import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { findTask } from "./find-task.ts";
 import { markRunner } from "./in-runner.ts";
@@ -107,6 +108,9 @@ function returned(result: unknown, { name, resultBytesMax }: RunCall): ReturnedV
 /** Judges an error by the task's retry policy, because in the worker it would lack its class. */
 function judged(task: RegisteredTask | undefined, error: unknown): RunOutcome {
   const hints = hintsOf(error);
+  const invalid = invalidRetryAfter(error);
+  // A runner has no logger, so the worker has to warn of it.
+  if (invalid !== undefined) Object.assign(hints, { retryAfterMs: invalid });
   if (task?.retry === undefined) return thrown(error, hints);
   try {
     const final = hints.final || refusesRetry(resolveRetry(task.retry), error);
@@ -118,5 +122,5 @@ function judged(task: RegisteredTask | undefined, error: unknown): RunOutcome {
 }
 
 function thrown(error: unknown, hints: FailureHints = {}): RunOutcome {
-  return { kind: "threw", failure: failureOf(error), hints };
+  return { kind: "threw", failure: failureWithFields(error), hints };
 }

@@ -13,7 +13,7 @@ export function startThreadRunner(memoryBytes: number, events: RunnerBodyEvents)
   const id = thread.threadId;
   let error: (Error & { readonly code?: string }) | undefined;
   let port: MessagePort | undefined;
-  // All other messages come from user code, and are dropped.
+  // Only the first greeting, which carries the port, is used. Messages from user code are dropped.
   thread.on("message", (message: Partial<ThreadGreeting> | undefined) => {
     if (port || !message?.etaskPort) return;
     port = message.etaskPort;
@@ -23,7 +23,7 @@ export function startThreadRunner(memoryBytes: number, events: RunnerBodyEvents)
     error = thrown;
   });
   thread.once("exit", (code) => {
-    // Node delivers the last messages before this event only for `parentPort`.
+    // Before `exit`, Node delivers pending messages only for `parentPort`, so drain our port here.
     const next = () => port && receiveMessageOnPort(port);
     for (let last = next(); last; last = next()) events.message(last.message);
     const outOfMemory = error?.code === "ERR_WORKER_OUT_OF_MEMORY";

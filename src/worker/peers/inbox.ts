@@ -12,7 +12,7 @@
  * While the store is away no signals arrive. The request stays in the store, which refuses every
  * part that would let the task wait again, and Beat ends the task when its time is over.
  */
-import { type LoopWorld, pause } from "../../base/loop.ts";
+import { pause, type Runtime } from "../../base/async/loop.ts";
 import { clearSignals } from "../../broker/moves/rescue-worker.ts";
 import { follow } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -27,7 +27,7 @@ import { isTimeQuestion, timeAnswer } from "../../task/time-question.ts";
 const STRAY_MS = 5_000;
 
 /** A request to cancel a task. */
-export interface Wish {
+export interface PendingCancel {
   readonly cancel: CancelRecord;
   /** Revision of the request, which only concerns the attempt that held the task then. */
   readonly revision: Revision;
@@ -36,7 +36,7 @@ export interface Wish {
 /** The executor, as an {@link Inbox} sees it. */
 export interface InboxEvents {
   /** Called with each cancel request. Returns whether the task runs here. */
-  cancelWanted(id: string, wish: Wish): boolean;
+  cancelWanted(id: string, cancelRequest: PendingCancel): boolean;
   /** Whether the task runs here. */
   runs(id: string): boolean;
   /** Called when the signals were listed: at first, and whenever the store's history was lost. */
@@ -46,35 +46,35 @@ export interface InboxEvents {
 /** Receives the signals of one worker. */
 export class Inbox {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #worker: string;
   readonly #events: InboxEvents;
-  readonly #wishes = new Map<string, Wish>();
+  readonly #cancelRequests = new Map<string, PendingCancel>();
 
-  constructor(store: Store, world: LoopWorld, worker: string, events: InboxEvents) {
+  constructor(store: Store, runtime: Runtime, worker: string, events: InboxEvents) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#worker = worker;
     this.#events = events;
   }
 
   /** The known cancel request for a task that is about to run. */
-  wishOf(id: string): Wish | undefined {
-    return this.#wishes.get(id);
+  cancelRequestOf(id: string): PendingCancel | undefined {
+    return this.#cancelRequests.get(id);
   }
 
   /** Follows the signals until `signal` aborts. */
   follow(signal: AbortSignal): Promise<void> {
     const sink = {
       reset: (entries: readonly Entry[]) => {
-        this.#wishes.clear();
+        this.#cancelRequests.clear();
         this.#events.listed();
-        for (const entry of entries) this.#hear(entry, signal);
+        for (const entry of entries) this.#onEntry(entry, signal);
       },
       apply: ({ events }: WatchBatch) => {
         for (const event of events) {
-          if (event.type === "put") this.#hear(event.entry, signal);
-          else this.#wishes.delete(idOfSignalKey(event.key) ?? "");
+          if (event.type === "put") this.#onEntry(event.entry, signal);
+          else this.#cancelRequests.delete(idOfSignalKey(event.key) ?? "");
         }
       },
     };
@@ -86,24 +86,24 @@ export class Inbox {
     await clearSignals(this.#store, this.#worker);
   }
 
-  #hear(entry: Entry, signal: AbortSignal): void {
+  #onEntry(entry: Entry, signal: AbortSignal): void {
     const { key } = entry;
     const id = idOfSignalKey(key);
     if (id === undefined) return;
     // The driver reports final errors of the store; Beat ends the task in time.
-    const heard = isTimeQuestion(key)
-      ? this.#tellTime(entry, signal)
+    const handled = isTimeQuestion(key)
+      ? this.#answerTime(entry, signal)
       : this.#check(id, key, signal);
-    heard.catch(() => {});
+    handled.catch(() => {});
   }
 
-  async #tellTime(entry: Entry, signal: AbortSignal): Promise<void> {
-    const answer = timeAnswer(entry, this.#world.clock.now());
+  async #answerTime(entry: Entry, signal: AbortSignal): Promise<void> {
+    const answer = timeAnswer(entry, this.#runtime.clock.now());
     if (answer) {
       await this.#store.commit([answer]);
       return;
     }
-    await pause(this.#world, STRAY_MS, signal);
+    await pause(this.#runtime, STRAY_MS, signal);
     const { key, modRevision } = entry;
     const stray = { guards: [keyUnchanged(key, modRevision)], writes: [del(key)] };
     if (!signal.aborted) await this.#store.commit([stray]);
@@ -111,16 +111,16 @@ export class Inbox {
 
   async #check(id: string, key: string, signal: AbortSignal): Promise<void> {
     const read = () => this.#store.get(taskKey(id, "cancel"));
-    const entry = await untilAnswered(read, this.#world, signal);
+    const entry = await untilAnswered(read, this.#runtime, signal);
     const cancel = entry && readOr(entry, decodeCancel);
     if (cancel) {
-      const wish = { cancel, revision: entry.modRevision };
-      this.#wishes.set(id, wish);
-      if (this.#events.cancelWanted(id, wish)) return;
+      const cancelRequest = { cancel, revision: entry.modRevision };
+      this.#cancelRequests.set(id, cancelRequest);
+      if (this.#events.cancelWanted(id, cancelRequest)) return;
     }
-    await pause(this.#world, STRAY_MS, signal);
+    await pause(this.#runtime, STRAY_MS, signal);
     if (signal.aborted || this.#events.runs(id)) return;
-    this.#wishes.delete(id);
+    this.#cancelRequests.delete(id);
     await this.#store.commit([{ guards: [], writes: [del(key)] }]);
   }
 }

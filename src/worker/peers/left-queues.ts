@@ -3,8 +3,9 @@
  * so it may know tasks whose queues it does not serve. If no other worker serves such a queue
  * either, this reports it soon after the start. The Beat reports tasks that wait there.
  */
-import { publish } from "../../base/events.ts";
-import { type LoopWorld, pause } from "../../base/loop.ts";
+
+import { pause, type Runtime } from "../../base/async/loop.ts";
+import { publish } from "../../base/events/events.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { DEFAULT_QUEUE, takesFrom } from "../../task/keys/names.ts";
 
@@ -23,7 +24,7 @@ export interface LeftQueues {
 /** Reports the queues of its tasks that no worker serves, unless `signal` aborts first. */
 export async function watchLeftQueues(
   { worker, queues, tasks, isServed }: LeftQueues,
-  world: LoopWorld,
+  runtime: Runtime,
   signal: AbortSignal,
 ): Promise<void> {
   const left = new Map<string, string[]>();
@@ -31,7 +32,7 @@ export async function watchLeftQueues(
     if (!takesFrom(queues, queue)) left.set(queue, [...(left.get(queue) ?? []), name]);
   }
   if (left.size === 0) return;
-  await pause(world, MOMENT_MS, signal);
+  await pause(runtime, MOMENT_MS, signal);
   for (const [queue, kinds] of left) {
     if (signal.aborted || isServed(queue)) continue;
     publish("etask:worker:queue-left", { worker, queue, kinds, queues: [...queues, queue] });

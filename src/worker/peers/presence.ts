@@ -4,25 +4,26 @@
  * The key is attached to the session's lease and every put is guarded by the session, so nothing
  * can bring it back once it is gone. Changes are written at most every {@link PAUSE_MS}, each time
  * with the latest values; without changes nothing is written. A failed write is repeated after the
- * same pause: the record only informs people, and nothing else depends on it.
+ * same pause: the changes only inform, and no outcome depends on them.
  */
-import type { CancelTimer } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { publish } from "../../base/events/events.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { WorkerRecord } from "../../task/records/member-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
 const PAUSE_MS = 3_000;
 
-/** The members of a worker's record that may change. */
+/** The fields of a worker's record that may change. */
 export type PresenceChange = Partial<
-  Pick<WorkerRecord, "concurrency" | "room" | "hanging" | "obstacle" | "awake">
+  Pick<WorkerRecord, "concurrency" | "room" | "hanging" | "obstacle" | "awake" | "handoffs">
 >;
 
 /** Writes the changes to one worker's record. */
 export class Presence {
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #session: Session;
   #record: WorkerRecord;
   #written: WorkerRecord;
@@ -30,8 +31,8 @@ export class Presence {
   #ended = false;
 
   /** `record` is the one with which the session was opened. */
-  constructor(world: LoopWorld, session: Session, record: WorkerRecord) {
-    this.#world = world;
+  constructor(runtime: Runtime, session: Session, record: WorkerRecord) {
+    this.#runtime = runtime;
     this.#session = session;
     this.#record = record;
     this.#written = record;
@@ -62,7 +63,7 @@ export class Presence {
       },
     );
     // The pause starts now; a write still in flight at its end is awaited first.
-    this.#waiting = this.#world.clock.after(PAUSE_MS, () => {
+    this.#waiting = this.#runtime.clock.after(PAUSE_MS, () => {
       written.then(() => this.#write());
     });
   }

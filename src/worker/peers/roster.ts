@@ -8,8 +8,9 @@
  * shard, which costs no more than a lost race or a later steal.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { remember } from "../../base/remember.ts";
+import { remember } from "../../base/collections/remember.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
@@ -29,6 +30,8 @@ export interface RosterEvents {
   vanished(worker: string, known: WorkerRecord): void;
   /** Called when a list of all workers lacks this one, as after a restore from an older backup. */
   unlisted?(): void;
+  /** Called when another worker has left a retry to the others. */
+  retryLeft?(): void;
 }
 
 /** The workers as last seen, and the preferences of this one. */
@@ -38,8 +41,6 @@ export class Roster implements FollowerSink {
   readonly #workers = new Map<string, Rostered>();
   /** This worker's shares by group of shards, cached until a worker changes. */
   readonly #shares = new Map<string, ReadonlyMap<number, Share>>();
-  /** The queues of older workers, cached like the shares. */
-  #older: ReadonlySet<string> | undefined;
   #known = false;
 
   constructor(self: string, events: RosterEvents) {
@@ -77,14 +78,12 @@ export class Roster implements FollowerSink {
     return this.#known && queues[0] !== ALL_QUEUES;
   }
 
-  /** Whether a worker takes workflows from the queue that orders their events by revision alone. */
-  hasOlderPeer(queue: string): boolean {
-    this.#older ??= new Set(
-      [...this.#workers.values()].flatMap(({ record }) =>
-        record.steps && !record.positions ? record.queues : [],
-      ),
-    );
-    return this.#older.has(queue);
+  /** Whether another live worker could run the task, if it had room. */
+  hasPeerFor({ record: task, position }: ReadyEntry): boolean {
+    return [...this.#workers].some(([worker, { record }]) => {
+      const serves = takesFrom(record.queues, position.queue) && record.kinds.includes(task.name);
+      return worker !== this.#self && serves && mayTouch(record, task, task);
+    });
   }
 
   /** The share of a shard that this worker takes first; `undefined`: none. */
@@ -144,8 +143,12 @@ export class Roster implements FollowerSink {
     for (const event of events) {
       const worker = nameOfKey(event.key);
       const before = this.#workers.get(worker);
-      if (event.type === "put") changed = this.#add(event.entry)?.text !== before?.text || changed;
-      else if (before) {
+      if (event.type === "put") {
+        const now = this.#add(event.entry);
+        changed ||= now?.text !== before?.text;
+        const hasLeftRetry = now?.record.handoffs !== before?.record.handoffs;
+        if (hasLeftRetry && worker !== this.#self) this.#events.retryLeft?.();
+      } else if (before) {
         this.#workers.delete(worker);
         changed = true;
         this.#events.vanished(worker, before.record);
@@ -179,7 +182,6 @@ export class Roster implements FollowerSink {
 
   #changed(): void {
     this.#shares.clear();
-    this.#older = undefined;
     this.#events.changed();
   }
 }
@@ -193,6 +195,6 @@ interface Rostered {
   readonly record: WorkerRecord;
   /** Equal for workers that know the same kinds. */
   readonly kindsText: string;
-  /** Changes whenever a preference may; other members of the record do not affect it. */
+  /** Changes whenever a preference may; other fields of the record do not affect it. */
   readonly text: string;
 }

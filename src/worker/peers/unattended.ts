@@ -5,8 +5,8 @@
  * the store was restored from a backup, it may list tasks under this worker that have long ended
  * here. These are adopted or put back like those of a lost worker, but without blame.
  */
-import type { LoopWorld } from "../../base/loop.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
 import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
@@ -16,17 +16,17 @@ import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { batchOfHandKey, handRange } from "../../task/keys/keyspace.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { Hands } from "../take/hands.ts";
+import type { TakenBatches } from "../take/taken-batches.ts";
 
 const AUDIT_MS = 15_000;
 
 /** Dependencies of {@link Unattended}. */
-interface UnattendedWorld {
+interface UnattendedDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly worker: string;
   readonly session: Session;
-  readonly hands: Hands;
+  readonly takenBatches: TakenBatches;
   /** Whether this worker runs tasks of a name from a queue, and is not stopping. */
   serves(name: string, queue: string): boolean;
   /** Runs an adopted attempt. */
@@ -35,16 +35,16 @@ interface UnattendedWorld {
 
 /** Finds and adopts running tasks for one worker. */
 export class Unattended implements Adopter {
-  readonly #with: UnattendedWorld;
+  readonly #deps: UnattendedDeps;
   readonly #wakeup = new Wakeup();
   readonly #adoptions = new Set<Promise<boolean>>();
 
-  constructor(world: UnattendedWorld) {
-    this.#with = world;
+  constructor(deps: UnattendedDeps) {
+    this.#deps = deps;
   }
 
   serves({ task: { spec }, state }: AtNode): boolean {
-    return this.#with.serves(spec.name, positionOf(spec, state).queue);
+    return this.#deps.serves(spec.name, positionOf(spec, state).queue);
   }
 
   adopt(found: AtNode): Promise<boolean> {
@@ -59,41 +59,43 @@ export class Unattended implements Adopter {
   }
 
   /** Audits now, because the history of the store was lost. */
-  ring(): void {
-    this.#wakeup.ring();
+  wake(): void {
+    this.#wakeup.wake();
   }
 
   /** Audits the worker's own entries until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { world, hands } = this.#with;
+    const { runtime, takenBatches } = this.#deps;
     while (!signal.aborted) {
-      if (hands.hasTaken) await this.#audit();
-      await this.#wakeup.waitFor(AUDIT_MS, world.clock, signal);
+      if (takenBatches.hasTaken) await this.#audit();
+      await this.#wakeup.waitFor(AUDIT_MS, runtime.clock, signal);
     }
   }
 
   async #audit(): Promise<void> {
-    const { store, world, worker, hands } = this.#with;
+    const { store, runtime, worker, takenBatches } = this.#deps;
     const { entries, revision } = await listAll(store, handRange(worker));
     for (const { key, ids } of readHands(entries)) {
       const batch = batchOfHandKey(key);
       if (batch === undefined) continue;
-      const strays = ids.filter((id) => !hands.attends(batch, id));
+      const strays = ids.filter((id) => !takenBatches.attends(batch, id));
       if (strays.length === 0) continue;
       const own = { worker, batch, since: revision, adopter: this };
-      const rest = (await rescueOwn(store, world, own, strays)) ? hands.leftOver(batch) : [];
+      const rest = (await rescueOwn(store, runtime, own, strays))
+        ? takenBatches.leftOver(batch)
+        : [];
       if (rest.length > 0) await store.commit(rest);
     }
   }
 
   async #adopt(found: AtNode): Promise<boolean> {
-    const { store, world, worker, session, hands, run } = this.#with;
+    const { store, runtime, worker, session, takenBatches, run } = this.#deps;
     if (!this.serves(found)) return false;
-    const hand = hands.begin();
-    const by = { worker, alive: session.alive(), hand, at: world.clock.now() };
+    const hand = takenBatches.begin();
+    const by = { worker, alive: session.alive(), hand, at: runtime.clock.now() };
     const { part, attempt } = adoption(found, by);
-    const [result] = await commitUntilKnown(store, [part], world, session.lost);
-    hands.taken(hand, result?.applied ? [found.task.id] : []);
+    const [result] = await commitUntilKnown(store, [part], runtime, session.lost);
+    takenBatches.taken(hand, result?.applied ? [found.task.id] : []);
     if (result?.applied) run(attempt(result.revision));
     return result?.applied === true;
   }

@@ -2,25 +2,32 @@
  * Tasks with `atMostOnce`: once such a task has begun, nothing starts it again but a person.
  *
  * That it has begun is a record: `began` in its state, written before the handler is called, or an
- * agent's acceptance. A rescuer fails a task with `began` (`broker/moves/rescue.ts`).
+ * agent's acceptance. A rescuer fails a task with `began` (`broker/moves/rescue.ts`), unless its
+ * worker has reclaimed it (`worker/reclaim.ts`).
  */
 import type { Outcome } from "../../broker/moves/finish.ts";
+import { lateResultPart } from "../../broker/moves/late-result.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { outcomeUnknown } from "../../broker/moves/rescue.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put } from "../../store/part.ts";
+import { requireSince } from "../../store/read-since.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
+import { changeTask, taskAsRead } from "../../task/change.ts";
+import { TaskNotFoundError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 /**
  * Records that the task of an attempt begins.
  *
  * @throws the reason of the attempt's signal if it must stop, or has lost its task.
  */
-export async function markBegun(run: AttemptRun, world: AttemptRunWorld): Promise<void> {
+export async function markBegun(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   await run.marked;
-  if (!run.attempt.state.began && !run.aborted) await run.marks(marked(run, world));
+  if (!run.attempt.state.began && !run.aborted) await run.marks(marked(run, deps));
   if (!run.attempt.state.began && !run.aborted) run.lose("start");
   run.signal.throwIfAborted();
   run.hasBegun = true;
@@ -28,13 +35,13 @@ export async function markBegun(run: AttemptRun, world: AttemptRunWorld): Promis
 
 async function marked(
   { attempt, spec }: AttemptRun,
-  { store, world, giveUp }: AttemptRunWorld,
+  { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
-  const state = { ...attempt.state, began: 1 };
+  const state = { ...attempt.state, began: leaseTtlMs };
   const witness = taskKey(attempt.id, "state");
   const writes = [put(witness, encodeState(indexedTask(attempt, spec), state))];
   const part = { guards: [attemptHolds(attempt)], writes, witness };
-  const heldAt = await commitHeld(store, part, world, giveUp);
+  const heldAt = await commitHeld(store, part, runtime, giveUp);
   return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
 }
 
@@ -45,4 +52,32 @@ export function onlyOnce(run: AttemptRun, outcome: Outcome): Outcome {
   if (run.workflow?.loop.rests) return outcome;
   const why = run.aborted === "preempted" ? "it was preempted" : "its worker stopped";
   return { kind: "failed", error: outcomeUnknown(run.attempt.ready, why), reason: "no-retry" };
+}
+
+/**
+ * Keeps the result of an attempt that has lost its task, if the task ended with that attempt.
+ *
+ * @throws the store's error when that is final, or when `giveUp` has aborted.
+ */
+export async function keepLateResult(
+  run: AttemptRun,
+  result: unknown,
+  { store, runtime, giveUp }: AttemptRunDeps,
+): Promise<void> {
+  const { id, state: own, fence, heldAt = fence } = run.attempt;
+  const agent = run.agentCalls?.facts?.agent;
+  const decide = (task: StoredTask) => {
+    // The outcome was refused, so a read that still shows the attempt is stale.
+    if (task.stateRevision === heldAt) requireSince(task.readRevision + 1, task.readRevision);
+    const { state, worker, attempt } = task.state ?? {};
+    const isIts = worker === own.worker && attempt === own.attempt;
+    if (!isIts || (state !== "failed" && state !== "cancelled")) return { answer: undefined };
+    const late = lateResultPart(task, { ...(agent && { agent }), result }, runtime.clock.now());
+    return { part: { ...late, guards: [...taskAsRead(task), ...late.guards] }, answer: undefined };
+  };
+  try {
+    await untilAnswered(() => changeTask(store, id, decide), runtime, giveUp);
+  } catch (error) {
+    if (!(error instanceof TaskNotFoundError)) throw error;
+  }
 }

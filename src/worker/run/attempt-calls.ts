@@ -4,13 +4,16 @@
  *
  * - A call that was offered may be accepted at any moment, so the outcome is guarded by its record.
  * - Once it is accepted, a worker that stops leaves the task running, for another one to adopt.
- * - While its method runs, the task's permits stay taken, also after the attempt.
+ * - While its method runs, or its node is down, the permits of the attempt pass to the node.
  * - Its record is deleted with the outcome that has used it.
  */
-import { pause } from "../../base/loop.ts";
+import { pause } from "../../base/async/loop.ts";
+import type { PermitOwner } from "../../broker/limits/held-permits.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
+import { cancelForForgottenNode } from "../../broker/nodes/forget.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part } from "../../store/part.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
 import {
   type Acceptance,
@@ -26,7 +29,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { markBegun } from "./at-most-once.ts";
-import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
 const POLL_MS = 500;
@@ -46,14 +49,15 @@ export class AttemptCalls implements AgentCalls {
   /** What the task's state says of its calls; `undefined` if no agent has accepted one. */
   facts: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
   readonly #run: AttemptRun;
-  readonly #with: AttemptRunWorld;
+  readonly #deps: AttemptRunDeps;
   readonly #calls = new Map<string, CallStatus>();
-  /** The revision at which the outcome was recorded or refused. */
-  #endedAt: Revision = 0;
+  /** The handler gave its slot away during a reboot, and must get one back before it returns. */
+  #hasRested = false;
+  #isDecided = false;
 
-  constructor(run: AttemptRun, world: AttemptRunWorld) {
+  constructor(run: AttemptRun, deps: AttemptRunDeps) {
     this.#run = run;
-    this.#with = world;
+    this.#deps = deps;
     for (const each of run.attempt.accepted ?? []) {
       this.note(each.agent, { is: isUnderWay(each) ? "open" : "stored" });
     }
@@ -94,11 +98,27 @@ export class AttemptCalls implements AgentCalls {
   }
 
   note(agent: string, status: CallStatus): void {
-    this.#calls.set(agent, status);
+    const isLate = this.#isDecided && status.is === "returned";
+    this.#calls.set(agent, isLate ? { is: "stored" } : status);
+  }
+
+  /** The outcome is decided. It has not used a result that comes now, so that record stays. */
+  decided(): void {
+    this.#isDecided = true;
+  }
+
+  async cancelIfForgotten(agent: string): Promise<boolean> {
+    const { spec, attempt } = this.#run;
+    // `forget` itself finds the tasks that name their agent.
+    if (spec?.agent === agent) return false;
+    const { store, runtime, giveUp } = this.#deps;
+    const fresh = new StoreSince(store, attempt.fence);
+    const cancel = () => cancelForForgottenNode(fresh, runtime.clock, attempt.id, agent);
+    return untilAnswered(cancel, runtime, giveUp);
   }
 
   async beginUnrecorded(): Promise<void> {
-    if (this.#run.isAtMostOnce) await markBegun(this.#run, this.#with);
+    if (this.#run.isAtMostOnce) await markBegun(this.#run, this.#deps);
   }
 
   accepted(agent: string, begun: number): void {
@@ -109,25 +129,28 @@ export class AttemptCalls implements AgentCalls {
 
   rest(): () => Promise<void> {
     const run = this.#run;
+    this.#hasRested = true;
     run.isAtRest = true;
     run.runs(false);
-    run.seat?.lend();
+    run.slot?.lend();
     return async () => {
       run.isAtRest = false;
       // The call has ended either way, so the handler goes on even without a slot.
-      if (!run.aborted) await run.seat?.regain();
+      if (!run.aborted) await run.slot?.regain();
       run.runs(true);
     };
   }
 
   /** Whether a node has the task or its result, so that it must not wait in its queue again. */
   get isAtNode(): boolean {
-    return this.#agents("open", "stored", "returned").length > 0;
+    return this.#agents("open", "stored", "returned", "down").length > 0;
   }
 
-  /** Whether a method may still be running. */
-  get isOpen(): boolean {
-    return this.#agents("open").length > 0;
+  /** Whether a node needs the task's permits; `undefined` if only the records can tell. */
+  get known(): PermitOwner["calls"] {
+    if (this.#agents("open", "down").length > 0) return "at node";
+    const hasEarlier = this.#run.attempt.state.kept && !isFirstTry(this.#run.attempt.state);
+    return hasEarlier || this.#agents("stored").length > 0 ? undefined : "none";
   }
 
   /**
@@ -144,8 +167,10 @@ export class AttemptCalls implements AgentCalls {
     const offers = [...this.#calls].flatMap(([agent, call]) =>
       call.is === "offered" ? [{ agent, id, revision: call.seen }] : [],
     );
-    // A task that is given back finds its result again.
-    const used = this.#agents("stopped", kind === "released" ? "stopped" : "returned");
+    // A task that is given back finds its result again. One that is cancelled while it waits for a
+    // slot gets it as a late result.
+    const keepsResult = kind === "released" || (kind === "cancelled" && this.#hasRested);
+    const used = this.#agents("stopped", keepsResult ? "stopped" : "returned");
     const own = part.otherwise ?? [];
     const looks = offers.map(({ agent }) => acceptanceKey(agent, id));
     const result = await commit({
@@ -154,7 +179,6 @@ export class AttemptCalls implements AgentCalls {
       writes: [...part.writes, ...used.map((agent) => del(acceptanceKey(agent, id)))],
       ...(looks.length > 0 && { otherwise: [...own, taskKey(id, "state"), ...looks] }),
     });
-    this.#endedAt = result.revision;
     const [state, ...records] = result.reads.slice(own.length);
     const hasChanged = offers.some(
       ({ revision }, at) => (records[at]?.modRevision ?? 0) !== revision,
@@ -166,19 +190,19 @@ export class AttemptCalls implements AgentCalls {
   }
 
   /**
-   * Called after the outcome. Resolves when no method of this attempt runs any more.
+   * Resolves when no method runs any more that began in this attempt, by revision `since`.
    *
    * @throws the store's error, or the reason of `giveUp` when that aborts.
    */
-  async over(): Promise<void> {
-    const { store, world, giveUp } = this.#with;
+  async over(since: Revision): Promise<void> {
+    const { store, runtime, giveUp } = this.#deps;
     const { id } = this.#run.attempt;
     for (const agent of this.#agents("open", "offered")) {
-      const read = () => readAcceptance(store, { agent, id }, this.#endedAt);
+      const read = () => readAcceptance(store, { agent, id }, since);
       for (;;) {
-        const found = await untilAnswered(read, world, giveUp);
-        if (!found || !isUnderWay(found) || found.record.fence > this.#endedAt) break;
-        await pause(world, POLL_MS, giveUp);
+        const found = await untilAnswered(read, runtime, giveUp);
+        if (!found || !isUnderWay(found) || found.record.fence > since) break;
+        await pause(runtime, POLL_MS, giveUp);
         giveUp.throwIfAborted();
       }
     }

@@ -14,7 +14,7 @@ import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { HandlerOutput } from "./handler-output.ts";
 
-interface ContextWorld {
+interface ContextDeps {
   readonly store: Store;
   readonly host: Host;
 }
@@ -32,7 +32,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   readonly attempt: number;
   readonly fence: Revision;
   readonly store: Store;
-  readonly #with: ContextWorld;
+  readonly #deps: ContextDeps;
   readonly #run: AttemptRun;
   /** The names of its steps begin with this. */
   #prefix = "";
@@ -41,23 +41,23 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   #workflow: Workflow | undefined;
   #methods: TaskSteps | undefined;
 
-  constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, world: ContextWorld) {
+  constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, deps: ContextDeps) {
     const { id, fence, state, position } = run.attempt;
     this.id = id;
     this.name = name;
     this.queue = position.queue;
-    this.priority = position.priority;
+    this.priority = run.spec?.ending?.priority ?? position.priority;
     this.headers = headers === NO_HEADERS ? headers : { ...headers };
     this.attempt = state.attempt;
     this.fence = fence;
-    this.store = world.store;
-    this.#with = world;
+    this.store = deps.store;
+    this.#deps = deps;
     this.#run = run;
   }
 
   /** The context for the next call of the handler in this attempt. */
   next(prefix: string): AttemptContext {
-    const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#with);
+    const next = new AttemptContext(this.#run, this.#run.spec as SpecRecord, this.#deps);
     next.headers = this.headers;
     next.#prefix = prefix;
     this.#isOver = true;
@@ -90,7 +90,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 
   get app(): TaskContext["app"] {
-    return this.#with.host.app;
+    return this.#deps.host.app;
   }
 
   get worker(): string {
@@ -188,7 +188,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     const { batch } = this.#run;
     const join: BatchMeeting["join"] = (call, together) =>
       // The shared call has the async context of none of its tasks, but belongs to their app.
-      batch?.join(call, (...given) => runFor(this.#with.host, () => together(...given)));
+      batch?.join(call, (...given) => runFor(this.#deps.host, () => together(...given)));
     return batch && { join };
   }
 

@@ -1,5 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { unstartedParts } from "../../broker/moves/permits.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -20,7 +20,7 @@ const TIMER_MS_MAX = 2_000_000_000;
  */
 export function armLimits(
   run: AttemptRun,
-  world: LoopWorld,
+  runtime: Runtime,
   settings: QueueRecord,
   judged: () => Judged,
 ): void {
@@ -34,21 +34,23 @@ export function armLimits(
   if (hardMs !== undefined) {
     run.limit(hardMs, () => {
       run.abort("timeout");
-      run.end(timeoutVerdict(judged(), `The attempt did not finish within ${hardMs} ms.`));
+      const ms = softMs ?? hardMs;
+      const ignored = ms < hardMs ? ` It ignored ctx.signal for another ${hardMs - ms} ms.` : "";
+      run.end(timeoutVerdict(judged(), `The attempt did not finish within ${ms} ms.${ignored}`));
     });
   }
-  if (spec?.deadlineAt !== undefined) armDeadline(run, world, judged, spec.deadlineAt);
+  if (spec?.deadlineAt !== undefined) armDeadline(run, runtime, judged, spec.deadlineAt);
 }
 
 function armDeadline(
   run: AttemptRun,
-  world: LoopWorld,
+  runtime: Runtime,
   judged: () => Judged,
   deadlineAt: number,
 ): void {
-  const leftMs = deadlineAt - world.clock.now();
-  run.after(world, Math.min(leftMs, TIMER_MS_MAX), () => {
-    if (world.clock.now() < deadlineAt) return armDeadline(run, world, judged, deadlineAt);
+  const leftMs = deadlineAt - runtime.clock.now();
+  run.after(runtime, Math.min(leftMs, TIMER_MS_MAX), () => {
+    if (runtime.clock.now() < deadlineAt) return armDeadline(run, runtime, judged, deadlineAt);
     run.overall = true;
     run.abort("timeout");
     run.end(totalTimeoutVerdict(judged()));
@@ -61,9 +63,9 @@ export function isOver({ deadlineAt }: SpecRecord, clock: Clock): boolean {
 }
 
 /** Dependencies of {@link startsLate}. */
-interface StartsWorld {
+interface StartsDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly permits: Pick<PermitView, "late">;
 }
 
@@ -71,9 +73,9 @@ interface StartsWorld {
  * Whether the handler would start so late that the permit for its start expires too early. If so,
  * the permit is freed, and the start does not count.
  */
-export function startsLate(attempt: Attempt, { store, world, permits }: StartsWorld): boolean {
+export function startsLate(attempt: Attempt, { store, runtime, permits }: StartsDeps): boolean {
   const { start, state } = attempt;
-  const now = world.clock.now();
+  const now = runtime.clock.now();
   if (!start || now <= start.by) return false;
   permits.late(now - (state.takenAt ?? now));
   store.commit(unstartedParts(attempt)).catch(() => {});

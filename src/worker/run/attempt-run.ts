@@ -1,6 +1,6 @@
-import type { CancelTimer } from "../../base/clock.ts";
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -16,17 +16,19 @@ import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
-import type { Seat } from "../take/seat.ts";
+import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { Suspicion } from "./strays.ts";
 
 /** Dependencies of an {@link AttemptRun}. */
-export interface AttemptRunWorld {
+export interface AttemptRunDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly giveUp: AbortSignal;
+  /** The lease time of the worker. */
+  readonly leaseTtlMs?: number;
 }
 
 /** Callbacks of an {@link AttemptRun}. */
@@ -59,7 +61,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** The handler has taken `ctx.signal` outside of a function, and may pass it to one. */
   sharesSignal = false;
   /** The request to cancel the task, if there is one. */
-  wish: CancelRecord | undefined;
+  cancelRequest: CancelRecord | undefined;
   /** Whether the task has exceeded its total time. */
   overall = false;
   /** Whether the handler has ended or was not started. */
@@ -73,7 +75,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    */
   recorded: Promise<boolean> | undefined;
   /** The slot in which the handler runs. */
-  seat: Seat | undefined;
+  slot: SlotHandle | undefined;
   /** Set once its handler is called. */
   suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
@@ -86,7 +88,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   isAtRest = false;
   /** Resolves when no write of the task's state is under way; see {@link marks}. */
   marked: Promise<void> | undefined;
-  readonly #with: AttemptRunWorld;
+  readonly #deps: AttemptRunDeps;
   readonly #events: AttemptRunEvents;
   readonly #abort = new AttemptAbort();
   #output: HandlerOutput | undefined;
@@ -96,6 +98,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether the outcome stores steps that the next attempt must read. */
   #keeps = false;
   #closed = false;
+  #isAbandoned = false;
   #timers: CancelTimer[] | undefined;
   #limits: readonly Limit[] = [];
   #handlerDone: Deferred<void> | undefined;
@@ -104,14 +107,14 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   constructor(
     attempt: Attempt,
     task: RegisteredTask | undefined,
-    world: AttemptRunWorld,
+    deps: AttemptRunDeps,
     events: AttemptRunEvents,
   ) {
     this.attempt = attempt;
     this.task = task;
     this.spec = attempt.ready.spec;
     this.specBytes = attempt.bytes;
-    this.#with = world;
+    this.#deps = deps;
     this.#events = events;
     this.hasBegun = Boolean(attempt.accepted?.length);
     if (attempt.accepted) this.callsAgents();
@@ -119,14 +122,14 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Notes that the handler is about to be called. */
   calls(): void {
-    this.handlerCalledAt = this.#with.world.clock.monotonic();
+    this.handlerCalledAt = this.#deps.runtime.clock.monotonic();
     this.isCalling = true;
   }
 
   /** The handler's log and progress. */
   get output(): HandlerOutput {
     if (!this.#output) {
-      this.#output = new HandlerOutput(this.#with, this);
+      this.#output = new HandlerOutput(this.#deps, this);
       if (this.#closed) this.#output.closeProgress();
     }
     return this.#output;
@@ -134,7 +137,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Its calls of agents, from now on. */
   callsAgents(): AttemptCalls {
-    this.agentCalls ??= new AttemptCalls(this, this.#with);
+    this.agentCalls ??= new AttemptCalls(this, this.#deps);
     return this.agentCalls;
   }
 
@@ -148,6 +151,19 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether the task must not begin again. */
   get isSpent(): boolean {
     return this.hasBegun && this.isAtMostOnce;
+  }
+
+  /** Whether it goes on without its worker's lease; see `worker/reclaim.ts`. */
+  get outlivesLease(): boolean {
+    return this.isSpent && !this.isAtRest && !this.#isAbandoned;
+  }
+
+  /** Tells the handler to stop, because its worker has lost the task along with its lease. */
+  loseLease(): void {
+    this.#isAbandoned = true;
+    this.abort("lease-lost");
+    // The worker's next life shares the slots, and has to tell why it lacks this one.
+    this.slot?.hang();
   }
 
   /** Whether the handler must not be called. One that follows a call passes a cancel on to it. */
@@ -297,7 +313,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Tells the handler to stop. The first reason stays. */
   abort(reason: AbortReason): void {
     this.#abort.abort(reason);
-    this.batch?.told(this.attempt.id, reason);
+    this.batch?.noteAbort(this.attempt.id, reason);
   }
 
   /** The outcome of `handler`, unless {@link end} decides it earlier. */
@@ -307,7 +323,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
       const ended = () => {
         this.#ended();
         // If its task went to sleep meanwhile, the handler was left behind too early.
-        if (this.workflow?.isClosed) this.workflow.loop.stir();
+        if (this.workflow?.isClosed) this.workflow.loop.onHandlerActivity();
       };
       handler().then(
         (outcome) => {
@@ -356,9 +372,9 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   /** Calls `action` after `ms`, unless the outcome is decided first. */
-  after(world: LoopWorld, ms: number, action: () => void): void {
+  after(runtime: Runtime, ms: number, action: () => void): void {
     this.#timers ??= [];
-    this.#timers.push(world.clock.after(Math.max(0, ms), action));
+    this.#timers.push(runtime.clock.after(Math.max(0, ms), action));
   }
 
   /** Calls `action` when the handler has run its own code for `ms` without a step. */
@@ -367,7 +383,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   }
 
   #begin(ms: number, action: () => void): Limit {
-    return { ms, action, cancel: this.#with.world.clock.after(ms, action) };
+    return { ms, action, cancel: this.#deps.runtime.clock.after(ms, action) };
   }
 
   /** Cancels all timers. */

@@ -5,7 +5,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 /**
  * Reads the spec of an attempt if it was too large for the ready entry.
@@ -14,12 +14,12 @@ import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
  */
 export async function readSpec(
   run: AttemptRun,
-  { store, world, giveUp }: AttemptRunWorld,
+  { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<SpecRecord> {
   const { id, fence } = run.attempt;
   if (!run.spec) {
     const read = () => getSince(store, taskKey(id, "spec"), fence);
-    const entry = await untilAnswered(read, world, giveUp);
+    const entry = await untilAnswered(read, runtime, giveUp);
     run.spec = entry && readOr(entry, decodeSpec);
     run.specBytes = entry?.value.byteLength ?? 0;
   }

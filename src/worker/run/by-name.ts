@@ -6,12 +6,15 @@
  * the attempt does not count. If the definition adds nothing, the task runs at once. Older versions
  * ignore `byName` and run the task as it was enqueued.
  */
-import { copyJson } from "../../base/json.ts";
+import { copyJson } from "../../base/values/json.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import { getSince } from "../../store/read-since.ts";
 import { LATE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
 import { resolveLimits } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { AttemptRun } from "./attempt-run.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
 
 /** Whether {@link definedSpec} may change the task. A large spec has not been read yet. */
@@ -32,7 +35,8 @@ export async function definedSpec(
   stored: SpecRecord,
 ): Promise<SpecRecord | undefined> {
   const { byName: set, ...spec } = stored;
-  if (!set) return undefined;
+  // A run that has inherited permits must not get their limits back.
+  if (!set || spec.inherited) return undefined;
   const task = run.task as RegisteredTask;
   const { settings, expiresInMs } = resolveDelayOptions(task);
   const input = task.limit && (await checkedInput(task, spec, copyJson(spec.input)));
@@ -49,14 +53,29 @@ export async function definedSpec(
   const [createdAt, readyAt] = generation
     ? [at, at]
     : [spec.createdAt, spec.dueAt ?? spec.createdAt];
-  const { totalMs, preempt, atMostOnce } = settings;
+  const { totalMs, preempt, atMostOnce, whileDrained } = settings;
   const added = {
     ...(limits.length > 0 && { limits: [...(spec.limits ?? []), ...limits] }),
     ...(when && !spec.when && { when }),
     ...(when && preempt && !set.includes("preempt") && { preempt }),
     ...(atMostOnce && !spec.atMostOnce && { atMostOnce }),
-    ...(expiresInMs && !spec.expiresAt && { expiresAt: createdAt + expiresInMs }),
+    ...(whileDrained && !spec.whileDrained && !set.includes("whileDrained") && { whileDrained }),
+    ...(expiresInMs &&
+      !spec.expiresAt &&
+      !set.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
     ...(totalMs && !spec.totalMs && { totalMs, deadlineAt: readyAt + totalMs }),
   };
   return Object.keys(added).length > 0 ? { ...spec, ...added } : undefined;
+}
+
+/** Keeps the age of a task for an agent, which decides whether it was for a forgotten node. */
+export async function withRequestRevision(
+  { task, attempt }: AttemptRun,
+  { store, runtime, giveUp }: AttemptRunDeps,
+  spec: SpecRecord,
+): Promise<SpecRecord> {
+  if (!task?.callsAgent) return spec;
+  const read = () => getSince(store, taskKey(attempt.id, "spec"), attempt.fence);
+  const entry = await untilAnswered(read, runtime, giveUp);
+  return entry ? { ...spec, requestRevision: entry.modRevision } : spec;
 }

@@ -1,4 +1,4 @@
-import { copyJson } from "../../base/json.ts";
+import { copyJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";

@@ -14,7 +14,7 @@
  *   `releaseAll` does not wait for handlers, only for outcomes that are being recorded.
  * - An idle task must make room (`preempt.ts`): it is given back in the same way.
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
- *   succeeded all the same.
+ *   succeeded all the same, except in `late-return.ts`.
  *
  * A handler that does not stop in time is a zombie (`zombies.ts`). A task that a node has is never
  * given back: it stays running, and this worker or the next continues the attempt.
@@ -22,12 +22,13 @@
  * If the process dies before the commit, the lease expires and a rescuer gives the task back. If it
  * dies after the commit, the outcome stands.
  */
-import { createDeferred } from "../../base/deferred.ts";
+
+import { createDeferred } from "../../base/async/deferred.ts";
+import { LinkedList } from "../../base/collections/linked-list.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
-import { publish } from "../../base/events.ts";
-import { createIdSource, type IdSource } from "../../base/ids.ts";
-import { copyJson } from "../../base/json.ts";
-import { LinkedList } from "../../base/linked-list.ts";
+import { publish } from "../../base/events/events.ts";
+import { createIdSource, type IdSource } from "../../base/time/ids.ts";
+import { copyJson } from "../../base/values/json.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -36,16 +37,18 @@ import { addedHeaders } from "../../task/define/headers.ts";
 import {
   type AttemptReport,
   aroundAttempt,
+  type Middleware,
   type MoreHeaders,
 } from "../../task/define/middleware.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { resultOf } from "../../task/read/task-payloads.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
 import { isUndoing } from "../../task/undo.ts";
 import type { Isolation } from "../isolation/isolation.ts";
-import type { Wish } from "../peers/inbox.ts";
+import type { PendingCancel } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
@@ -53,19 +56,21 @@ import { readOut } from "../steps/map/map-results.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
-import { NO_SEAT, type Seat } from "../take/seat.ts";
+import { NO_SLOT, type SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
-import { markBegun } from "./at-most-once.ts";
+import { AbandonedHandlers } from "./abandoned-handlers.ts";
+import { keepLateResult, markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
-import { definedSpec, mayLackDefinition } from "./by-name.ts";
+import { definedSpec, mayLackDefinition, withRequestRevision } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
-import { LeftBehind } from "./left-behind.ts";
-import { OutcomeRecorder, type OutcomeRecorderWorld } from "./outcome-recorder.ts";
+import { lateReturn } from "./late-return.ts";
+import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
+import { isReplay, pausedAttempt } from "./paused-attempt.ts";
 import { startOver } from "./start-over.ts";
 import { Suspicion } from "./strays.ts";
 import { needsResults, undoAttempt } from "./undo-attempt.ts";
@@ -74,10 +79,12 @@ import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from ".
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
-interface ExecutorWorld
-  extends OutcomeRecorderWorld,
-    Pick<StepsWorker, "rehearsal" | "hasOlderPeer"> {
+interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
+  readonly registry: Pick<Registry, "find">;
   readonly host: Host;
+  /** The app's middleware, called around every attempt. */
+  readonly middleware: readonly Middleware[];
+  readonly leaseTtlMs: number;
   readonly resultBytesMax: number;
   readonly slots: Slots;
   readonly permits: Pick<PermitView, "late" | "back">;
@@ -85,17 +92,17 @@ interface ExecutorWorld
   /** How long a handler that waits for steps stays awake while nothing moves. */
   readonly awakeMs: number;
   /** The known cancel request for a task that is about to run. */
-  wishOf(id: string): Wish | undefined;
+  cancelRequestOf(id: string): PendingCancel | undefined;
 }
 
 /** Runs the attempts of one worker. */
 export class Executor {
   /** The handlers that wait for steps. */
   readonly awake: AwakeHandlers;
-  readonly leftBehind: LeftBehind;
+  readonly abandonedHandlers: AbandonedHandlers;
   /** It has left tasks running at nodes, for other workers to adopt. */
   hasLeftTasks = false;
-  readonly #with: ExecutorWorld;
+  readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
   readonly #running = new LinkedList<AttemptRun>();
   /** Source of the sequences of tasks that are steps. */
@@ -104,11 +111,11 @@ export class Executor {
   #ended: AbortReason | undefined;
   #isStopping = false;
 
-  constructor(world: ExecutorWorld) {
-    this.#with = world;
-    this.#outcomes = new OutcomeRecorder(world);
-    this.awake = new AwakeHandlers(world.slots);
-    this.leftBehind = new LeftBehind(world);
+  constructor(deps: ExecutorDeps) {
+    this.#deps = deps;
+    this.#outcomes = new OutcomeRecorder(deps);
+    this.awake = new AwakeHandlers(deps.slots);
+    this.abandonedHandlers = new AbandonedHandlers(deps);
   }
 
   /** Number of attempts whose handler runs or whose outcome is not recorded yet. */
@@ -121,22 +128,22 @@ export class Executor {
     return this.#running.items.some(({ attempt }) => attempt.id === id);
   }
 
-  /** Runs one attempt to its end; leaves its `seat` as soon as it is free. Never rejects. */
-  async run(attempt: Attempt, seat: Seat, batch?: TaskBatch): Promise<void> {
-    const { worker } = this.#with;
+  /** Runs one attempt to its end; leaves its `slot` as soon as it is free. Never rejects. */
+  async run(attempt: Attempt, slot: SlotHandle, batch?: TaskBatch): Promise<void> {
+    const { worker } = this.#deps;
     const { id, state, ready } = attempt;
     const run = this.#runOf(attempt);
     run.batch = batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
-    run.seat = seat;
+    run.slot = slot;
     try {
       const outcome = await this.#decide(run);
       run.stopTimers();
       if (run.workflow && needsResults(run.attempt.state, outcome)) await run.workflow.fails();
-      if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.leftBehind.note(attempt);
-      if (run.handlerEnded) seat.leave();
-      else outlive(run, seat, this.#with);
+      if (outcome.kind === "asleep" && !playsCanvas(attempt)) this.abandonedHandlers.note(attempt);
+      if (run.handlerEnded) slot.leave();
+      else outlive(run, slot, this.#deps);
       await this.#record(run, outcome);
     } catch (error) {
       publish("etask:loop:failed", { loop: `task ${id}`, error });
@@ -147,7 +154,7 @@ export class Executor {
     }
     if (!run.handlerEnded) await run.handlerDone;
     run.suspicion?.end();
-    seat.leave();
+    slot.leave();
   }
 
   /** Gives back a task that was taken but is not to run here after all. Never rejects. */
@@ -175,11 +182,20 @@ export class Executor {
   abortAll(reason: AbortReason): void {
     this.#ended ??= reason;
     this.#isStopping = true;
-    for (const run of this.#running.items) {
-      run.abort(reason);
-      // The worker's next life shares the slots, and has to tell why it lacks these.
-      if (reason === "lease-lost") run.seat?.hang();
-    }
+    for (const run of this.#running.items) run.abort(reason);
+  }
+
+  /** Tells all handlers but the {@link survivors} to stop. No more attempts or steps start. */
+  loseLease(): void {
+    this.#ended ??= "lease-lost";
+    this.#isStopping = true;
+    for (const run of this.#running.items) if (!run.outlivesLease) run.loseLease();
+    this.awake.end();
+  }
+
+  /** The attempts that go on if the lease is lost. */
+  get survivors(): readonly AttemptRun[] {
+    return this.#running.items.filter((run) => run.outlivesLease);
   }
 
   /** The attempts that {@link running} counts, in the order in which they were taken. */
@@ -188,12 +204,12 @@ export class Executor {
   }
 
   /** Tells the handler of a task that it is cancelled. Returns whether the task runs here. */
-  cancel(id: string, { cancel, revision }: Wish): boolean {
+  cancel(id: string, { cancel, revision }: PendingCancel): boolean {
     let found = false;
     for (const run of this.#running.items) {
       if (run.attempt.id !== id || revision < run.attempt.fence) continue;
       found = true;
-      if (!run.wish) this.#cancel(run, cancel);
+      if (!run.cancelRequest) this.#cancel(run, cancel);
     }
     return found;
   }
@@ -205,7 +221,7 @@ export class Executor {
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
-      if (!decided) await endIsolated(run, this.#with.world.clock);
+      if (!decided) await endIsolated(run, this.#deps.runtime.clock);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
       return landed && !decided ? 1 : 0;
     });
@@ -214,8 +230,8 @@ export class Executor {
   }
 
   #runOf(attempt: Attempt): AttemptRun {
-    const task = this.#with.registry.find(attempt.ready.name);
-    const run: AttemptRun = new AttemptRun(attempt, task, this.#with, {
+    const task = this.#deps.registry.find(attempt.ready.name);
+    const run: AttemptRun = new AttemptRun(attempt, task, this.#deps, {
       stale: (what) => this.#stale(attempt, what),
       steps: () => this.#stepsOf(run),
     });
@@ -224,35 +240,36 @@ export class Executor {
 
   #stepsOf(run: AttemptRun): AttemptSteps {
     // Steps sort with their parent, so that older work ends first, and in order among themselves.
-    const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#with.world.random);
+    const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#deps.runtime.random);
     this.#nextSequence = next;
-    this.leftBehind.forget(run.attempt.id);
-    return new AttemptSteps({ ...this.#with, awake: this.awake }, run, {
-      patienceMs: patienceOf(run, this.#with),
+    this.abandonedHandlers.forget(run.attempt.id);
+    return new AttemptSteps({ ...this.#deps, awake: this.awake }, run, {
+      patienceMs: patienceOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
-      wake: (awakeMs) => void this.leftBehind.wake(run.attempt, awakeMs),
-      verdict: (end, tries, retry) => stepOutcome(run, this.#with, end, { tries, retry }),
+      wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),
+      verdict: (end, tries, retry) => stepOutcome(run, this.#deps, end, { tries, retry }),
     });
   }
 
-  #cancel(run: AttemptRun, wish: CancelRecord): void {
-    const { world } = this.#with;
-    run.wish = wish;
+  #cancel(run: AttemptRun, cancelRequest: CancelRecord): void {
+    const { runtime } = this.#deps;
+    run.cancelRequest = cancelRequest;
     run.abort("cancelled");
-    run.after(world, wish.at + wish.graceMs - world.clock.now(), () => {
-      run.end({ kind: "cancelled", cancel: { ...cancelFacts(wish), forced: true } });
+    run.after(runtime, cancelRequest.at + cancelRequest.graceMs - runtime.clock.now(), () => {
+      run.end({ kind: "cancelled", cancel: { ...cancelFacts(cancelRequest), forced: true } });
     });
   }
 
   #decide(run: AttemptRun): Outcome | Promise<Outcome> {
-    const wish = this.#with.wishOf(run.attempt.id);
+    const cancelRequest = this.#deps.cancelRequestOf(run.attempt.id);
     // A request about an earlier attempt may still be remembered.
-    if (wish && wish.revision >= run.attempt.fence) this.#cancel(run, wish.cancel);
+    if (cancelRequest && cancelRequest.revision >= run.attempt.fence)
+      this.#cancel(run, cancelRequest.cancel);
     if (this.#ended) run.abort(this.#ended);
-    const begin = this.#with.middleware.length === 0 ? this.#attempt : this.#surrounded;
+    const begin = this.#deps.middleware.length === 0 ? this.#attempt : this.#surrounded;
     const together = async (batch: TaskBatch) => {
       if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
-      return run.aborted ? unfinished(run, this.#with, run.signal.reason) : begin.call(this, run);
+      return run.aborted ? unfinished(run, this.#deps, run.signal.reason) : begin.call(this, run);
     };
     if (!run.isCalledOff) {
       const { batch } = run;
@@ -260,28 +277,30 @@ export class Executor {
       const decide = () => (mayLackDefinition(run) ? this.#defined(run, start) : start());
       const suspicion = new Suspicion(run.attempt, batch !== undefined);
       run.suspicion = suspicion;
-      return run.decided(() => runFor(this.#with.host, () => suspicion.around(decide)));
+      return run.decided(() => runFor(this.#deps.host, () => suspicion.around(decide)));
     }
     run.handlerEnded = true;
-    return run.wish ? { kind: "cancelled", cancel: cancelFacts(run.wish) } : { kind: "released" };
+    return run.cancelRequest
+      ? { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) }
+      : { kind: "released" };
   }
 
   /** Gives a task back with its definition applied, or calls `start` if that changes nothing. */
   async #defined(run: AttemptRun, start: () => Promise<Outcome>): Promise<Outcome> {
     try {
-      const spec = await definedSpec(run, await readSpec(run, this.#with));
-      if (spec) return { kind: "released", spec };
+      const spec = await definedSpec(run, await readSpec(run, this.#deps));
+      if (spec) return { kind: "released", spec: await withRequestRevision(run, this.#deps, spec) };
     } catch (error) {
-      return unfinished(run, this.#with, error);
+      return unfinished(run, this.#deps, error);
     }
     return start();
   }
 
   /** Runs an attempt within the app's middleware. */
   async #surrounded(run: AttemptRun): Promise<Outcome> {
-    const { middleware } = this.#with;
+    const { middleware } = this.#deps;
     try {
-      const context = new AttemptContext(run, await readSpec(run, this.#with), this.#with);
+      const context = new AttemptContext(run, await readSpec(run, this.#deps), this.#deps);
       // The time limits include the middleware.
       this.#armLimits(run);
       const pass = (headers: MoreHeaders) => {
@@ -295,63 +314,67 @@ export class Executor {
       const attempt = () => this.#attempt(run, context);
       return await aroundAttempt(middleware, context, attempt, promise, pass);
     } catch (error) {
-      return unfinished(run, this.#with, error);
+      return unfinished(run, this.#deps, error);
     }
   }
 
   /** Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too. */
   async #attempt(run: AttemptRun, given?: AttemptContext): Promise<Outcome> {
-    const judged = () => judgedNow(run, this.#with);
+    const judged = () => judgedNow(run, this.#deps);
     try {
-      const spec = run.spec?.id === run.attempt.id ? run.spec : await readSpec(run, this.#with);
+      const spec = run.spec?.id === run.attempt.id ? run.spec : await readSpec(run, this.#deps);
       const { task } = run;
       if (!task)
         throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);
-      const { world, isolation, resultBytesMax: max } = this.#with;
+      const { runtime, isolation, resultBytesMax: max } = this.#deps;
       // A runner checks the input itself.
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
       const own = place ? spec.input : copyJson(spec.input);
       const input = place ? own : await checkedInput(task, spec, own);
       if (!place && !run.batch && mayHaveHistory(run.attempt)) await run.recall();
       // An abort that came while the spec was read must keep the handler from starting.
-      if (run.isCalledOff) return unfinished(run, this.#with, run.signal.reason);
-      if (isOver(spec, world.clock)) return totalTimeoutVerdict(judged());
-      if (startsLate(run.attempt, this.#with)) return { kind: "released" };
+      if (run.isCalledOff) return unfinished(run, this.#deps, run.signal.reason);
+      if (isOver(spec, runtime.clock)) return totalTimeoutVerdict(judged());
+      if (startsLate(run.attempt, this.#deps)) return { kind: "released" };
       // A task that calls an agent begins there, unless its handler runs in a runner.
-      if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#with);
+      if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#deps);
       if (!given) this.#armLimits(run);
-      const context = given ?? new AttemptContext(run, spec, this.#with);
+      const context = given ?? new AttemptContext(run, spec, this.#deps);
       if (isUndoing(run.attempt.state)) {
         const call = async () => callHandler(run, input, context, undefined);
-        const judge = (error: unknown) => unfinished(run, this.#with, error);
+        const judge = (error: unknown) => unfinished(run, this.#deps, error);
         return await undoAttempt(AttemptContext.workflowOf(context), call, judge);
       }
       let result = await (place
         ? place.run(input, context)
-        : callHandler(run, input, context, this.#with.rehearsal));
+        : callHandler(run, input, context, this.#deps.rehearsal));
       if (run.workflow) {
         await run.workflow.returned(result);
+        const cancelled = await lateReturn(run.workflow, result);
+        if (cancelled) return cancelled;
         result = await readOut(result);
       }
-      if (isAgain(result)) return await startOver(task, spec, result, this.#with);
+      if (isAgain(result)) return await startOver(task, run, result, this.#deps);
       if (isSnooze(result)) return snoozeVerdict(judged(), result);
       if (isRetryAt(result)) return retryAtVerdict(judged(), result);
       // A runner has checked its result itself.
       if (place) return { kind: "succeeded", result };
       return { kind: "succeeded", result: resultOf(spec.name, result, max) };
     } catch (error) {
-      const { store, world } = this.#with;
-      if (run.spec?.limits) await pauseLimit(store, world, run.spec, error);
-      const outcome = unfinished(run, this.#with, run.workflow?.misuse ?? error);
+      const { store, runtime } = this.#deps;
+      if (run.spec?.limits) await pauseLimit(store, runtime, run.spec, error);
+      const paused = isReplay(run) && (await pausedAttempt(run, error));
+      if (paused) return paused;
+      const outcome = unfinished(run, this.#deps, run.workflow?.misuse ?? error);
       if (outcome.kind === "failed") run.workflow?.failedBy(error);
       return outcome;
     }
   }
 
   #armLimits(run: AttemptRun): void {
-    const { world, settings } = this.#with;
+    const { runtime, settings } = this.#deps;
     const { record } = settings.of(run.attempt.position.queue);
-    armLimits(run, world, record, () => judgedNow(run, this.#with));
+    armLimits(run, runtime, record, () => judgedNow(run, this.#deps));
   }
 
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
@@ -362,13 +385,16 @@ export class Executor {
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     const landed = await this.#outcomes.record(run, outcome, this.#isStopping);
     if (!landed) this.#stale(run.attempt, "outcome");
+    if (!landed && run.attempt.state.began && outcome.kind === "succeeded") {
+      await keepLateResult(run, outcome.result, this.#deps);
+    }
     if (typeof landed === "boolean") return landed;
     if (this.#isStopping) this.hasLeftTasks = true;
-    else void this.run(landed, NO_SEAT);
+    else void this.run(landed, NO_SLOT);
     return true;
   }
 
   #stale({ id, state }: Attempt, what: string): void {
-    publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#with.worker, what });
+    publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#deps.worker, what });
   }
 }

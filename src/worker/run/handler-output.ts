@@ -11,13 +11,13 @@ import type { HeldAttempt } from "../../task/attempt.ts";
 import { readLogRecords, requireLogText } from "../../task/log.ts";
 import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
-import { type LogWorld, LogWriter } from "./log-writer.ts";
+import { type LogDeps, LogWriter } from "./log-writer.ts";
 import { ProgressReporter } from "./progress-reporter.ts";
 
 /** The number of a handler's outputs, and the revision of the last event that it had received. */
-type Told = Required<Pick<StateRecord, "told" | "toldAt">>;
+type OutputCount = Required<Pick<StateRecord, "told" | "toldAt">>;
 
-type OutputWorld = Pick<LogWorld, "store" | "world" | "giveUp">;
+type OutputDeps = Pick<LogDeps, "store" | "runtime" | "giveUp">;
 
 interface OutputRun extends HeldAttempt {
   readonly spec: SpecRecord | undefined;
@@ -28,30 +28,30 @@ interface OutputRun extends HeldAttempt {
 /** The outputs of a handler in one attempt. */
 export class HandlerOutput {
   readonly progress: ProgressReporter;
-  readonly #with: OutputWorld;
+  readonly #deps: OutputDeps;
   readonly #run: OutputRun;
   #log: LogWriter | undefined;
   #isClosed = false;
   /** What earlier calls have written. */
-  #before: Told;
+  #before: OutputCount;
   /** Outputs in this call, and the same when the handler last received an event. */
   #count = 0;
   #countAtEvent = 0;
 
-  constructor(world: OutputWorld, run: OutputRun) {
+  constructor(deps: OutputDeps, run: OutputRun) {
     const { told = 0, toldAt = 0 } = run.attempt.state;
-    this.#with = world;
+    this.#deps = deps;
     this.#run = run;
     this.#before = { told, toldAt };
-    this.progress = new ProgressReporter(world.store, world.world, run, () => run.lose("progress"));
+    this.progress = new ProgressReporter(deps.store, deps.runtime, run, () => run.lose("progress"));
   }
 
   /** See `TaskContext.log`. */
   log(text: string): void {
     requireLogText(text);
     if (this.#isClosed || this.#repeats()) return;
-    const events = { stale: () => this.#run.lose("log"), told: () => this.#toldInLog() };
-    this.#log ??= new LogWriter({ ...this.#with, ...events }, this.#run);
+    const events = { stale: () => this.#run.lose("log"), told: () => this.#outputCountInLog() };
+    this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
     this.#log.add(text);
   }
 
@@ -68,7 +68,7 @@ export class HandlerOutput {
   /** Takes the count from the log, which is ahead of the task's state after a crash. */
   async recall(): Promise<void> {
     const { id, state } = this.#run.attempt;
-    const last = (await readLogRecords(this.#with.store, id)).at(-1)?.told;
+    const last = (await readLogRecords(this.#deps.store, id)).at(-1)?.told;
     if (last?.generation !== (state.generation ?? 1) || last.told <= this.#before.told) return;
     if ((last.round ?? 1) !== (this.#run.spec?.round ?? 1)) return;
     this.#before = { told: last.told, toldAt: last.toldAt };
@@ -86,7 +86,7 @@ export class HandlerOutput {
 
   /** Called before the handler is called again in the same attempt. */
   again(revision: Revision): void {
-    this.#before = this.#toldUpTo(revision);
+    this.#before = this.#outputCountUpTo(revision);
     this.#count = 0;
     this.#countAtEvent = 0;
     this.progress.again();
@@ -111,7 +111,7 @@ export class HandlerOutput {
   /** What the task's state notes with the outcome; `undefined`: nothing. */
   get facts(): Partial<StateRecord> | undefined {
     const { workflow } = this.#run;
-    const told = workflow && this.#count > 0 && this.#toldUpTo(workflow.history.revision);
+    const told = workflow && this.#count > 0 && this.#outputCountUpTo(workflow.history.revision);
     return told || this.#log ? { ...(this.#log && { logged: 1 }), ...told } : undefined;
   }
 
@@ -131,15 +131,15 @@ export class HandlerOutput {
     return this.#repeats() || (workflow?.history.isReplaying === true && !workflow.call);
   }
 
-  #toldUpTo(revision: Revision): Told {
+  #outputCountUpTo(revision: Revision): OutputCount {
     const { told, toldAt } = this.#before;
     const count = revision <= toldAt ? Math.max(told, this.#count) : this.#count;
     return { told: count, toldAt: Math.max(toldAt, revision) };
   }
 
-  #toldInLog(): LogRecord["told"] {
+  #outputCountInLog(): LogRecord["told"] {
     const { history, journal } = this.#run.workflow ?? {};
     const run = journal && { generation: journal.generation, round: this.#run.spec?.round };
-    return history && run && { ...this.#toldUpTo(history.revision), ...run };
+    return history && run && { ...this.#outputCountUpTo(history.revision), ...run };
   }
 }

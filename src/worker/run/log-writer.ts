@@ -13,8 +13,9 @@
  * attempt has lost its task, and nothing more is written. If the process dies, the lines of the
  * last period are lost.
  */
-import type { CancelTimer } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -39,9 +40,9 @@ interface Piece {
 }
 
 /** Dependencies of a {@link LogWriter}. */
-export interface LogWorld {
+export interface LogDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Aborts when the rest of the log can be given up. */
   readonly giveUp: AbortSignal;
   /** Called when the store refused a write because the attempt has lost its task. */
@@ -52,7 +53,7 @@ export interface LogWorld {
 
 /** Writes the log of one attempt. */
 export class LogWriter {
-  readonly #with: LogWorld;
+  readonly #deps: LogDeps;
   readonly #held: HeldAttempt;
   #pieces: Piece[] = [];
   /** The read, in flight, of earlier attempts' log; until it ends, lines are numbered from 0. */
@@ -62,8 +63,8 @@ export class LogWriter {
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
 
-  constructor(world: LogWorld, held: HeldAttempt) {
-    this.#with = world;
+  constructor(deps: LogDeps, held: HeldAttempt) {
+    this.#deps = deps;
     this.#held = held;
     if (!held.attempt.state.logged) this.#before = { chunk: 0, line: 0 };
   }
@@ -71,7 +72,7 @@ export class LogWriter {
   /** Adds text of one or more lines; see `TaskContext.log`. */
   add(text: string): void {
     if (this.#closed) return;
-    const at = this.#with.world.clock.now();
+    const at = this.#deps.runtime.clock.now();
     const { before, lines } = lastLogLines(text, LINES_MAX);
     if (before > 0) this.#begin(before);
     for (const line of lines) this.#append(at, line);
@@ -120,7 +121,7 @@ export class LogWriter {
 
   #arm(): void {
     if (this.#writing || this.#closed || this.#cancelTimer) return;
-    this.#cancelTimer = this.#with.world.clock.after(PERIOD_MS, () => {
+    this.#cancelTimer = this.#deps.runtime.clock.after(PERIOD_MS, () => {
       this.#cancelTimer = undefined;
       this.#flush();
     });
@@ -144,18 +145,18 @@ export class LogWriter {
     const writes = changed.map((piece) => this.#write(piece));
     const { attempt } = this.#held;
     const part = { guards: [attemptHolds(attempt)], writes };
-    const [result] = await this.#with.store.commit([part]);
+    const [result] = await this.#deps.store.commit([part]);
     if (result?.applied) {
       for (const [index, piece] of changed.entries()) piece.written = lengths[index] ?? 0;
     } else if (!this.#closed && (await this.#held.lostBy(attempt))) {
       this.#closed = true;
-      this.#with.stale();
+      this.#deps.stale();
     }
   }
 
   #write({ chunk, first, lines }: Piece): Write {
     const before = this.#before ?? { chunk: 0, line: 0 };
-    const told = this.#with.told();
+    const told = this.#deps.told();
     const place = { chunk: before.chunk + chunk, first: before.line + first };
     const record: LogRecord = { ...place, lines, ...(told && { told }) };
     return put(logKey(this.#held.attempt.id, record.chunk), encodeRecord(record));
@@ -171,9 +172,9 @@ export class LogWriter {
   }
 
   async #read(): Promise<void> {
-    const { store, world, giveUp } = this.#with;
+    const { store, runtime, giveUp } = this.#deps;
     const read = () => readLogRecords(store, this.#held.attempt.id);
-    const last = (await untilAnswered(read, world, giveUp)).at(-1);
+    const last = (await untilAnswered(read, runtime, giveUp)).at(-1);
     this.#before = last ? this.#continue(last) : { chunk: 0, line: 0 };
   }
 

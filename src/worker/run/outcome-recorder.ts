@@ -6,8 +6,9 @@
  * lets the task wait again; one that ended the task stands, and the request is acknowledged
  * afterwards.
  */
-import { isHeard, publish } from "../../base/events.ts";
-import { createIdSource, type IdSource } from "../../base/ids.ts";
+
+import { hasListeners, publish } from "../../base/events/events.ts";
+import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
 import {
   acknowledgeWrites,
@@ -35,56 +36,50 @@ import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
 import type { StepNews } from "../steps/step-news.ts";
-import type { Hands } from "../take/hands.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
+import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
+import type { RetryHandoff } from "../take/retry-handoff.ts";
+import type { TakenBatches } from "../take/taken-batches.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
-import type { AttemptRun, AttemptRunWorld } from "./attempt-run.ts";
+import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
-import {
-  type CanvasAttempt,
-  type CanvasEnd,
-  type CanvasEndWorld,
-  canvasEnd,
-} from "./canvas-end.ts";
-import type { MinuteBook } from "./minute-book.ts";
+import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
+import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
 import { StepsEnded } from "./steps-ended.ts";
 
 /** Dependencies of an {@link OutcomeRecorder}. */
-export interface OutcomeRecorderWorld extends CanvasEndWorld {
+export interface OutcomeRecorderDeps extends AttemptRunDeps {
   readonly worker: string;
-  readonly hands: Hands;
+  readonly takenBatches: TakenBatches;
   readonly settings: QueueSettingsView;
   readonly permits: Pick<PermitView, "back">;
   /** `undefined`: no statistics are kept. */
-  readonly book: MinuteBook | undefined;
+  readonly book: MinuteStatistics | undefined;
   readonly news: StepNews;
+  readonly retries: Pick<RetryHandoff, "ending">;
+  /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
+  next(): Pick<NextTaker, "commit">;
 }
-
-/** What is reported of an attempt. */
-type Reported = Pick<AttemptRun, "attempt" | "spec"> &
-  Partial<Pick<AttemptRun, "task" | "ended" | "workflow">>;
-
-/** The end of an attempt, and that of its canvas if they were one commit. */
-type Recorded = Ended & { readonly canvas?: CanvasEnd };
 
 /** Records the outcomes of one worker's attempts. */
 export class OutcomeRecorder {
-  readonly #with: OutcomeRecorderWorld;
+  readonly #deps: OutcomeRecorderDeps;
   readonly #writer: OutcomeWriter;
   readonly #nextSequence: IdSource;
   readonly #parents: Parents;
   readonly #stepsEnded: StepsEnded;
 
-  constructor(world: OutcomeRecorderWorld) {
-    this.#with = world;
-    this.#writer = new OutcomeWriter(world.store, world.world, world.giveUp);
-    this.#nextSequence = createIdSource(world.world.clock, world.world.random);
-    this.#stepsEnded = new StepsEnded(world.store, world.world);
+  constructor(deps: OutcomeRecorderDeps) {
+    this.#deps = deps;
+    this.#writer = new OutcomeWriter(deps.store, deps.runtime, deps.giveUp);
+    this.#nextSequence = createIdSource(deps.runtime.clock, deps.runtime.random);
+    this.#stepsEnded = new StepsEnded(deps.store, deps.runtime);
     this.#parents = new Parents((key) =>
-      untilAnswered(() => world.store.get(key), world.world, world.giveUp),
+      untilAnswered(() => deps.store.get(key), deps.runtime, deps.giveUp),
     );
   }
 
@@ -96,9 +91,10 @@ export class OutcomeRecorder {
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
   async record(run: AttemptRun, given: Outcome, isEnding: boolean): Promise<boolean | Attempt> {
-    const endedAt = this.#with.world.clock.now();
+    const endedAt = this.#deps.runtime.clock.now();
+    run.agentCalls?.decided();
     // The ready entry of a large task lacks its retention and unique key.
-    if (!run.spec) await readSpec(run, this.#with).catch(() => {});
+    if (!run.spec) await readSpec(run, this.#deps).catch(() => {});
     const stays = isEnding && given.kind === "released" && run.agentCalls?.isAtNode === true;
     const decided = stays ? given : onlyOnce(run, asBegun(run, given));
     const closing = run.close(decided);
@@ -106,98 +102,90 @@ export class OutcomeRecorder {
     if (run.marked) await run.marked;
     if (stays) return this.#handOver(run, writes, []);
     const [attempt, facts] = [run.ending(), this.#facts(run, writes)];
+    this.#deps.retries.ending(attempt, decided);
     for (let outcome = decided; ; ) {
-      let ended: Recorded | undefined;
+      let ended: Ended | undefined;
       try {
         ended = await this.#end(run, attempt, outcome, facts);
       } catch (error) {
         if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
-        // A result that is too large for a commit would be so in every attempt.
+        // A result that is too large for a commit would be too large in a retry as well.
         if (outcome.kind !== "succeeded" || !(error instanceof InvalidCommitError)) throw error;
         const { stack: _ours, ...failure } = failureOf(error);
         outcome = { kind: "failed", error: failure, reason: "invalid" };
         continue;
       }
-      if (ended) this.#tell(run, recorded(outcome, ended.kind), endedAt);
+      if (ended) this.#publishOutcome(run, recorded(outcome, ended.kind), endedAt);
       this.#release(run, outcome, facts, ended);
-      if (ended?.canvas) this.#tellCanvas(ended.canvas, outcome);
+      if (ended && (run.workflow || run.spec?.signalsRead !== undefined)) {
+        void reportUnread(this.#deps, run, ended);
+      }
       return ended !== undefined;
     }
   }
 
-  /** Commits an outcome. The success of a step may start the next ones, or end its canvas. */
-  #end(run: AttemptRun, step: Attempt, outcome: Outcome, facts: FinishFacts) {
-    const { parent } = step.ready;
-    if (!parent || outcome.kind !== "succeeded") {
-      return endAttempt(commitOf(run, outcome, this.#commit), step, outcome, facts);
+  /** Commits an outcome. The success of a step may also start the next steps. */
+  #end(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishFacts) {
+    const commit = this.#commitOf(run, outcome);
+    if (endsWithSignals(run, outcome)) {
+      const since = run.workflow?.journal.revision ?? attempt.fence;
+      return endWithSignals(this.#deps, commit, { attempt, outcome, facts }, since);
     }
-    let canvas: CanvasEnd | undefined;
-    const commit: EndingCommit = async (ending) => {
-      const end = { step, result: outcome.result, part: ending.part };
-      // A faulty plan must fail its canvas, in the replay, and not keep this step from ending.
-      const both = await canvasEnd(end, this.#with, this.#canvasFacts).catch(() => undefined);
-      const answer = both && (await this.#commit({ part: both.part }).catch(unlessTooLarge));
-      if (!answer?.applied) return this.#commit(ending);
-      canvas = both;
-      return answer;
-    };
-    return this.#parents.inTurn(parent.id, step.id, async (): Promise<Recorded | undefined> => {
-      const ended = await endAttempt(commitOf(run, outcome, commit), step, outcome, facts);
-      return ended && canvas ? { ...ended, canvas } : ended;
-    });
+    const end = () => endAttempt(commit, attempt, outcome, facts);
+    const { parent } = attempt.ready;
+    if (!parent || outcome.kind !== "succeeded") return end();
+    return this.#parents.inTurn(parent.id, attempt.id, end);
   }
 
-  readonly #canvasFacts = (canvas: CanvasAttempt): FinishFacts => ({
-    at: this.#with.world.clock.now(),
-    nextSequence: this.#nextSequence,
-    retention: this.#retention(canvas),
-    spec: canvas.spec,
-    parents: this.#parents,
-    stepsEnded: true,
-    also: [],
-  });
-
-  #tellCanvas(canvas: CanvasEnd, outcome: Outcome): void {
-    const { worker } = this.#with;
-    const { id, ready, state } = canvas.attempt;
-    publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
-    this.#tell(canvas, outcome, state.at);
-    if (canvas.parent) this.#heard(canvas, outcome, canvas.parent);
+  /** The commit function for an outcome. It also settles the attempt's agent calls and permits. */
+  #commitOf(run: AttemptRun, outcome: Outcome): EndingCommit {
+    const { agentCalls } = run;
+    const commit = mayHoldPermits(run)
+      ? holdingCommit(run, this.#deps, this.#commit)
+      : this.#commit;
+    if (!agentCalls) return commit;
+    return (ending) =>
+      agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
   }
 
   async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
-    const attempt = await handOver(run, writes, this.#with);
+    const attempt = await handOver(run, writes, this.#deps);
     if (attempt) run.ended?.({ outcome: "released" });
     else this.#freeLater(run, permitsIn(run.attempt.state));
     return attempt ? { ...attempt, accepted } : false;
   }
 
-  /** Frees what the attempt had. `ended` is `undefined` if its outcome was refused. */
+  /** Frees the attempt's resources. `ended` is `undefined` if its outcome was refused. */
   #release(run: AttemptRun, outcome: Outcome, facts: FinishFacts, ended: Ended | undefined): void {
-    const [{ hands }, { attempt }] = [this.#with, run];
-    if (ended?.parent) this.#heard(run, outcome, ended.parent);
+    const [{ takenBatches }, { attempt }] = [this.#deps, run];
+    if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     if (left.length > 0) this.#freeLater(run, left);
-    else this.#tidy(hands.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
+    else
+      this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
     if (attempt.lent) this.#takeBack(run, attempt.lent);
     if (ended) this.#tidyAfter(run, ended, facts);
     if (ended && outcome.kind === "snoozed" && outcome.unbegun) this.#tidy(unstartedParts(attempt));
   }
 
-  /** A step has ended: its parent may sleep, or be awake in this worker. */
-  #heard({ attempt: { id, ready } }: Reported, { kind }: Outcome, parent: ParentSeen): void {
+  /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
+  #noteParent({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent);
-    this.#with.news.wrote(taskKey(id, "state"));
-    if (kind !== "succeeded" || ready.parent?.wakes) this.#with.news.wrote(bellKey(parent.id));
+    this.#deps.news.wrote(taskKey(id, "state"));
+    if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.news.wrote(bellKey(parent.id));
   }
 
-  #tell(run: Reported, outcome: Outcome | { readonly kind: "cancelled" }, endedAt: number): void {
+  #publishOutcome(
+    run: AttemptRun,
+    outcome: Outcome | { readonly kind: "cancelled" },
+    endedAt: number,
+  ): void {
     const { attempt, spec, ended } = run;
-    const { worker, book } = this.#with;
+    const { worker, book } = this.#deps;
     const { id, ready, state, position } = attempt;
     const { takenAt = 0 } = state;
     const ranMs = Math.max(0, endedAt - takenAt);
-    // A task that was tried, moved or edited before: since when it could start is unknown.
+    // The waiting time is unknown for a task that was tried, moved or edited before.
     const isFirst = ready.attempt === undefined && spec !== undefined;
     const waited = isFirst ? { waitedMs: Math.max(0, takenAt - readyAt(spec)) } : undefined;
     const ending = endingOf(outcome);
@@ -205,43 +193,47 @@ export class OutcomeRecorder {
     book?.note({ ...about, lastedMs: lastedMs(run, ending, endedAt) }, ending);
     const failure = "error" in outcome ? outcome.error : undefined;
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
-    if (!isHeard("etask:task:finished")) return;
+    if (outcome.kind === "snoozed" && outcome.pausedBy) {
+      const { delayMs, pausedBy } = outcome;
+      publish("etask:task:paused", { id, name: ready.name, delayMs, failure: pausedBy });
+    }
+    if (!hasListeners("etask:task:finished")) return;
     const late = ending === "timeout" ? { timedOut: true as const } : undefined;
-    const told = { id, ...about, attempt: state.attempt, state: outcome.kind, ...late, worker };
-    publish("etask:task:finished", failure ? { ...told, failure } : told);
+    const event = { id, ...about, attempt: state.attempt, state: outcome.kind, ...late, worker };
+    publish("etask:task:finished", failure ? { ...event, failure } : event);
   }
 
   readonly #commit = (ending: Ending) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
-    const counted = queue !== undefined && this.#with.settings.of(queue).record.keep !== undefined;
+    const counted = queue !== undefined && this.#deps.settings.of(queue).record.keep !== undefined;
     if (counted) return this.#writer.commit({ part: withOwnExpiry(ending) });
     // An ordinary task has succeeded, which makes no other task ready.
     if (ending.expiry) return this.#writer.commit(ending);
-    return this.#with.next().commit(ending.part, (part) => this.#writer.commit({ part }));
+    return this.#deps.next().commit(ending.part, (part) => this.#writer.commit({ part }));
   };
 
   #tidyAfter(run: AttemptRun, { sweep }: Ended, { acknowledge }: FinishFacts): void {
-    if (run.wish && !acknowledge) {
-      const writes = acknowledgeWrites(run.attempt.id, this.#with.worker);
+    if (run.cancelRequest && !acknowledge) {
+      const writes = acknowledgeWrites(run.attempt.id, this.#deps.worker);
       this.#tidy([{ guards: [], writes }]);
     }
     if (sweep) this.#tidy([sweep]);
   }
 
   /**
-   * Frees permits that a handler or its method still needs after the attempt, once both have ended.
+   * Frees permits that a handler still needs after the attempt, once it has ended.
    * Until then its batch stays under `hand/`, so that a rescuer finds them if this worker dies.
    */
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
-    const { attempt, handlerDone, agentCalls } = run;
-    const { store, worker, hands, world, giveUp } = this.#with;
-    const its = { id: attempt.id, worker, since: attempt.fence };
+    const { attempt, handlerDone } = run;
+    const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
+    const its = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
     await handlerDone;
     try {
-      await agentCalls?.over();
-      await untilAnswered(() => freePermits(store, its, left), world, giveUp, mayPass);
-      this.#tidy(hands.ended(attempt.state.hand as number, attempt.id, false));
+      await untilAnswered(() => freePermits(store, its, left), runtime, giveUp, mayPass);
+      this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
+      if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
     } catch {
       // A rescuer frees them when this worker is gone.
     }
@@ -249,23 +241,22 @@ export class OutcomeRecorder {
 
   /** Makes the worker's own permits available to other tasks once the handler has ended. */
   #takeBack(run: AttemptRun, lent: readonly LentPermit[]): void {
-    const { permits } = this.#with;
+    const { permits } = this.#deps;
     if (run.handlerEnded) permits.back(lent);
     else run.handlerDone.then(() => permits.back(lent));
   }
 
   /** Commits a clean-up that may fail: the next rescuer or sweeper deletes what remains. */
   #tidy(parts: readonly Part[]): void {
-    if (parts.length > 0) this.#with.store.commit(parts).catch(() => {});
+    if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
   }
 
   #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
-    const { spec, specBytes, wish, attempt } = run;
-    const goesOn = !run.handlerEnded || run.agentCalls?.isOpen === true;
-    const leavesPermits = goesOn && permitsIn(attempt.state).length > 0;
-    const hand = leavesPermits ? [] : this.#with.hands.ending(attempt.state.hand as number);
+    const { spec, specBytes, cancelRequest, attempt } = run;
+    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length > 0;
+    const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
     return {
-      at: this.#with.world.clock.now(),
+      at: this.#deps.runtime.clock.now(),
       nextSequence: this.#nextSequence,
       retention: this.#retention(run),
       spec,
@@ -273,30 +264,16 @@ export class OutcomeRecorder {
       parents: this.#parents,
       stepsEnded: run.stepsEnded,
       leavesPermits,
-      acknowledge: wish !== undefined,
+      acknowledge: cancelRequest !== undefined,
       also: also.length === 0 ? hand : [...also, ...hand],
     };
   }
 
-  #retention({ spec, task, attempt }: Reported): RetentionRecord {
+  #retention({ spec, task, attempt }: AttemptRun): RetentionRecord {
     if (spec?.retention) return spec.retention;
     if (task?.retention !== undefined) return resolveRetention(task.retention);
-    return this.#with.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
+    return this.#deps.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
-}
-
-function commitOf(
-  { agentCalls }: AttemptRun,
-  outcome: Outcome,
-  commit: EndingCommit,
-): EndingCommit {
-  if (!agentCalls) return commit;
-  return (ending) => agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
-}
-
-/** Two ends may not fit into one part, although each does. */
-function unlessTooLarge(error: unknown): undefined {
-  if (!(error instanceof InvalidCommitError)) throw error;
 }
 
 /** A task has begun if any call of its attempt was accepted, although the last one was not. */
@@ -316,6 +293,8 @@ function recorded(
   kind: Outcome["kind"],
 ): Outcome | { readonly kind: "cancelled" } {
   if (kind === outcome.kind) return outcome;
+  // The run has succeeded, and the task starts again for a signal.
+  if (kind === "snoozed") return { kind, delayMs: 0 };
   return kind === "released" ? { kind } : { kind: "cancelled" };
 }
 
@@ -331,7 +310,7 @@ function endingOf(outcome: Outcome | { readonly kind: "cancelled" }): AttemptEnd
 
 /** How long a task with steps took in all, if this was its end. */
 function lastedMs(
-  { attempt, spec, workflow }: Reported,
+  { attempt, spec, workflow }: AttemptRun,
   ending: AttemptEnding,
   endedAt: number,
 ): number | undefined {
@@ -340,28 +319,26 @@ function lastedMs(
   return hasSteps && isOver && spec ? Math.max(0, endedAt - spec.createdAt) : undefined;
 }
 
-/* Ends the work on an attempt whose task a node has. The task stays running, to be adopted. */
-
 /**
- * Stores what an outcome would have included: progress, log and steps. Returns the attempt as it is
- * after that; `undefined` if it has lost its task.
+ * Leaves a task that runs on a node for another worker to adopt, and stores its progress, log and
+ * steps. Returns the updated attempt, or `undefined` if the attempt has lost its task.
  */
 async function handOver(
   run: AttemptRun,
   writes: readonly Write[],
-  { store, world, giveUp }: AttemptRunWorld,
+  { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
   const attempt = run.ending();
   const task = indexedTask(attempt, run.spec);
   // A first step would have to move the task to another batch. The replay finds it again.
   if (formOf(task, attempt.state) !== formOf(task, run.attempt.state)) return run.attempt;
   const witness = taskKey(attempt.id, "state");
-  const state = { ...attempt.state, at: world.clock.now() };
+  const state = { ...attempt.state, at: runtime.clock.now() };
   const part = {
     guards: [attemptHolds(attempt)],
     writes: [put(witness, encodeState(task, state)), ...writes],
     witness,
   };
-  const heldAt = await commitHeld(store, part, world, giveUp);
+  const heldAt = await commitHeld(store, part, runtime, giveUp);
   return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
 }

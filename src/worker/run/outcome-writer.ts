@@ -20,9 +20,9 @@
  * its own, because the shared one may not have been written. A superfluous entry does no harm; see
  * `broker/moves/expiry.ts`.
  */
-import { createDeferred, type Deferred } from "../../base/deferred.ts";
-import { createIdSource, type IdSource } from "../../base/ids.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { type Ending, sharedExpiryParts } from "../../broker/moves/expiry.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { partBytes } from "../../store/limits.ts";
@@ -49,7 +49,7 @@ interface Waiting {
 /** Writes the outcomes of one worker. */
 export class OutcomeWriter {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #giveUp: AbortSignal;
   readonly #nextName: IdSource;
   #waiting: Waiting[] = [];
@@ -57,11 +57,11 @@ export class OutcomeWriter {
   #underWay = 0;
 
   /** `giveUp` aborts when outcomes need no more retries. */
-  constructor(store: Store, world: LoopWorld, giveUp: AbortSignal) {
+  constructor(store: Store, runtime: Runtime, giveUp: AbortSignal) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#giveUp = giveUp;
-    this.#nextName = createIdSource(world.clock, world.random);
+    this.#nextName = createIdSource(runtime.clock, runtime.random);
   }
 
   /**
@@ -113,7 +113,7 @@ export class OutcomeWriter {
     const { answered } = waiting;
     try {
       const parts = this.#partsOf([waiting]);
-      const results = await commitUntilKnown(this.#store, parts, this.#world, this.#giveUp);
+      const results = await commitUntilKnown(this.#store, parts, this.#runtime, this.#giveUp);
       answered.resolve(results[0] as PartResult);
     } catch (error) {
       answered.reject(error);

@@ -1,4 +1,4 @@
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { givesBack } from "../../broker/moves/take.ts";
 import type { Pressure } from "../take/picker.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -19,7 +19,7 @@ function canBePreempted({ attempt }: AttemptRun): boolean {
 export function preempt(
   runs: Iterable<AttemptRun>,
   { count, queue, permits }: Pressure,
-  world: LoopWorld,
+  runtime: Runtime,
 ): void {
   const places = new Map<unknown, AttemptRun[]>();
   for (const run of runs) {
@@ -33,16 +33,16 @@ export function preempt(
   const hasWanted = ({ attempt }: AttemptRun) =>
     !permits || attempt.state.permits?.some((permit) => permits.has(permit)) === true;
   const candidates = [...places.values()].filter((place) => place.some(hasWanted));
-  const isTold = (place: readonly AttemptRun[]) =>
+  const isNotified = (place: readonly AttemptRun[]) =>
     place.every(({ aborted }) => aborted !== undefined);
   // Tasks that were told before count, too: their slots may not have been reused yet.
-  let wanted = count - candidates.filter(isTold).length;
+  let wanted = count - candidates.filter(isNotified).length;
   for (const place of candidates.reverse()) {
     if (wanted <= 0) return;
     const going = place.filter((run) => run.aborted === undefined && !run.handlerEnded);
     for (const run of going) {
       run.abort("preempted");
-      run.after(world, GRACE_MS, () => run.end({ kind: "released" }));
+      run.after(runtime, GRACE_MS, () => run.end({ kind: "released" }));
     }
     if (going.length > 0) wanted -= 1;
   }

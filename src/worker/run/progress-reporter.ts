@@ -5,13 +5,14 @@
  * is written at once, later ones when the period is over, one write at a time. All writes are
  * guarded by the attempt's fence, and the outcome includes the last report if it is not confirmed
  * by then. So the last report is always stored, and none is written after the outcome. Until the
- * handler reports, its steps may do so (`steps/step-progress.ts`).
+ * handler reports progress, the progress may come from its steps (`steps/step-progress.ts`).
  *
- * While the store is away, a report is kept and retried after the next period. If the store refuses
- * one, the attempt has lost its task, and `onStale` is called.
+ * While the store is unavailable, a report is kept and retried after the next period. If the store
+ * refuses one, the attempt has lost its task, and `onStale` is called.
  */
-import type { CancelTimer } from "../../base/clock.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempt.ts";
@@ -28,13 +29,13 @@ import { decodeProgress } from "../../task/records/decode.ts";
 import type { ProgressRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 250;
-/** Shorter calls of an agent are recorded by the outcome alone. */
+/** An agent call that is shorter than this gets no extra write to name its agent. */
 const CALL_MS = 1_000;
 
 /** Writes the progress of one attempt. */
 export class ProgressReporter {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #held: HeldAttempt;
   readonly #onStale: () => void;
   #latest: ProgressRecord | undefined;
@@ -48,15 +49,15 @@ export class ProgressReporter {
   #agent: string | undefined;
   #cancelCall: CancelTimer | undefined;
 
-  constructor(store: Store, world: LoopWorld, held: HeldAttempt, onStale: () => void) {
+  constructor(store: Store, runtime: Runtime, held: HeldAttempt, onStale: () => void) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
     this.#held = held;
     this.#onStale = onStale;
   }
 
-  /** Takes a report; see `TaskContext.progress`. `isTold`: an earlier call has written it. */
-  set(percent: number | undefined, given: unknown, isTold = false): void {
+  /** Takes a report; see `TaskContext.progress`. `isNotified`: an earlier call has written it. */
+  set(percent: number | undefined, given: unknown, isNotified = false): void {
     const detail = detailOf(given);
     if (this.#closed) return;
     this.#own ||= percent !== undefined;
@@ -66,13 +67,13 @@ export class ProgressReporter {
       ...(!this.#own && { bySteps: 1 }),
       ...(detail !== undefined && { detail }),
     });
-    if (isTold) this.#confirmed = this.#latest;
+    if (isNotified) this.#confirmed = this.#latest;
     else this.#writeSoon();
   }
 
   /**
-   * Takes the progress of the task's steps, which counts until the handler reports itself. With
-   * `goesOn` it is written now, otherwise with the outcome. Returns whether it counts.
+   * Sets the progress from the task's steps, unless the handler has reported its own. With `goesOn`
+   * it is written now, otherwise with the outcome. Returns whether the value was used.
    */
   setBySteps(percent: number, goesOn: boolean): boolean {
     if (this.#own || this.#closed) return false;
@@ -87,11 +88,14 @@ export class ProgressReporter {
     return true;
   }
 
-  /** Notes which agent has the task, for the next report or one after {@link CALL_MS}. */
+  /**
+   * Notes which agent has the task. The name is written with the next report, or after
+   * {@link CALL_MS} if no report comes first.
+   */
   calledAt(agent: string): void {
     if (this.#closed) return;
     this.#agent = agent;
-    this.#cancelCall ??= this.#world.clock.after(CALL_MS, () => void this.#nameAgent());
+    this.#cancelCall ??= this.#runtime.clock.after(CALL_MS, () => void this.#nameAgent());
   }
 
   async #nameAgent(): Promise<void> {
@@ -100,17 +104,17 @@ export class ProgressReporter {
       ? undefined
       : await this.#store.get(taskKey(id, "progress")).catch(() => undefined);
     if (this.#closed || this.#latest?.agent === this.#agent) return;
-    // The report of an earlier attempt stands until this one makes its own.
+    // Keep the progress of an earlier attempt until this attempt reports its own.
     const before = this.#latest ?? (entry && readOr(entry, decodeProgress));
     this.#note(before ?? { percent: 0, silent: 1 });
     this.#writeSoon();
   }
 
   /** Takes a report relative to the last one; see `TaskContext.advance`. */
-  advance(delta: number, detail: unknown, isTold = false): void {
+  advance(delta: number, detail: unknown, isNotified = false): void {
     const own = this.#own && !this.#isAnew ? this.#latest : undefined;
     const percent = (own?.percent ?? 0) + requirePercent(delta);
-    this.set(percent, detail ?? own?.detail, isTold);
+    this.set(percent, detail ?? own?.detail, isNotified);
   }
 
   /** The handler is called again, so {@link advance} counts from 0. */
@@ -131,7 +135,7 @@ export class ProgressReporter {
   #note(report: Omit<ProgressRecord, "attempt" | "at" | "agent">): void {
     const { attempt } = this.#held.attempt.state;
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
-    this.#latest = { ...report, ...agent, attempt, at: this.#world.clock.now() };
+    this.#latest = { ...report, ...agent, attempt, at: this.#runtime.clock.now() };
   }
 
   #writeSoon(): void {
@@ -149,7 +153,7 @@ export class ProgressReporter {
     const report = this.#latest;
     if (report === undefined || report === this.#confirmed || this.#closed) return;
     this.#writing = true;
-    this.#cancelTimer = this.#world.clock.after(PERIOD_MS, () => {
+    this.#cancelTimer = this.#runtime.clock.after(PERIOD_MS, () => {
       this.#cancelTimer = undefined;
       if (!this.#writing) this.#write();
     });
@@ -159,7 +163,7 @@ export class ProgressReporter {
       if (result?.applied) this.#confirmed = report;
       else if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
     } catch {
-      // The store is away: the report is kept and written after the next period.
+      // The store is unavailable: the report is kept and written after the next period.
     }
     this.#writing = false;
     if (this.#cancelTimer === undefined) this.#write();

@@ -2,17 +2,18 @@
  * The engine without a worker, for `runHandler` and for tests. The handler is called once and stays
  * in memory. Whenever it waits for nothing but steps, the clock jumps to the next timer.
  */
-import { type Clock, unfakedClock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
+
+import { createDeferred } from "../../base/async/deferred.ts";
 import { WaitTimeoutError } from "../../base/errors.ts";
-import { outside } from "../../base/outside.ts";
-import { systemRandom } from "../../base/random.ts";
+import { outside } from "../../base/events/outside.ts";
+import { type Clock, unfakedClock } from "../../base/time/clock.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { Pause, StepsHost } from "../steps/engine/host.ts";
+import type { HostSlot, Pause, StepsHost } from "../steps/engine/host.ts";
 import { Journal } from "../steps/engine/journal.ts";
 import { Workflow } from "../steps/engine/workflow.ts";
 import type { ObservedCall } from "../steps/rehearsal.ts";
@@ -52,7 +53,7 @@ export async function runStandalone<Out>(
         clock.after(realMs, () => {
           // A function that runs for longer than a sleep may be waiting for that sleep's end.
           if (!rests) state.skippedMs += realMs;
-          wakeup.ring();
+          wakeup.wake();
         }),
       );
       await wakeup.wait();
@@ -77,9 +78,13 @@ export async function runStandalone<Out>(
   }
 }
 
+interface HostParts extends Pick<StepsHost, "store" | "fail">, Pick<HostSlot, "wait"> {
+  readonly clock: Clock;
+}
+
 function hostOf(
   { task, spec }: Standalone,
-  { clock, ...own }: Pick<StepsHost, "store" | "wait" | "fail"> & { readonly clock: Clock },
+  { store, clock, wait, fail }: HostParts,
   state: { readonly isCalling: boolean },
 ): StepsHost {
   const { id, name, queue, priority, createdAt: at } = spec;
@@ -92,27 +97,39 @@ function hostOf(
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
   return {
-    ...own,
-    ...{ attempt, spec, middleware: [], resultBytesMax: 262_144, guardsMax: 25 },
-    ...{ aborted: undefined, cancel: undefined, isStopping: false, besideOlder: false },
-    ...{ timedOut: nothing, runs: nothing, delivers: nothing, rest: nothing, leftBehind: nothing },
-    ...{ start: unused, nextSequence: unused, beforeSleep: unused, leave: unused },
-    world: { clock, random: systemRandom },
+    ...{ store, attempt, spec, middleware: [], resultBytesMax: 262_144 },
+    ...{ aborted: undefined, cancel: undefined, isStopping: false },
+    ...{ fail, delivers: nothing, nextSequence: unused, leave: unused },
+    runtime: { clock, random: systemRandom },
     giveUp: new AbortController().signal,
-    timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
     calledAt: clock.monotonic(),
     get isCalling() {
       return state.isCalling;
     },
-    commit: async (part) => (await own.store.commit([part]))[0]?.revision ?? 0,
-    judge: async (end, tries, retry) => {
-      const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
-      return stepVerdict({ ...facts, step: { tries, retry } }, end, false);
+    commits: {
+      guardsMax: 25,
+      commit: async (part) => (await store.commit([part]))[0]?.revision ?? 0,
+      start: unused,
+      declaresUndo: nothing,
+      lostBy: async () => true,
     },
-    declaresUndo: nothing,
-    lostBy: async () => true,
-    claimTry: () => true,
-    restMs: () => Number.POSITIVE_INFINITY,
-    resume: () => undefined,
+    slot: {
+      wait,
+      rest: nothing,
+      restMs: () => Number.POSITIVE_INFINITY,
+      resume: () => undefined,
+      beforeSleep: unused,
+      onLateActivity: nothing,
+    },
+    policy: {
+      timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
+      judge: async (end, tries, retry) => {
+        const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
+        return stepVerdict({ ...facts, step: { tries, retry } }, end, false);
+      },
+      claimTry: () => true,
+      timedOut: nothing,
+      runs: nothing,
+    },
   };
 }

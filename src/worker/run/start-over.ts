@@ -1,23 +1,30 @@
-import type { LoopWorld } from "../../base/loop.ts";
+import { nextTurn } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
+import { untilReleased } from "../../task/loop-hold.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
-const PAUSE_MS_MAX = 128;
+/** A loop looks for callers that hold it in every n-th round: well within their 200 tries. */
+const HOLD_ROUNDS = 16;
 
 /** The outcome when a handler returns `again`. @throws like `delay` for a bad input. */
 export async function startOver(
   task: RegisteredTask,
-  { round = 1 }: SpecRecord,
+  run: AttemptRun,
   { input }: Again,
-  { world, resultBytesMax }: { readonly world: LoopWorld; readonly resultBytesMax: number },
+  { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: number },
 ): Promise<Outcome> {
   const taken = takeInput(task, input, resultBytesMax);
   const again = typeof taken === "function" ? await taken() : taken;
-  // A cancel or a signal applies only if the task is as its sender read it, which a quick loop
-  // never is. So every 16th round pauses for 2 ms, every 32nd for 4 ms, and so on for slow senders.
-  if (round % 16 === 0) await world.clock.sleep(Math.min((round & -round) / 8, PAUSE_MS_MAX));
+  if ((run.spec?.round ?? 1) % HOLD_ROUNDS === 0) {
+    // The handler has returned, so the wait does not count against its time limits.
+    run.stopTimers();
+    // With a store in memory, nothing else would let the event loop turn.
+    await nextTurn(runtime.clock);
+    // A failed read must not fail the round; a later round looks again.
+    await untilReleased(store, runtime.clock, run.attempt.id, run.signal).catch(() => {});
+  }
   return { kind: "snoozed", delayMs: 0, again };
 }

@@ -9,8 +9,8 @@
  * Nothing relies on these counts. They are dropped when the task has woken up, because it then
  * knows its progress itself, and when the store is away or this worker stops.
  */
-import { inLanes } from "../../base/lanes.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -32,13 +32,13 @@ interface Counted {
 /** Counts the ended steps of sleeping tasks. */
 export class StepsEnded {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   #counted = new Map<string, Counted>();
   #isArmed = false;
 
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, runtime: Runtime) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /** Takes note that task `id`, a step of `parent`, has ended. */
@@ -57,10 +57,10 @@ export class StepsEnded {
     this.#counted.set(id, { revision, share, ended: sum });
     if (this.#isArmed) return;
     this.#isArmed = true;
-    this.#world.clock.after(PERIOD_MS, () => this.#tell());
+    this.#runtime.clock.after(PERIOD_MS, () => this.#report());
   }
 
-  async #tell(): Promise<void> {
+  async #report(): Promise<void> {
     const counted = [...this.#counted];
     this.#counted = new Map();
     this.#isArmed = false;
@@ -79,7 +79,7 @@ export class StepsEnded {
     const progress = {
       ...before,
       percent: clampPercent(Math.min(before.percent + share * ended, STEPS_PERCENT_MAX)),
-      at: this.#world.clock.now(),
+      at: this.#runtime.clock.now(),
     };
     const guards = [keyUnchanged(stateKey, revision), keyUnchanged(key, entry.modRevision)];
     const part = { guards, writes: [progressWrite(id, progress)], witness: key };

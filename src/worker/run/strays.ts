@@ -22,10 +22,10 @@
  * each other by {@link OURS}.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { systemClock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import { LinkedList } from "../../base/linked-list.ts";
-import { listenFirst } from "../../base/listen-first.ts";
+import { LinkedList } from "../../base/collections/linked-list.ts";
+import { publish } from "../../base/events/events.ts";
+import { listenFirst } from "../../base/process/listen-first.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
@@ -112,10 +112,10 @@ const onRejection = Object.defineProperty(
     const owner = givenTo(error);
     const others = process.listeners("unhandledRejection").map(judgeOf);
     if (owner) {
-      const isHeard = owner.forgotten(promise, error);
+      const hasListeners = owner.forgotten(promise, error);
       // The program's own listener may end the process because of it.
       if (others.includes(undefined)) name(error, owner.attempt);
-      else if (!isHeard) tell(error, owner.attempt);
+      else if (!hasListeners) report(error, owner.attempt);
       return;
     }
     if (others.some((judge) => judge !== isOurs && judge?.(error))) return;
@@ -158,12 +158,12 @@ function onException(error: unknown): void {
 
 /** Reports the task whose error may end the process. */
 function name(error: unknown, source = handlers.getStore()): void {
-  tell(error, source);
+  report(error, source);
   named = source && { source, at: systemClock.monotonic() };
 }
 
 /** Publishes the error with its task or, if unknown, with all possible ones, newest first. */
-function tell(error: unknown, source: Attempt | undefined): void {
+function report(error: unknown, source: Attempt | undefined): void {
   const attempts = source ? [source] : [...ended, ...running.items].reverse();
   const tasks = attempts.map(({ id, ready }) => ({ id, name: ready.name }));
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });

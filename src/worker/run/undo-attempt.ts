@@ -1,6 +1,6 @@
 /** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
 
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -10,6 +10,7 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import type { EndingRecord, StateRecord } from "../../task/records/records.ts";
 import { isUndoing } from "../../task/undo.ts";
 import type { Journal } from "../steps/engine/journal.ts";
+import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/undo.ts";
 
@@ -23,22 +24,25 @@ export function needsResults(state: StateRecord, outcome: Outcome): boolean {
  * applies the task's retry policy to what that throws.
  */
 export async function undoAttempt(
-  { host, journal, undos }: Workflow,
+  flow: Workflow,
   call: () => Promise<unknown>,
   judge: (error: unknown) => Outcome,
 ): Promise<Outcome> {
-  const { store, attempt, spec, world } = host;
+  const { host, journal, undos } = flow;
+  const { store, attempt, spec, runtime } = host;
   const { at, cancel, error, reason = "error" } = spec.ending as EndingRecord;
   // The Beat deletes this key when all of the workflow's tasks have ended.
   const hasOpenTasks = () =>
     journal.patiently(() => getSince(store, overKey(attempt.id), attempt.fence));
   if (!journal.areTasksOver && (await hasOpenTasks())) {
-    const delayMs = checkAgainMs(world.clock.now() - at);
+    const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
   }
   try {
-    if (!undos.areGiven) await Promise.race([undos.replayed, call()]);
+    if (!undos.areGiven) await undos.replayed(call());
   } catch (thrown) {
+    const paused = await pauseAfter(flow, thrown);
+    if (paused) return paused;
     const outcome = judge(thrown);
     if (!undos.areGiven && outcome.kind !== "failed") return outcome;
   }
@@ -49,8 +53,23 @@ export async function undoAttempt(
   }
   const below = await failedBelow(journal, attempt.fence);
   if (below) return { kind: "failed", error: below, reason: "error" };
-  if (error) return { kind: "failed", error, reason, undone: true };
+  if (error) {
+    const current = withoutUndoFailure(error, attempt.id, journal);
+    return { kind: "failed", error: current, reason, undone: true };
+  }
   return { kind: "cancelled", cancel: cancel ?? { at }, undone: true };
+}
+
+/** Replaces an error which says that an undo of this task or a child has failed: none has now. */
+function withoutUndoFailure(error: TaskFailure, id: string, journal: Journal): TaskFailure {
+  let cause: TaskFailure | undefined = error;
+  while (cause && cause.code !== "UNDO_FAILED") cause = cause.cause;
+  const undone = [id, ...[...journal.tasks.keys()].map((key) => `${id}/${key}`)];
+  if (!undone.some((task) => cause?.message.startsWith(`Task ${task} `))) return error;
+  const message =
+    `Task ${id} was stopped by an undo that has since succeeded. To run it again: ` +
+    `etask tasks retry ${id}`;
+  return { name: "StepFailedError", code: "STEP_FAILED", message };
 }
 
 /** The error of a child workflow that could not undo its own steps. */

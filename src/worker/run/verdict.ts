@@ -1,6 +1,7 @@
 /** Decides what happens to a task after an attempt without success. */
-import { durationMs } from "../../base/duration.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { durationMs } from "../../base/time/duration.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { totalTimeout } from "../../broker/moves/overdue.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -14,12 +15,14 @@ import {
   retryDelayMs,
 } from "../../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { failureWithFields } from "../../task/error-fields.ts";
 import {
   failureOf,
   hintsOf,
   isFinalFailure,
   type TaskFailure,
   TimeoutError,
+  warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import type {
@@ -27,6 +30,7 @@ import type {
   FailReason,
   RetryRecord,
   SpecRecord,
+  TimeoutRecord,
 } from "../../task/records/records.ts";
 import { wasJudgedThere } from "../isolation/thrown-elsewhere.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
@@ -38,6 +42,7 @@ export interface Judged {
   readonly task: RegisteredTask | undefined;
   readonly settings: QueueRecord;
   readonly now: number;
+  readonly timeout?: TimeoutRecord | undefined;
   /** The task has `atMostOnce`, and this attempt has begun it. */
   readonly isSpent?: boolean;
   /** A random number in [0, 1). */
@@ -48,27 +53,38 @@ export interface Judged {
 
 /** These facts about an attempt, as of now. */
 export function judgedNow(
-  { attempt, spec, task, isSpent = false }: Pick<Judged, "attempt" | "spec" | "task" | "isSpent">,
-  { world, settings }: { readonly world: LoopWorld; readonly settings: QueueSettingsView },
+  {
+    attempt,
+    spec,
+    task,
+    timeout,
+    isSpent = false,
+  }: Omit<Judged, "settings" | "now" | "chance" | "step">,
+  { runtime, settings }: { readonly runtime: Runtime; readonly settings: QueueSettingsView },
 ): Judged {
   return {
     attempt,
     spec,
     task,
+    timeout,
     isSpent,
     settings: settings.of(attempt.position.queue).record,
-    now: world.clock.now(),
-    chance: world.random.next(),
+    now: runtime.clock.now(),
+    chance: runtime.random.next(),
   };
 }
 
 /** The outcome after a handler threw; `timedOut` if it had been told that its time was over. */
 export function verdictOf(judged: Judged, thrown: unknown, timedOut: boolean): Outcome {
-  const error = failureOf(thrown);
+  const isStep = judged.step !== undefined || judged.spec?.parent !== undefined;
+  const error = isStep ? failureWithFields(thrown) : failureOf(thrown);
   if (timedOut) {
     const why = error.code === "AGENT_BUSY" ? `: ${error.message}` : ".";
-    return timeoutVerdict(judged, `The attempt timed out${why}`, thrown);
+    const ms = judged.timeout?.softMs ?? judged.timeout?.hardMs;
+    const after = ms === undefined ? "" : ` after ${ms} ms`;
+    return timeoutVerdict(judged, `The attempt timed out${after}${why}`, thrown);
   }
+  warnOfInvalidRetryAfter(thrown, judged.attempt.id);
   return isFinalFailure(thrown) ? failed(error, "invalid") : judge(judged, thrown, error, false);
 }
 

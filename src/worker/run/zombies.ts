@@ -8,11 +8,12 @@
  * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
  * its task is given back after that. It is a zombie only if it survives the kill.
  */
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import type { LoopWorld } from "../../base/loop.ts";
-import { within } from "../../base/within.ts";
-import type { Seat } from "../take/seat.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
@@ -21,22 +22,22 @@ const KILL_MS_MAX = 5_000;
 /** Time for an isolated handler to stop by itself when its worker stops. */
 const STOP_MS_MAX = 1_000;
 
-interface ZombieWorld {
+interface ZombieDeps {
   readonly worker: string;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly slots: Pick<Slots, "admitZombie">;
 }
 
 /** Deals with a handler that still runs although its attempt is over. */
-export function outlive(run: AttemptRun, seat: Seat, world: ZombieWorld): void {
+export function outlive(run: AttemptRun, slot: SlotHandle, deps: ZombieDeps): void {
   if (!run.kill) {
-    becomeZombie(run, seat, world);
+    becomeZombie(run, slot, deps);
     return;
   }
   run.kill();
-  run.handlerDone.then(() => seat.leave());
-  world.world.clock.after(KILL_MS_MAX, () => {
-    if (!run.handlerEnded) becomeZombie(run, seat, world);
+  run.handlerDone.then(() => slot.leave());
+  deps.runtime.clock.after(KILL_MS_MAX, () => {
+    if (!run.handlerEnded) becomeZombie(run, slot, deps);
   });
 }
 
@@ -48,7 +49,7 @@ export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> 
   await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
 }
 
-function becomeZombie(run: AttemptRun, seat: Seat, { worker, slots }: ZombieWorld): void {
+function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: ZombieDeps): void {
   const { id, state, ready } = run.attempt;
   const about = { id, attempt: state.attempt, worker };
   run.handlerDone.then(() => publish("etask:task:stale", { ...about, what: "late result" }));
@@ -56,6 +57,6 @@ function becomeZombie(run: AttemptRun, seat: Seat, { worker, slots }: ZombieWorl
   const isShared = run.batch && run.batch.size > 1;
   const [why, origin] = [run.aborted ?? "timeout", run.task?.origin ?? ""];
   if (!isShared) publish("etask:task:zombie", { ...about, name: ready.name, why, origin });
-  if (isShared || slots.admitZombie(run.handlerDone)) seat.leave();
-  else seat.hang();
+  if (isShared || slots.admitZombie(run.handlerDone)) slot.leave();
+  else slot.hang();
 }

@@ -8,8 +8,9 @@
  * It starts at the lower bound. After a lost lease, the worker continues with the slots that it
  * has. If samples are late because the event loop is blocked, so are changes.
  */
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
+
+import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { HostSample } from "../../host/meter/host-meter.ts";
 import type { Slots } from "../take/slots.ts";
 import { type Capacity, hostAllows, nextCapacity, type ScaleBounds } from "./next-capacity.ts";

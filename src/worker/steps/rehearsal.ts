@@ -1,4 +1,5 @@
 /** How `testApp` makes a worker replay handlers more often than it would in production. */
+import type { CallTrace } from "./replay-check.ts";
 
 /** The key of a {@link Rehearsal} among the options of a worker. */
 export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
@@ -7,6 +8,10 @@ export const REHEARSAL: unique symbol = Symbol("etask.rehearsal");
 export interface Rehearsal {
   /** Isolated tasks are loaded at their first attempt: a test runs few tasks of a whole app. */
   readonly loadsLazily?: boolean;
+  /** The last call of each unfinished workflow, by its id. Absent: calls are not compared. */
+  readonly traces?: Map<string, CallTrace>;
+  /** Fails the test. */
+  fail(error: unknown): void;
   /** Whether to replay it before its next event; it had `before` steps at its last replay. */
   replays(steps: number, before: number): boolean;
   /** How long it stays awake while nothing changes, at least. */

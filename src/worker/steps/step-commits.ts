@@ -11,7 +11,7 @@
  * known before the event is delivered. The same goes for the tasks above this one: when one of them
  * is cancelled or has ended, the cancel of this task is only a matter of time.
  */
-import { inLanes } from "../../base/lanes.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { permitsMoved } from "../../broker/moves/permits.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
@@ -29,33 +29,39 @@ import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { HandRecord, SpecRecord } from "../../task/records/records.ts";
 import { UNDO } from "../../task/undo.ts";
-import type { NewTask, Started } from "./engine/host.ts";
+import type { HostCommits, NewTask, Started } from "./engine/host.ts";
 import type { StepsRun, StepsWorker } from "./steps-run.ts";
 
 /** Most tasks in one commit; leaves room for parts that the store adds. */
 const TOGETHER_MAX = 90;
 
 /** The commits of one attempt's steps. */
-export class StepCommits {
+export class StepCommits implements HostCommits {
   /** A guard has found that this task or one above it is cancelled, or one above has ended. */
   foundCancel = false;
-  /** A step with an undo is about to begin. */
-  hasUndo = false;
-  /** Most guards that a part for {@link commit} may have. */
   readonly guardsMax: number;
-  readonly #with: StepsWorker;
+  readonly #deps: StepsWorker;
   readonly #run: StepsRun;
   /** The keys whose presence means a cancel. */
   readonly #cancelKeys: readonly string[];
+  #hasUndo = false;
   #marking: Promise<unknown> | undefined;
 
   constructor(worker: StepsWorker, run: StepsRun) {
-    this.#with = worker;
+    this.#deps = worker;
     this.#run = run;
     const above = stoppedBy(run.spec ?? run.attempt.ready, run.attempt.state);
     const cancels = [run.attempt.id, ...above].map((task) => taskKey(task, "cancel"));
     this.#cancelKeys = [...cancels, ...above.map(overKey)];
     this.guardsMax = PART_OPS_MAX - 1 - this.#cancelKeys.length;
+  }
+
+  declaresUndo(): void {
+    this.#hasUndo = true;
+  }
+
+  lostBy(attempt: Attempt): Promise<boolean> {
+    return this.#run.lostBy(attempt);
   }
 
   /** @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task. */
@@ -68,7 +74,7 @@ export class StepCommits {
    * part. Throws like {@link commit}.
    */
   async start(tasks: readonly NewTask[]): Promise<readonly Started[]> {
-    const { store, world, giveUp, next } = this.#with;
+    const { store, runtime, giveUp, next } = this.#deps;
     const [only] = tasks;
     if (only && tasks.length === 1) {
       const { guards, writes, witness } = only.part;
@@ -84,7 +90,7 @@ export class StepCommits {
         const guards = [attemptHolds(attempt), ...part.guards];
         return { ...part, guards, otherwise: [specKey, ADMISSION_KEY] };
       });
-      return commitUntilKnown(store, parts, world, giveUp);
+      return commitUntilKnown(store, parts, runtime, giveUp);
     });
     const isRefused = answers.flat().some(({ applied }) => !applied);
     if (isRefused && !(await this.#run.lostBy(attempt))) return this.start(tasks);
@@ -104,7 +110,7 @@ export class StepCommits {
     while (this.#marking) await this.#marking;
     const { attempt } = this.#run;
     const held = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
-    if (attempt.state.steps === 1 && (attempt.state.undo || !this.hasUndo)) {
+    if (attempt.state.steps === 1 && (attempt.state.undo || !this.#hasUndo)) {
       if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
       const { applied, revision } = await send(held);
       if (applied) return revision;
@@ -123,14 +129,14 @@ export class StepCommits {
     part: Part,
     send: (part: Part) => Promise<PartResult>,
   ): Promise<Attempt | undefined> {
-    const { hands, worker, store } = this.#with;
+    const { takenBatches, worker, store } = this.#deps;
     const { id, position } = attempt;
     const spec = this.#run.spec as SpecRecord;
-    const undo = this.hasUndo && { undo: UNDO.declared };
+    const undo = this.#hasUndo && { undo: UNDO.declared };
     const marked = { ...attempt.state, ...withSteps(attempt), ...undo };
     const [before, form] = [formOf(spec, attempt.state), formOf(spec, marked)];
     const moves = form !== before;
-    const hand = moves ? hands.begin() : (attempt.state.hand as number);
+    const hand = moves ? takenBatches.begin() : (attempt.state.hand as number);
     const state = { ...marked, hand };
     const taken: HandRecord = { queues: { [position.queue]: [id] } };
     const witness = taskKey(id, "state");
@@ -142,17 +148,17 @@ export class StepCommits {
       ...part.writes,
     ];
     const { applied, revision } = await send({ guards: part.guards, writes, witness });
-    if (moves) hands.taken(hand, applied ? [id] : []);
+    if (moves) takenBatches.taken(hand, applied ? [id] : []);
     if (!applied) return undefined;
     if (moves) {
-      const rest = hands.ended(attempt.state.hand as number, id, false);
+      const rest = takenBatches.ended(attempt.state.hand as number, id, false);
       if (rest.length > 0) store.commit(rest).catch(() => {});
     }
     return { ...attempt, state, heldAt: revision };
   }
 
   async #unlessCancelled(part: Part): Promise<PartResult> {
-    if (this.foundCancel || this.#run.wish) return this.#send(part);
+    if (this.foundCancel || this.#run.cancelRequest) return this.#send(part);
     const otherwise = this.#cancelKeys;
     const guards = [...part.guards, ...otherwise.map((key) => keyAbsent(key))];
     const result = await this.#send({ ...part, guards, otherwise });
@@ -162,8 +168,8 @@ export class StepCommits {
   }
 
   readonly #send = async (part: Part): Promise<PartResult> => {
-    const { store, world, giveUp } = this.#with;
-    const [result] = await commitUntilKnown(store, [part], world, giveUp);
+    const { store, runtime, giveUp } = this.#deps;
+    const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
     return result as PartResult;
   };
 

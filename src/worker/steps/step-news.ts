@@ -6,8 +6,8 @@
  * is only a hint to read again: nothing is lost if it never comes, because a task falls asleep only
  * if its steps are as it read them.
  */
-import type { LoopWorld } from "../../base/loop.ts";
-import { remember } from "../../base/remember.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { remember } from "../../base/collections/remember.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 
@@ -21,50 +21,50 @@ const MISSED_MAX = 1_000;
 /** The news about the steps of one worker's handlers. */
 export class StepNews {
   readonly #store: Store;
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #listening = new Map<string, () => void>();
   /** The last keys written here while nobody listened: a step may end before its handler waits. */
   readonly #missed = new Map<string, true>();
 
-  constructor(store: Store, world: LoopWorld) {
+  constructor(store: Store, runtime: Runtime) {
     this.#store = store;
-    this.#world = world;
+    this.#runtime = runtime;
   }
 
   /** Notes that this worker has written a key. */
   wrote(key: string): void {
-    const hear = this.#listening.get(key);
-    if (hear) hear();
+    const notify = this.#listening.get(key);
+    if (notify) notify();
     else remember(this.#missed, key, true, MISSED_MAX);
   }
 
   /**
-   * Calls `heard` when one of the keys has changed, until the returned function is called. Watches
+   * Calls `onNews` when one of the keys has changed, until the returned function is called. Watches
    * them from revision `after`; without one, only what happens in this worker is heard.
    */
-  listen(keys: readonly string[], after: Revision | undefined, heard: () => void): () => void {
+  listen(keys: readonly string[], after: Revision | undefined, onNews: () => void): () => void {
     if (keys.length === 0) return () => {};
     let over: AbortController | undefined;
     for (const key of keys) {
-      this.#listening.set(key, heard);
-      if (this.#missed.delete(key)) heard();
+      this.#listening.set(key, onNews);
+      if (this.#missed.delete(key)) onNews();
     }
     const afterMs = WATCH_AFTER_MS * Math.max(1, this.#listening.size / KEYS_FEW);
-    const cancel = this.#world.clock.after(afterMs, () => {
+    const cancel = this.#runtime.clock.after(afterMs, () => {
       over = new AbortController();
-      if (after !== undefined) for (const key of keys) this.#watch(key, after, heard, over.signal);
+      if (after !== undefined) for (const key of keys) this.#watch(key, after, onNews, over.signal);
     });
     return () => {
       cancel();
       over?.abort();
-      for (const key of keys) if (this.#listening.get(key) === heard) this.#listening.delete(key);
+      for (const key of keys) if (this.#listening.get(key) === onNews) this.#listening.delete(key);
     };
   }
 
   async #watch(
     key: string,
     after: Revision,
-    heard: () => void,
+    onNews: () => void,
     signal: AbortSignal,
   ): Promise<void> {
     try {
@@ -74,6 +74,6 @@ export class StepNews {
     } catch {
       // The history since then is gone, so the key is read again.
     }
-    if (!signal.aborted) heard();
+    if (!signal.aborted) onNews();
   }
 }

@@ -18,7 +18,7 @@ import { STEPS_PERCENT_MAX } from "../../task/progress.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { StepsWorld } from "./engine/host.ts";
+import type { StepsDeps } from "./engine/host.ts";
 import type { Step } from "./engine/step.ts";
 import type { StepsRun } from "./steps-run.ts";
 
@@ -26,7 +26,7 @@ const PERIOD_MS = 1_000;
 
 /** Measures and reports the progress of one attempt. */
 export class StepProgress {
-  readonly #with: StepsWorld;
+  readonly #deps: StepsDeps;
   readonly #host: StepsRun;
   #readAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
@@ -35,12 +35,12 @@ export class StepProgress {
   #isSilent: boolean;
   #percent = 0;
   /** The stored figure. */
-  #told = 0;
+  #reported = 0;
 
-  constructor(world: StepsWorld, host: StepsRun) {
-    this.#with = world;
+  constructor(deps: StepsDeps, host: StepsRun) {
+    this.#deps = deps;
     this.#host = host;
-    this.#readAt = world.world.clock.monotonic();
+    this.#readAt = deps.runtime.clock.monotonic();
     this.#hasPast = host.attempt.ready.attempt !== undefined;
     // The handler asks for the same steps again for each input.
     this.#isSilent = host.spec?.chunk === true;
@@ -49,11 +49,11 @@ export class StepProgress {
   /** Called while the handler continues. Returns when to call this again if nothing happens. */
   async awake(asked: Iterable<Step>): Promise<number> {
     if (this.#isSilent) return Number.POSITIVE_INFINITY;
-    const leftMs = this.#readAt + PERIOD_MS - this.#with.world.clock.monotonic();
+    const leftMs = this.#readAt + PERIOD_MS - this.#deps.runtime.clock.monotonic();
     if (leftMs > 0) return leftMs;
     this.#readAt += PERIOD_MS - leftMs;
     await this.#reckon(asked);
-    if (!this.#isSilent && this.#percent > this.#told) this.#tell(true);
+    if (!this.#isSilent && this.#percent > this.#reported) this.#report(true);
     return Number.POSITIVE_INFINITY;
   }
 
@@ -61,12 +61,12 @@ export class StepProgress {
   async asleep(asked: Iterable<Step>): Promise<{ readonly share?: number }> {
     if (this.#isSilent) return {};
     const left = await this.#reckon(asked);
-    if (this.#isSilent || !this.#tell(false)) return {};
+    if (this.#isSilent || !this.#report(false)) return {};
     return left > 0 && Number.isFinite(left) ? { share: (100 - this.#percent) / left } : {};
   }
 
-  #tell(goesOn: boolean): boolean {
-    this.#told = this.#percent;
+  #report(goesOn: boolean): boolean {
+    this.#reported = this.#percent;
     this.#isSilent = !this.#host.stepsAt(this.#percent, goesOn);
     return !this.#isSilent;
   }
@@ -84,13 +84,13 @@ export class StepProgress {
   /** Reads the progress from before this attempt, and whether the handler reported it. */
   async #recall(): Promise<void> {
     const { id, fence } = this.#host.attempt;
-    const entry = await getSince(this.#with.store, taskKey(id, "progress"), fence);
+    const entry = await getSince(this.#deps.store, taskKey(id, "progress"), fence);
     const before = entry && readOr(entry, decodeProgress);
     this.#hasPast = false;
     if (!before) return;
     this.#isSilent = before.bySteps === undefined;
     this.#percent = before.percent;
-    this.#told = before.percent;
+    this.#reported = before.percent;
   }
 }
 

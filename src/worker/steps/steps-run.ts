@@ -8,12 +8,12 @@ import type {
   SpecRecord,
   TimeoutRecord,
 } from "../../task/records/records.ts";
-import type { Hands } from "../take/hands.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettings } from "../take/queue-settings.ts";
-import type { Seat } from "../take/seat.ts";
+import type { SlotHandle } from "../take/slot-handle.ts";
+import type { TakenBatches } from "../take/taken-batches.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
-import type { StepsWorld } from "./engine/host.ts";
+import type { StepsDeps } from "./engine/host.ts";
 import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNews } from "./step-news.ts";
 
@@ -23,10 +23,10 @@ export interface StepsRun {
   readonly spec: SpecRecord | undefined;
   readonly signal: AbortSignal;
   readonly aborted: AbortReason | undefined;
-  readonly wish: CancelRecord | undefined;
+  readonly cancelRequest: CancelRecord | undefined;
   readonly handlerCalledAt: number;
   readonly isCalling: boolean;
-  readonly seat: Seat | undefined;
+  readonly slot: SlotHandle | undefined;
   readonly timeout: TimeoutRecord | undefined;
   marks(done: Promise<Attempt | undefined>): Promise<void>;
   lostBy(attempt: Attempt): Promise<boolean>;
@@ -39,21 +39,21 @@ export interface StepsRun {
 }
 
 /** The worker of that attempt. */
-export interface StepsWorker extends StepsWorld {
+export interface StepsWorker extends StepsDeps {
   readonly worker: string;
-  readonly hands: Hands;
+  /** Aborts when the worker has lost its lease. */
+  readonly leaseLost: AbortSignal;
+  readonly takenBatches: TakenBatches;
   readonly awake: AwakeHandlers;
   readonly news: StepNews;
   readonly settings: Pick<QueueSettings, "of">;
   readonly rehearsal: Rehearsal | undefined;
   /** Takes tasks that start here. */
   next(): Pick<NextTaker, "commit">;
-  /** Whether a worker of an older version takes tasks from a queue. */
-  hasOlderPeer(queue: string): boolean;
 }
 
 /** What the worker has decided for that attempt. */
-export interface StepsPolicy {
+export interface StepsOptions {
   /** How long its handler stays awake while it waits for steps and nothing changes. */
   readonly patienceMs: number;
   /** A place in the queue for the next task that it starts. */

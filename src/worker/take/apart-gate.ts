@@ -6,7 +6,7 @@
  * What was found once stays known while the worker follows the queue. The ranges are read again
  * from time to time (`rounds.ts`), unless nothing waits at all.
  */
-import { type LoopWorld, runLoop } from "../../base/loop.ts";
+import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { linesRange } from "../../task/keys/limit-keys.ts";
@@ -16,9 +16,9 @@ import { Rounds } from "./rounds.ts";
 const RESCAN_MS = 30_000;
 
 /** Context of an {@link ApartGate}. */
-interface ApartGateWorld {
+interface ApartGateDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Called when a queue turns out to have such tasks or lines. */
   changed(): void;
   /** Whether no task waits in any queue of this worker; the answer may be cached. */
@@ -27,12 +27,12 @@ interface ApartGateWorld {
 
 /** Knows the queues with tasks in rare shards, and those with lines. */
 export class ApartGate {
-  readonly #with: ApartGateWorld;
+  readonly #deps: ApartGateDeps;
   /** Starts of the ranges in which something was found. */
   readonly #open = new Set<string>();
 
-  constructor(world: ApartGateWorld) {
-    this.#with = world;
+  constructor(deps: ApartGateDeps) {
+    this.#deps = deps;
   }
 
   /** The shards of a queue that may contain tasks. */
@@ -54,9 +54,9 @@ export class ApartGate {
 
   /** Watches the queues until `signal` aborts, or until everything was found in all of them. */
   async run(queues: readonly string[], signal: AbortSignal): Promise<void> {
-    const { world } = this.#with;
+    const { runtime } = this.#deps;
     const loops = queues.map((queue) =>
-      runLoop(`apart ${queue}`, world, signal, (ends) => this.#follow(queue, ends)),
+      runLoop(`apart ${queue}`, runtime, signal, (ends) => this.#follow(queue, ends)),
     );
     await Promise.all(loops);
   }
@@ -64,8 +64,8 @@ export class ApartGate {
   async #follow(queue: string, signal: AbortSignal): Promise<void> {
     const ranges = [rareRange(queue), linesRange(queue)];
     const closed = () => ranges.filter(({ start }) => !this.#open.has(start));
-    const { world, nothingWaits } = this.#with;
-    const rounds = new Rounds(world, rareRange(queue), RESCAN_MS, nothingWaits);
+    const { runtime, nothingWaits } = this.#deps;
+    const rounds = new Rounds(runtime, rareRange(queue), RESCAN_MS, nothingWaits);
     while (!signal.aborted && closed().length > 0) {
       await rounds.next(signal, (ends) => this.#find(closed(), ends));
     }
@@ -73,12 +73,12 @@ export class ApartGate {
 
   #see(range: KeyRange): void {
     this.#open.add(range.start);
-    this.#with.changed();
+    this.#deps.changed();
   }
 
   /** Reads, then watches for a while, until one of the ranges has an entry. */
   async #find(ranges: readonly KeyRange[], signal: AbortSignal): Promise<void> {
-    const { store } = this.#with;
+    const { store } = this.#deps;
     const [first, last] = [ranges[0] as KeyRange, ranges.at(-1) as KeyRange];
     const all = { start: first.start, end: last.end };
     const { entries, revision: after } = await store.range(all, { limit: 1 });

@@ -6,9 +6,9 @@
  * {@link POLL_MS} it checks whether the tree is still over: if the task above was retried, its
  * steps continue.
  */
-import { inLanes } from "../../base/lanes.ts";
-import { type LoopWorld, pause } from "../../base/loop.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { pause, type Runtime } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
@@ -19,22 +19,22 @@ import type { ReadyRecord } from "../../task/records/records.ts";
 const POLL_MS = 250;
 
 /** Context of {@link EndedTrees}. */
-interface EndedTreesWorld {
+interface EndedTreesDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Called when skipped steps may start again: everything that waits must be read afresh. */
   rescan(): void;
 }
 
 /** The ended trees that this worker knows. */
 export class EndedTrees {
-  readonly #with: EndedTreesWorld;
+  readonly #deps: EndedTreesDeps;
   /** Ids of the ended tasks at their top. */
   readonly #known = new Set<string>();
   readonly #wakeup = new Wakeup();
 
-  constructor(world: EndedTreesWorld) {
-    this.#with = world;
+  constructor(deps: EndedTreesDeps) {
+    this.#deps = deps;
   }
 
   /** Whether a task above this one is known to have ended. */
@@ -46,12 +46,12 @@ export class EndedTrees {
   /** Notes those refused takes whose reason was an ended task above. */
   refused(heldBack: readonly HeldBack[]): void {
     for (const { over } of heldBack) if (over) this.#known.add(idOfOverKey(over.key));
-    if (this.#known.size > 0) this.#wakeup.ring();
+    if (this.#known.size > 0) this.#wakeup.wake();
   }
 
   /** Checks the known trees until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { world, rescan } = this.#with;
+    const { runtime, rescan } = this.#deps;
     while (!signal.aborted) {
       if (this.#known.size === 0) await this.#wakeup.wait(signal);
       const ids = [...this.#known];
@@ -59,12 +59,12 @@ export class EndedTrees {
       const others = ids.filter((_, index) => !over[index]);
       for (const id of others) this.#known.delete(id);
       if (others.length > 0) rescan();
-      await pause(world, POLL_MS, signal);
+      await pause(runtime, POLL_MS, signal);
     }
   }
 
   async #isOver(id: string): Promise<boolean> {
-    const { store } = this.#with;
+    const { store } = this.#deps;
     const key = await store.get(overKey(id));
     return key !== undefined && (await endedBy(store, key)) !== undefined;
   }

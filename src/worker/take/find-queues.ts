@@ -4,7 +4,7 @@
  * The worker follows at most {@link FOUND_MAX} queues at once. When one more appears, it drops the
  * empty ones. If tasks wait in more than that many, the queues take turns, so none is left out.
  */
-import { type LoopWorld, pause } from "../../base/loop.ts";
+import { pause, type Runtime } from "../../base/async/loop.ts";
 import { afterKey } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
@@ -22,7 +22,7 @@ const ALL = readyRange();
  * Throws what the store throws.
  */
 export async function findQueues(
-  { store, world }: { readonly store: Store; readonly world: LoopWorld },
+  { store, runtime }: { readonly store: Store; readonly runtime: Runtime },
   follow: (queues: ReadonlySet<string>) => void,
   signal: AbortSignal,
 ): Promise<void> {
@@ -45,12 +45,12 @@ export async function findQueues(
       followed = new Set(queues);
       follow(followed);
     }
-    if (next !== undefined) return pause(world, TURN_MS, ends);
+    if (next !== undefined) return pause(runtime, TURN_MS, ends);
     for await (const { events } of store.watch(ALL, { after, signal: ends })) {
       if (!add(events.flatMap(queueOf))) return;
     }
   };
-  const rounds = new Rounds(world, ALL, RESCAN_MS);
+  const rounds = new Rounds(runtime, ALL, RESCAN_MS);
   while (!signal.aborted) await rounds.next(signal, round);
 }
 

@@ -4,8 +4,8 @@
  * and with the settings of the queues.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { type LoopWorld, runLoop } from "../../base/loop.ts";
+import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
@@ -16,12 +16,13 @@ import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { TakingSource } from "./picker.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import type { RetryHandoff } from "./retry-handoff.ts";
 import { ShardFollower } from "./shard-follower.ts";
 import type { ShardToRead } from "./shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./shares.ts";
 
 /** The other workers, as far as they affect this one. */
-export interface Company {
+export interface Peers {
   /** Whether the workers were read at least once. */
   readonly known: boolean;
   /** The share of a shard that this worker takes before others do; `undefined`: none. */
@@ -32,14 +33,15 @@ export interface Company {
   prefersLine(queue: string, line: string): boolean;
 }
 
-/** Context of {@link Following}. */
-interface FollowingWorld {
+/** Context of {@link Followers}. */
+interface FollowersDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   readonly queues: readonly string[];
-  readonly roster: Company;
+  readonly roster: Peers;
   readonly settings: QueueSettings;
   readonly permits: PermitView;
+  readonly retries: Pick<RetryHandoff, "waitMs">;
   /** Most waiting tasks known per shard. */
   readonly capacity: number;
   /** Whether this worker can run tasks of that kind. */
@@ -60,8 +62,8 @@ interface Followed extends ShardName {
 }
 
 /** The followers of one worker. */
-export class Following {
-  readonly #with: FollowingWorld;
+export class Followers {
+  readonly #deps: FollowersDeps;
   readonly #ends: AbortSignal;
   /** The queues that it follows now, each with what stops its loops. */
   readonly #queues = new Map<string, AbortController>();
@@ -75,17 +77,17 @@ export class Following {
   #followsLimits = false;
 
   /** Follows until `ends` aborts. */
-  constructor(world: FollowingWorld, ends: AbortSignal) {
-    const { store, queues } = world;
-    this.#with = world;
+  constructor(deps: FollowersDeps, ends: AbortSignal) {
+    const { store, queues } = deps;
+    this.#deps = deps;
     this.#ends = ends;
     if (queues[0] !== ALL_QUEUES) {
       for (const queue of queues) this.#queues.set(queue, new AbortController());
     }
-    this.#survey = new Survey(store, world.world.clock, queues);
+    this.#survey = new Survey(store, deps.runtime.clock, queues);
     this.#gate = new ApartGate({
       store,
-      world: world.world,
+      runtime: deps.runtime,
       changed: () => this.assign(),
       nothingWaits: () => this.#survey.nothingWaits(),
     });
@@ -106,10 +108,10 @@ export class Following {
 
   /** Looks for queues, rare shards and lines until `ends` aborts, or until all are found. */
   async run(): Promise<void> {
-    const { queues, world } = this.#with;
+    const { queues, runtime } = this.#deps;
     if (queues[0] !== ALL_QUEUES) return this.#gate.run(queues, this.#ends);
-    const find = (signal: AbortSignal) => findQueues(this.#with, (all) => this.#set(all), signal);
-    await runLoop("all queues", world, this.#ends, find);
+    const find = (signal: AbortSignal) => findQueues(this.#deps, (all) => this.#set(all), signal);
+    await runLoop("all queues", runtime, this.#ends, find);
   }
 
   #set(queues: ReadonlySet<string>): void {
@@ -149,7 +151,7 @@ export class Following {
 
   /** Starts and stops followers as the current workers and settings require. */
   assign(): void {
-    const { roster, settings, changed } = this.#with;
+    const { roster, settings, changed } = this.#deps;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#names()) {
       const name = nameOf(shard);
@@ -170,11 +172,12 @@ export class Following {
   }
 
   #follow({ queue, shard }: ShardName, share: Share): Followed {
-    const { knows } = this.#with;
+    const { knows, retries } = this.#deps;
     const follower = new ShardFollower(
       {
-        ...this.#with,
+        ...this.#deps,
         knows: (entry) => isInShare(share, entry.record.id) && knows(entry),
+        hiddenMs: (entry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "ownShard")),
         nothingWaits: () => this.#survey.nothingWaits(),
       },
       queue,
@@ -187,7 +190,7 @@ export class Following {
   }
 
   #followLines(queue: string): void {
-    const { store, roster, permits } = this.#with;
+    const { store, roster, permits } = this.#deps;
     if (!this.#followsLimits) {
       this.#followsLimits = true;
       this.#loop("limits", this.#ends, (signal) => permits.followLimits(store, signal));
@@ -195,7 +198,7 @@ export class Following {
     }
     const follower = new LineFollower(
       {
-        ...this.#with,
+        ...this.#deps,
         share: () => (this.#isStrict(queue) ? WHOLE : roster.partOf(queue)),
         prefers: (line) => roster.prefersLine(queue, line),
       },
@@ -206,12 +209,14 @@ export class Following {
   }
 
   #loop(name: string, ends: AbortSignal, run: (signal: AbortSignal) => Promise<void>): void {
-    const loop = runLoop(name, this.#with.world, ends, run).finally(() => this.#loops.delete(loop));
+    const loop = runLoop(name, this.#deps.runtime, ends, run).finally(() =>
+      this.#loops.delete(loop),
+    );
     this.#loops.add(loop);
   }
 
   #isStrict(queue: string): boolean {
-    return this.#with.settings.of(queue).record.order === "strict";
+    return this.#deps.settings.of(queue).record.order === "strict";
   }
 
   #notFollowed(): ShardToRead[] {

@@ -22,18 +22,19 @@ interface Case {
 
 /** A worker of queue `q` that knows the task `t`. */
 function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = {}) {
-  const world = { clock: createVirtualClock(), random: createSeededRandom(1) };
-  const slots = new Slots(places, world.clock, () => {});
+  const runtime = { clock: createVirtualClock(), random: createSeededRandom(1) };
+  const slots = new Slots(places, runtime.clock, () => {});
   const settings = new QueueSettings(["q"], () => {});
   const entry = { key: "queue/q", createRevision: 1, modRevision: 1, version: 1 };
   settings.reset(queue ? [{ ...entry, value: encodeRecord(queue) }] : [], 1);
   const tasks = { find: (name: string) => (name === "t" ? ({} as never) : undefined) };
   const here: Here = {
-    ...{ world, slots, settings, tasks, hasRoom: () => hasRoom },
+    ...{ runtime, slots, settings, tasks, hasRoom: () => hasRoom },
     options: resolveWorkerOptions({ queues: ["q"], concurrency: places }),
     endedTrees: { has: ({ parent }) => parent?.id === "over" },
-    probation: new Probation(world.clock, () => {}),
+    probation: new Probation(runtime.clock, () => {}),
     strictTakes: new Set(),
+    retries: { waitMs: () => 0 },
   };
   slots.occupy(running);
   const batches = new TaskBatches(here);

@@ -6,10 +6,11 @@
  * here (`next-taker.ts`). Each rule is one function in one of the lists below, next to its text.
  *
  * The store checks again by the guards of the take, so a rule with outdated data costs a refused
- * take. An obstacle that has lasted for a second is reported to people (`free-places.ts`).
+ * take. An obstacle that has lasted for a second is reported to people (`unused-slots.ts`).
  */
-import { counted } from "../../base/counted.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { counted } from "../../base/text/counted.ts";
 import { startedTogether } from "../../broker/moves/suspects.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Registry } from "../../task/define/registry.ts";
@@ -18,6 +19,7 @@ import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts
 import type { EndedTrees } from "./ended-trees.ts";
 import type { Probation } from "./probation.ts";
 import type { QueueSettings } from "./queue-settings.ts";
+import type { RetryHandoff } from "./retry-handoff.ts";
 import type { Slots } from "./slots.ts";
 import type { Fit } from "./task-batches.ts";
 
@@ -42,9 +44,10 @@ export interface Here extends WorkerFacts {
   readonly slots: Slots;
   readonly settings: QueueSettings;
   readonly probation: Probation;
+  readonly retries: Pick<RetryHandoff, "waitMs">;
   /** Queues with strict order that have a take under way: one at a time, see `taker.ts`. */
   readonly strictTakes: ReadonlySet<string>;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Whether the host has room for idle tasks. */
   hasRoom(): boolean;
 }
@@ -100,9 +103,13 @@ const OF_QUEUE: readonly QueueRule[] = [
 
 /** Obstacles for one task beside those that {@link Fit} contains already. */
 const OF_TASK: readonly TaskRule[] = [
-  (task, { world }) => (isTooLate(task, world.clock.now()) ? OVER : undefined),
+  (task, { runtime }) => (isTooLate(task, runtime.clock.now()) ? OVER : undefined),
   ({ position }, here) => (position.idle && !here.hasRoom() ? NO_IDLE_HOST : undefined),
   placeFor,
+  (task, here) =>
+    isStrict(task.position.queue, here) && here.retries.waitMs(task, "head") > 0
+      ? ELSEWHERE
+      : undefined,
 ];
 
 /** The obstacle that keeps a task from starting now beside those in `fit`; `undefined`: none. */

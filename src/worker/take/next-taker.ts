@@ -11,17 +11,11 @@
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
  * run that task. So all copies are made void, and then its state tells whether it was taken.
  */
-import { nextTurn } from "../../base/clock.ts";
+import { nextTurn } from "../../base/time/clock.ts";
 import { voidTakes } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
-import {
-  type EndWithNext,
-  endWithNext,
-  type PassingTake,
-  passingTake,
-  readiedBy,
-} from "../../broker/moves/take-next.ts";
+import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
@@ -30,17 +24,16 @@ import type { PartResult, Revision } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { takesFrom } from "../../task/keys/names.ts";
-import { foreign, isStrict, obstacleIn, obstacleTo } from "./may-start.ts";
-import type { Picker, PickerWorld } from "./picker.ts";
+import { isStrict, obstacleTo } from "./may-start.ts";
+import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
-import type { Seating } from "./slots.ts";
-import type { TakerWorld } from "./taker.ts";
+import type { SlotCallbacks } from "./slots.ts";
+import type { TakerDeps } from "./taker.ts";
 
 /** Context of a {@link NextTaker}, besides that of every taker. */
-interface NextTakerWorld extends PickerWorld {
+interface NextTakerDeps extends PickerDeps {
   readonly picker: Picker;
-  readonly seating: Seating;
+  readonly slotCallbacks: SlotCallbacks;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
   /** The worker and the guards of its next take. */
@@ -62,12 +55,12 @@ interface Take {
 
 /** Commits the parts that make tasks ready, and takes those tasks. */
 export class NextTaker {
-  readonly #with: TakerWorld & NextTakerWorld;
+  readonly #deps: TakerDeps & NextTakerDeps;
   /** Takes for which a worker that stops has to wait. */
   readonly #pending = new Set<Promise<unknown>>();
 
-  constructor(world: TakerWorld & NextTakerWorld) {
-    this.#with = world;
+  constructor(deps: TakerDeps & NextTakerDeps) {
+    this.#deps = deps;
   }
 
   /** Commits the end of a task or the start of a step, together with a take if possible. */
@@ -86,27 +79,10 @@ export class NextTaker {
     const take = this.#takeIn(part);
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
-      this.#track(nextTurn(this.#with.world.clock).then(() => this.#begin(attempt)));
+      this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#begin(attempt)));
     const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
-  }
-
-  /**
-   * The take of task `id`, if `part` wakes it, for an attempt that ends in the same commit. That
-   * needs no slot and delays no other task, so it does not matter what else waits.
-   */
-  passing(part: Part, id: string): PassingTake | undefined {
-    const here = this.#with;
-    const stateKey = taskKey(id, "state");
-    const entry = part.writes.some(({ key }) => key === stateKey) && readiedBy(part);
-    const next = entry && here.isOpen() && readReady(entry);
-    if (!next || next.position.idle || next.record.limits) return undefined;
-    const { queue } = next.position;
-    if (isSuspect(next.record) || isStrict(queue, here)) return undefined;
-    const mayStart = !foreign(next, here) && !obstacleIn(queue, here);
-    if (!mayStart || !takesFrom(here.options.queues, queue)) return undefined;
-    return passingTake(part, next, here.taker(), here.world.clock.now());
   }
 
   /** Called when the worker stops. Resolves when no new task is being taken. */
@@ -122,31 +98,31 @@ export class NextTaker {
 
   /** Extends a part by the take of the task that it makes ready, if that is the next one here. */
   #takeIn(part: Part): Take | undefined {
-    const { hands, world } = this.#with;
+    const { takenBatches, runtime } = this.#deps;
     const next = this.#nextAfter(part);
     if (!next) return undefined;
-    const taker = this.#with.taker();
-    const hand = hands.begin();
-    const end = endWithNext(part, next, taker, { hand, at: world.clock.now() });
+    const taker = this.#deps.taker();
+    const hand = takenBatches.begin();
+    const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
     // If many steps end in one join, there may be no room for a take.
     if (end.part.guards.length <= PART_OPS_MAX) return { next, end, taker, hand };
-    hands.taken(hand, []);
+    takenBatches.taken(hand, []);
     return undefined;
   }
 
   #nextAfter(part: Part): ReadyEntry | undefined {
-    const { slots, picker, tasks, isOpen, isAlone, enqueuedAt, followers, batches } = this.#with;
+    const { slots, picker, tasks, isOpen, isAlone, enqueuedAt, followers, batches } = this.#deps;
     if (!isOpen() || slots.free === 0 || !isAlone()) return undefined;
     const entry = readiedBy(part);
     const next = entry && readReady(entry);
     if (!next || next.position.idle || next.record.limits) return undefined;
-    // The task itself is retried.
+    // The part retries its own task, which must go through the queue.
     if (taskKey(next.record.id, "state") === part.witness) return undefined;
     const { queue } = next.position;
     if (isSuspect(next.record) || tasks.find(next.record.name)?.batch) return undefined;
-    if (isStrict(queue, this.#with) || !picker.nothingWaits(enqueuedAt())) return undefined;
+    if (isStrict(queue, this.#deps) || !picker.nothingWaits(enqueuedAt())) return undefined;
     const isFollowed = followers().some((each) => each.queue === queue);
-    const mayStart = isFollowed && !obstacleTo(next, this.#with, batches.fit(slots.free));
+    const mayStart = isFollowed && !obstacleTo(next, this.#deps, batches.fit(slots.free));
     return mayStart ? next : undefined;
   }
 
@@ -157,7 +133,7 @@ export class NextTaker {
     commit: Commit,
     begin: (attempt: Attempt) => void,
   ): Promise<PartResult> {
-    const { slots } = this.#with;
+    const { slots } = this.#deps;
     const answered = slots.occupy([take.next.position.queue]);
     let result: PartResult;
     try {
@@ -177,35 +153,35 @@ export class NextTaker {
 
   /** Runs the task if any copy of the commit has taken it, and otherwise frees its slot. */
   async #findOut(take: Take): Promise<void> {
-    const { hands, seating, isOpen } = this.#with;
+    const { takenBatches, slotCallbacks, isOpen } = this.#deps;
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
     if (!attempt) this.#notTaken(take);
     else if (isOpen()) this.#begin(attempt);
     else {
-      hands.taken(take.hand, [attempt.id]);
-      seating.giveBack(attempt);
+      takenBatches.taken(take.hand, [attempt.id]);
+      slotCallbacks.giveBack(attempt);
     }
   }
 
   async #takenBy({ next, end, taker }: Take): Promise<Attempt | undefined> {
-    const { store, world, session } = this.#with;
-    const voided = await voidTakes(store, world, taker, session.lost);
+    const { store, runtime, session } = this.#deps;
+    const voided = await voidTakes(store, runtime, taker, session.lost);
     if (!voided) return undefined;
-    this.#with.voided(voided.refusedAt);
+    this.#deps.voided(voided.refusedAt);
     const read = () => getSince(store, taskKey(next.record.id, "state"), voided.revision);
-    return end.attemptIn(await untilAnswered(read, world, session.lost));
+    return end.attemptIn(await untilAnswered(read, runtime, session.lost));
   }
 
   #begin(attempt: Attempt): void {
-    const { hands, slots, seating } = this.#with;
-    hands.taken(attempt.state.hand as number, [attempt.id]);
-    slots.seat([attempt], seating);
+    const { takenBatches, slots, slotCallbacks } = this.#deps;
+    takenBatches.taken(attempt.state.hand as number, [attempt.id]);
+    slots.slot([attempt], slotCallbacks);
   }
 
   #notTaken({ next, hand }: Take): void {
-    this.#with.hands.taken(hand, []);
-    this.#with.slots.release([next.position.queue]);
+    this.#deps.takenBatches.taken(hand, []);
+    this.#deps.slots.release([next.position.queue]);
   }
 }
 

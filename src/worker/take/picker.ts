@@ -68,7 +68,7 @@ export interface TakingSource {
 }
 
 /** Context of a {@link Picker}. */
-export interface PickerWorld extends Here {
+export interface PickerDeps extends Here {
   readonly batches: TaskBatches;
   /** Followers of the shards that this worker prefers now, and of lines. */
   followers(): readonly TakingSource[];
@@ -87,13 +87,13 @@ export interface Pressure {
 
 /** Picks the next tasks from all windows. */
 export class Picker {
-  readonly #with: PickerWorld;
+  readonly #deps: PickerDeps;
   /** Number of each queue's last turn. */
   readonly #turns = new Map<string, number>();
   #turn = 0;
 
-  constructor(world: PickerWorld) {
-    this.#with = world;
+  constructor(deps: PickerDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -101,22 +101,22 @@ export class Picker {
    * becomes ready now. An unread part of a shard may contain such a task.
    */
   nothingWaits(since: Revision): boolean {
-    const followers = this.#with.followers();
+    const followers = this.#deps.followers();
     if (!followers.some(({ revision }) => revision >= since)) return false;
     return followers.every(({ queue, window: { ordinary, knownBefore } }) => {
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
-      return (isRead && ordinary === 0) || roomIn(queue, this.#with) <= 0;
+      return (isRead && ordinary === 0) || roomIn(queue, this.#deps) <= 0;
     });
   }
 
   /** Removes and returns the next tasks for this many slots, in taking order of all windows. */
   pick(places: number, withIdle: boolean): Picked[] {
-    const followers = this.#with.followers();
+    const followers = this.#deps.followers();
     if (followers.every(({ window }) => window.size === 0)) return [];
-    const fit = this.#with.batches.fit(places);
+    const fit = this.#deps.batches.fit(places);
     const passed = new Set<string>();
     const isOpen = (queue: string) => {
-      const room = passed.has(queue) ? -1 : roomIn(queue, this.#with) - fit.placesIn(queue);
+      const room = passed.has(queue) ? -1 : roomIn(queue, this.#deps) - fit.placesIn(queue);
       return room > 0 || (room === 0 && fit.gathers(queue));
     };
     const open = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
@@ -127,11 +127,11 @@ export class Picker {
       const head = window?.head;
       if (!window || !head) break;
       const { queue, idle } = head.position;
-      const obstacle = obstacleTo(head, this.#with, fit);
+      const obstacle = obstacleTo(head, this.#deps, fit);
       const isOver = obstacle?.code === "over";
       if (idle && !withIdle && !isOver) break;
       if (obstacle && !isOver) {
-        if (obstacle.code !== "queue-limit") fit.close();
+        if (obstacle.code !== "queue-limit" && obstacle.code !== "elsewhere") fit.close();
         passed.add(queue);
         queues = open();
         continue;
@@ -181,28 +181,28 @@ export class Picker {
   /** Where tasks that are not idle wait because all slots are in use. */
   pressures(): Pressure[] {
     const waiting = new Map<string, number>();
-    for (const { queue, window } of this.#with.followers()) {
+    for (const { queue, window } of this.#deps.followers()) {
       waiting.set(queue, (waiting.get(queue) ?? 0) + window.ordinary);
     }
     const found: Pressure[] = [];
     let unlimited = 0;
     for (const [queue, count] of waiting) {
-      const room = roomIn(queue, this.#with);
+      const room = roomIn(queue, this.#deps);
       if (room < 0 || count === 0) continue;
       if (room === 0) found.push({ queue, count });
       else unlimited += Math.min(count, room);
     }
-    if (unlimited > 0 && this.#with.slots.free === 0) found.push({ count: unlimited });
+    if (unlimited > 0 && this.#deps.slots.free === 0) found.push({ count: unlimited });
     return found;
   }
 
   /** Whether more slots would let more tasks run. */
   get wantsSlots(): boolean {
     if (this.pressures().some(({ queue }) => queue === undefined)) return true;
-    if (!this.#with.hasRoom() || this.#with.slots.free > 1) return false;
+    if (!this.#deps.hasRoom() || this.#deps.slots.free > 1) return false;
     const hasIdle = ({ window }: TakingSource) => window.size > window.ordinary;
-    const sources = this.#with.followers().filter(hasIdle);
-    return sources.some(({ queue }) => roomIn(queue, this.#with, true) > 0);
+    const sources = this.#deps.followers().filter(hasIdle);
+    return sources.some(({ queue }) => roomIn(queue, this.#deps, true) > 0);
   }
 }
 

@@ -1,4 +1,4 @@
-import type { CancelTimer, Clock } from "../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { aloneMs, isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 

@@ -7,8 +7,9 @@
  * that a lost watch event does not stop a queue. While the store is away, the view stays as it is.
  * Before the first listing, nothing is known and nothing is taken.
  */
-import type { Clock } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
+
+import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";

@@ -1,4 +1,4 @@
-import { publish } from "../../base/events.ts";
+import { publish } from "../../base/events/events.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Entry } from "../../store/store.ts";
 import { isLineKey } from "../../task/keys/limit-keys.ts";

@@ -19,7 +19,7 @@ import { ReadyScan } from "./ready-scan.ts";
 import { ReadyWindow } from "./ready-window.ts";
 
 /** Context of a {@link ReadyFeed}. */
-export interface FeedWorld {
+export interface FeedDeps {
   readonly store: Store;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
@@ -30,7 +30,7 @@ export interface FeedWorld {
 /** Fills the window of one range. */
 export class ReadyFeed {
   readonly window: ReadyWindow;
-  readonly #with: FeedWorld;
+  readonly #deps: FeedDeps;
   /** Created by the first read: most lines are known without one. */
   #scan: ReadyScan | undefined;
   #scanning: Promise<void> | undefined;
@@ -43,8 +43,8 @@ export class ReadyFeed {
   /** Reads must show the store at this revision or later. */
   #since: Revision = 0;
 
-  constructor(world: FeedWorld, range: KeyRange, capacity: number) {
-    this.#with = world;
+  constructor(deps: FeedDeps, range: KeyRange, capacity: number) {
+    this.#deps = deps;
     this.window = new ReadyWindow(range, capacity);
   }
 
@@ -95,14 +95,14 @@ export class ReadyFeed {
       return;
     }
     const ready = read ?? readReady(entry);
-    if (ready && this.#with.knows(ready)) this.window.insert(ready);
+    if (ready && this.#deps.knows(ready)) this.window.insert(ready);
   }
 
   async #readOn(round: number): Promise<void> {
     const { horizon, capacity, size } = this.window;
     this.#putBeyond = undefined;
     const wanted = Math.max(capacity - size, this.#reach);
-    this.#scan ??= new ReadyScan(this.#with.store, this.window.range);
+    this.#scan ??= new ReadyScan(this.#deps.store, this.window.range);
     const page = await this.#scan.next(horizon, wanted, this.#since);
     // The page is useless if the window was restarted or had to drop its end meanwhile.
     if (this.#round === round && this.window.horizon === horizon) {
@@ -111,7 +111,7 @@ export class ReadyFeed {
       const passedAll = page.entries.length > 0 && this.window.size === size;
       this.#reach = passedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
     }
-    this.#with.changed();
+    this.#deps.changed();
   }
 
   #noteBeyond({ key, modRevision }: Entry): void {

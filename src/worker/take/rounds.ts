@@ -4,8 +4,9 @@
  * A round ends after a while, because old etcd versions can lose a watch event, and its task must
  * not wait for ever; also when the history that its watch needs is gone.
  */
-import { publish } from "../../base/events.ts";
-import type { LoopWorld } from "../../base/loop.ts";
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { publish } from "../../base/events/events.ts";
 import type { KeyRange } from "../../store/range.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 
@@ -13,7 +14,7 @@ const RETRY_MS = 500;
 
 /** The rounds of one follower. */
 export class Rounds {
-  readonly #world: LoopWorld;
+  readonly #runtime: Runtime;
   readonly #range: KeyRange;
   readonly #ms: number;
   readonly #isIdle: () => boolean | Promise<boolean>;
@@ -22,12 +23,12 @@ export class Rounds {
 
   /** A round lasts one to two times `ms`, and longer while there is nothing to read (`isIdle`). */
   constructor(
-    world: LoopWorld,
+    runtime: Runtime,
     range: KeyRange,
     ms: number,
     isIdle: () => boolean | Promise<boolean> = () => false,
   ) {
-    this.#world = world;
+    this.#runtime = runtime;
     this.#range = range;
     this.#ms = ms;
     this.#isIdle = isIdle;
@@ -35,7 +36,7 @@ export class Rounds {
 
   /** Runs one round, which is to end when its signal aborts. Throws what the store throws. */
   async next(signal: AbortSignal, follow: (ends: AbortSignal) => Promise<void>): Promise<void> {
-    const { clock, random } = this.#world;
+    const { clock, random } = this.#runtime;
     const round = new AbortController();
     this.#round = round;
     const wait = () =>
@@ -66,7 +67,7 @@ export class Rounds {
     read.catch(() => {
       if (this.#retryDue) return;
       this.#retryDue = true;
-      this.#world.clock.after(RETRY_MS, () => {
+      this.#runtime.clock.after(RETRY_MS, () => {
         this.#retryDue = false;
         retry();
       });

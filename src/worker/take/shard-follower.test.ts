@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { systemClock } from "../../base/clock.ts";
-import { createDeferred } from "../../base/deferred.ts";
-import { systemRandom } from "../../base/random.ts";
+import { createDeferred } from "../../base/async/deferred.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { systemRandom } from "../../base/values/random.ts";
 import { enqueuePart } from "../../broker/enqueue/enqueue.ts";
 import { openMemoryStore } from "../../store/memory/index.ts";
 import type { Store } from "../../store/store.ts";
@@ -48,12 +48,13 @@ describe("shard follower", () => {
     const last = specs.pop() as SpecRecord;
     await enqueue(store, specs);
     let changes = createDeferred<void>();
-    const world = { clock: systemClock, random: systemRandom };
+    const runtime = { clock: systemClock, random: systemRandom };
     const follower = new ShardFollower(
       {
         store,
-        world,
+        runtime,
         knows: () => true,
+        hiddenMs: () => 0,
         changed: () => changes.resolve(),
         nothingWaits: async () => false,
         capacity: CAPACITY,

@@ -45,7 +45,7 @@ function setup(some: readonly Some[], readMs = 0) {
   };
   const search = new ShardSearch({
     store: { range } as Store,
-    world: { clock, random },
+    runtime: { clock, random },
     knows: ({ record }) => record.name === "known",
   });
   return {

@@ -1,4 +1,4 @@
-import type { LoopWorld } from "../../base/loop.ts";
+import type { Runtime } from "../../base/async/loop.ts";
 import { isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import { afterKey, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -19,9 +19,9 @@ export interface ShardToRead extends KeyRange {
 }
 
 /** Context of a {@link ShardSearch}. */
-export interface SearchWorld {
+export interface SearchDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
 }
@@ -44,13 +44,13 @@ export interface SearchedShard {
  * the next search continues behind them.
  */
 export class ShardSearch {
-  readonly #with: SearchWorld;
+  readonly #deps: SearchDeps;
   /** Where to continue, by the prefix of the shard. */
   readonly #from = new Map<string, string>();
   #nearUntil = 0;
 
-  constructor(world: SearchWorld) {
-    this.#with = world;
+  constructor(deps: SearchDeps) {
+    this.#deps = deps;
   }
 
   /** Reads shards one after the other, in the order of their keys, until the caller stops. */
@@ -78,14 +78,14 @@ export class ShardSearch {
     first: ShardToRead,
     left: readonly ShardToRead[],
   ): Promise<{ readonly entries: readonly Entry[]; readonly end: string }> {
-    const { store, world } = this.#with;
-    const startedAt = world.clock.monotonic();
+    const { store, runtime } = this.#deps;
+    const startedAt = runtime.clock.monotonic();
     const near =
       startedAt < this.#nearUntil ? left.filter(({ queue }) => queue === first.queue) : left;
     const end = (near.at(-1) as ShardToRead).end;
     const start = this.#from.get(first.start) ?? first.start;
     const { entries, more } = await store.range({ start, end }, { limit: READ_MAX });
-    const now = world.clock.monotonic();
+    const now = runtime.clock.monotonic();
     if (now - startedAt > SLOW_MS) this.#nearUntil = now + NEAR_MS;
     const last = entries.at(-1);
     return { entries, end: more && last ? afterKey(last.key) : end };
@@ -93,10 +93,10 @@ export class ShardSearch {
 
   #runnable(range: ShardToRead, entries: readonly Entry[]): SearchedShard {
     const { queue, start: prefix, except } = range;
-    const now = this.#with.world.clock.now();
+    const now = this.#deps.runtime.clock.now();
     const runnable = entries.flatMap((entry) => {
       const ready = inRange(range, entry.key) ? readReady(entry) : undefined;
-      if (!ready || !this.#with.knows(ready) || isTooLate(ready, now)) return [];
+      if (!ready || !this.#deps.knows(ready) || isTooLate(ready, now)) return [];
       return except && isInShare(except, ready.record.id) ? [] : [ready];
     });
     return { queue, prefix, entries: runnable };

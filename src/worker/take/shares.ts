@@ -8,7 +8,7 @@
  * all processes that know the same workers compute the same shares, and a worker that comes or goes
  * moves about as many shards as it has.
  */
-import { hash } from "../../base/hash.ts";
+import { hash } from "../../base/values/hash.ts";
 import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
 
 /** A part of a shard's tasks: one of `count` parts of about the same size. */

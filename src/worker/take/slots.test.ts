@@ -19,7 +19,7 @@ function setup(capacity: number) {
   };
   const take = (...ids: string[]) => {
     slots.occupy(ids.map(() => "q"));
-    slots.seat(attempts(...ids), then);
+    slots.slot(attempts(...ids), then);
   };
   return { slots, clock, take, begun, back, rings: () => rings };
 }

@@ -1,8 +1,8 @@
 /**
  * The slots in which handlers run; never more than `capacity` are in use. A task leaves its slot
  * when its handler has ended, before its outcome is recorded, so that the next handler need not
- * wait for the store. But no more outcomes may be under way than tasks may be taken, so taking
- * stops while the store is away.
+ * wait for the store. The number of unrecorded outcomes is bounded, so the worker stops taking
+ * tasks during a store outage.
  *
  * If handlers are quick, more tasks are taken than there are free slots ({@link TakeAhead}). They
  * wait for a slot in the order in which they were taken. When slots no longer become free quickly,
@@ -10,8 +10,9 @@
  * them.
  *
  * A handler that continues after its attempt was ended is a zombie. It leaves its slot as well,
- * unless `capacity` zombies have done so already. Then its slot hangs, like that of a handler which
- * goes on after the worker's lease was lost. The worker's record reports such slots.
+ * unless `capacity` zombies have done so already. In that case it keeps the slot, which counts as
+ * hanging. So does the slot of a handler that keeps running after the worker's lease was lost. The
+ * worker's record reports such slots.
  *
  * A handler that waits for steps lends its slot to other tasks, and gets the next free one when it
  * goes on.
@@ -22,7 +23,7 @@
  * The capacity may change. After it has shrunk, more slots than that may be in use until their
  * handlers have ended.
  */
-import type { CancelTimer, Clock } from "../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { TakeAhead } from "./take-ahead.ts";
 import type { TaskBatch } from "./task-batch.ts";
@@ -30,11 +31,11 @@ import type { TaskBatch } from "./task-batch.ts";
 /** Longest time that a task taken ahead waits for a slot. */
 export const HELD_MS_MAX = 100;
 
-/** Longest time that a handler waits for a slot to continue; then another worker may do so. */
+/** How long a handler waits to get a slot back before another worker may resume its task. */
 export const REGAIN_MS_MAX = 1_000;
 
 /** Callbacks for a task that was taken. */
-export interface Seating {
+export interface SlotCallbacks {
   /** The task has a slot, of its own or in a batch: its handler should run. */
   begin(attempt: Attempt, batch?: TaskBatch): void;
   /** The task got no slot in time, and should be given back to its queue. */
@@ -43,7 +44,7 @@ export interface Seating {
 
 interface Held {
   readonly attempt: Attempt;
-  readonly then: Seating;
+  readonly then: SlotCallbacks;
   readonly since: number;
 }
 
@@ -79,7 +80,7 @@ export class Slots {
     return this.#capacity;
   }
 
-  /** Slots that no task has or will get. */
+  /** Slots that are neither in use nor reserved. */
   get free(): number {
     return this.#room(this.#capacity);
   }
@@ -89,7 +90,7 @@ export class Slots {
     return this.#room(this.takenMax);
   }
 
-  /** Most tasks that may be taken and not have ended at the same time. */
+  /** Maximum number of unfinished tasks that the worker may hold. */
   get takenMax(): number {
     return this.#capacity + this.#ahead.count;
   }
@@ -131,10 +132,10 @@ export class Slots {
   }
 
   /** Starts taken tasks as soon as there is a slot for each. */
-  seat(attempts: readonly Attempt[], then: Seating): void {
+  slot(attempts: readonly Attempt[], then: SlotCallbacks): void {
     const since = this.#clock.monotonic();
     for (const attempt of attempts) this.#held.push({ attempt, then, since });
-    this.#seatHeld();
+    this.#assignHeld();
     if (this.#held.length > 0) this.#giveBackInTime();
   }
 
@@ -146,8 +147,8 @@ export class Slots {
   }
 
   /**
-   * Frees a slot: the handler of a task has ended, and its outcome is being recorded. `hadSlot`: it
-   * had not lent it.
+   * Frees the slot of a finished handler while its outcome is being recorded. `hadSlot` is false if
+   * the handler had already released the slot with {@link lend}.
    */
   handlerEnded(queue: string, hadSlot = true): void {
     this.#recording += 1;
@@ -165,8 +166,8 @@ export class Slots {
   }
 
   /**
-   * Gives such a handler a slot again, before any task that has not begun. Resolves to `false` if
-   * none became free within {@link REGAIN_MS_MAX}.
+   * Gets a slot back after {@link lend}, ahead of tasks that have not started. Resolves to `false`
+   * if none became free within {@link REGAIN_MS_MAX}.
    */
   regain(queue: string): Promise<boolean> {
     this.#occupy(queue);
@@ -182,7 +183,7 @@ export class Slots {
         resolve(false);
       });
       this.#returning.add(returning);
-      this.#seatHeld();
+      this.#assignHeld();
     });
   }
 
@@ -216,7 +217,7 @@ export class Slots {
     return true;
   }
 
-  /** Most slots in use at the same time since the last call. */
+  /** Returns the peak number of slots in use since the last call. */
   takePeak(): number {
     const peak = Math.min(this.#peak, this.#capacity);
     this.#peak = this.#taken;
@@ -241,11 +242,11 @@ export class Slots {
   }
 
   #freed(): void {
-    this.#seatHeld();
+    this.#assignHeld();
     this.#onFree();
   }
 
-  #seatHeld(): void {
+  #assignHeld(): void {
     while (this.#running < this.#capacity) {
       const [returning] = this.#returning;
       if (returning) {

@@ -14,13 +14,13 @@
  *
  * A store that answers slowly is asked less often, unless there is something to steal.
  */
-import type { CancelTimer } from "../../base/clock.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { roomIn, startable } from "./may-start.ts";
-import type { Picked, PickerWorld, Pressure } from "./picker.ts";
+import type { Picked, PickerDeps, Pressure } from "./picker.ts";
 import {
+  type SearchDeps,
   type SearchedShard,
-  type SearchWorld,
   ShardSearch,
   type ShardToRead,
 } from "./shard-search.ts";
@@ -41,11 +41,14 @@ const REST_FACTOR = 20;
 /** Longest rest: one slow answer must not leave tasks waiting after the store has recovered. */
 const REST_MAX_MS = 2_000;
 
+/** A worker announces the retries that it leaves to others only every 3 s. */
+const HURRY_MS = 3_500;
+
 /** `full`: tasks wait without a slot; `waiting`: other workers may be about to take them. */
 type Found = "loot" | "full" | "waiting" | "nothing";
 
 /** Context of {@link Stealing}. */
-export interface StealingWorld extends SearchWorld, PickerWorld {
+export interface StealingDeps extends SearchDeps, PickerDeps {
   /** Shards of its queues that it does not follow now, or of which it follows only a share. */
   others(): readonly ShardToRead[];
   /** Gives back as many idle tasks as these tasks need slots. */
@@ -56,47 +59,56 @@ export interface StealingWorld extends SearchWorld, PickerWorld {
 export interface StealingTaker {
   take(picked: readonly Picked[], signal: AbortSignal): void;
   /** Called when the next steal is due. */
-  ring(): void;
+  wake(): void;
 }
 
 /** Searches for tasks to steal. */
 export class Stealing {
-  readonly #with: StealingWorld;
+  readonly #deps: StealingDeps;
   readonly #taker: StealingTaker;
   readonly #search: ShardSearch;
   /** The tasks seen at the head of each shard in the last search, and since when. */
   readonly #seen = new Map<string, ReadonlyMap<string, number>>();
   #dueAt = 0;
-  #cancelRing: CancelTimer = () => {};
+  #hurriesUntil = 0;
+  #cancelWake: CancelTimer = () => {};
 
-  constructor(world: StealingWorld, taker: StealingTaker) {
-    this.#with = world;
+  constructor(deps: StealingDeps, taker: StealingTaker) {
+    this.#deps = deps;
     this.#taker = taker;
-    this.#search = new ShardSearch(world);
+    this.#search = new ShardSearch(deps);
   }
 
-  /** Steals if that is due; otherwise, rings when it is. */
+  /** Steals if that is due; otherwise, wakes the taker when it is. */
   async steal(signal: AbortSignal): Promise<void> {
-    const { clock, random } = this.#with.world;
-    const others = this.#with.others().filter(({ queue }) => roomIn(queue, this.#with) > 0);
-    if (others.length === 0 || this.#with.followers().some(({ refilling }) => refilling)) return;
+    const { clock, random } = this.#deps.runtime;
+    const others = this.#deps.others().filter(({ queue }) => roomIn(queue, this.#deps) > 0);
+    if (others.length === 0 || this.#deps.followers().some(({ refilling }) => refilling)) return;
     const startedAt = clock.monotonic();
     if (startedAt >= this.#dueAt) {
       if (startedAt - this.#dueAt > LATE_MS) this.#seen.clear();
       const found = await this.#stealFrom(others, signal);
       const now = clock.monotonic();
       const restMs = found === "loot" ? 0 : (now - startedAt) * REST_FACTOR;
-      const pauseMs = AGAIN_MS[found] * (0.75 + random.next() / 2);
+      const expected = found === "nothing" && now < this.#hurriesUntil ? "waiting" : found;
+      const pauseMs = AGAIN_MS[expected] * (0.75 + random.next() / 2);
       this.#dueAt = now + Math.max(pauseMs, Math.min(restMs, REST_MAX_MS));
     }
-    // One timer at a time, because each ring may ask for the next.
-    this.#cancelRing();
-    this.#cancelRing = clock.after(this.#dueAt - clock.monotonic(), () => this.#taker.ring());
+    // One timer at a time, because each wake-up may ask for the next.
+    this.#cancelWake();
+    this.#cancelWake = clock.after(this.#dueAt - clock.monotonic(), () => this.#taker.wake());
   }
 
-  /** Cancels the next ring. */
+  /** Searches now, and for a while as often as if tasks were waiting. */
+  hurry(): void {
+    const now = this.#deps.runtime.clock.monotonic();
+    if (now >= this.#hurriesUntil) this.#dueAt = Math.min(this.#dueAt, now);
+    this.#hurriesUntil = now + HURRY_MS;
+  }
+
+  /** Cancels the next wake-up. */
   end(): void {
-    this.#cancelRing();
+    this.#cancelWake();
   }
 
   /** Steals from one shard after the other; idle tasks only if no shard has others. */
@@ -110,7 +122,7 @@ export class Stealing {
       const urgent = entries.filter(({ position }) => !position.idle);
       const stolen = this.#stealHead(urgent, signal);
       if (stolen !== "nothing") found = stolen;
-      if (found === "full" || (found === "loot" && this.#with.slots.free === 0)) return found;
+      if (found === "full" || (found === "loot" && this.#deps.slots.free === 0)) return found;
       if (idle.length === 0) idle = entries.slice(urgent.length);
     }
     return found !== "loot" && this.#stealHead(idle, signal) === "loot" ? "loot" : found;
@@ -118,29 +130,30 @@ export class Stealing {
 
   /** The tasks of a shard that may be stolen, in taking order. */
   #lootOf({ prefix, entries }: SearchedShard): readonly ReadyEntry[] {
-    const now = this.#with.world.clock.monotonic();
+    const now = this.#deps.runtime.clock.monotonic();
     const before = this.#seen.get(prefix);
     const head = entries.slice(0, STEAL_MAX);
     const seen = new Map(head.map(({ key }) => [key, before?.get(key) ?? now]));
     if (seen.size > 0) this.#seen.set(prefix, seen);
     else this.#seen.delete(prefix);
-    return entries.filter(({ key }, index) => {
-      return index >= BEFORE_MAX || now - (seen.get(key) ?? now) >= WAITED_MS;
+    return entries.filter((entry, index) => {
+      if (this.#deps.retries.waitMs(entry, "otherShard") > 0) return false;
+      return index >= BEFORE_MAX || now - (seen.get(entry.key) ?? now) >= WAITED_MS;
     });
   }
 
   /** Takes the tasks that may start, and makes slots for the rest; `full`: no slot is left. */
   #stealHead(entries: readonly ReadyEntry[], signal: AbortSignal): Found {
-    const { slots, batches } = this.#with;
+    const { slots, batches } = this.#deps;
     const head = entries.slice(0, STEAL_MAX);
-    const { count, next } = startable(head, this.#with, batches.fit(slots.free));
+    const { count, next } = startable(head, this.#deps, batches.fit(slots.free));
     const picked = head.slice(0, count).map((entry) => ({ entry, putBack: () => {} }));
     if (count > 0) this.#taker.take(picked, signal);
     const isFull = next?.code === "places-taken";
     const [first] = head;
     if (isFull && first && !first.position.idle) {
-      const room = roomIn(first.position.queue, this.#with);
-      this.#with.preempt({ count: Math.min(head.length - count, room) });
+      const room = roomIn(first.position.queue, this.#deps);
+      this.#deps.preempt({ count: Math.min(head.length - count, room) });
     }
     if (count > 0) return "loot";
     return isFull ? "full" : "nothing";

@@ -1,4 +1,4 @@
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 
 /** Shortest time assumed for a task; with {@link TAKE_MS_MAX}, it bounds what is taken ahead. */
 const TASK_MS_MIN = 0.05;

@@ -21,12 +21,12 @@
  * settings of its queue have changed, its tasks go back to their windows, and the settings are
  * noted. If it fails for another reason, they go back after a pause.
  */
-import { onAbort } from "../../base/aborted.ts";
-import { nextTurn } from "../../base/clock.ts";
-import { publish } from "../../base/events.ts";
-import { pause } from "../../base/loop.ts";
-import { outside } from "../../base/outside.ts";
-import { Wakeup } from "../../base/wakeup.ts";
+import { onAbort } from "../../base/async/aborted.ts";
+import { pause } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { publish } from "../../base/events/events.ts";
+import { outside } from "../../base/events/outside.ts";
+import { nextTurn } from "../../base/time/clock.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import {
   type HeldBack,
@@ -41,29 +41,29 @@ import type { Session } from "../../coordination/session.ts";
 import type { Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import type { EndedTrees } from "./ended-trees.ts";
-import { FreePlaces, type FreePlacesWorld } from "./free-places.ts";
-import type { Hands } from "./hands.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import { isStrict, roomIn, together } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
-import { PICKED_MAX, type Picked, Picker, type PickerWorld } from "./picker.ts";
+import { PICKED_MAX, type Picked, Picker, type PickerDeps } from "./picker.ts";
 import { Probation } from "./probation.ts";
-import { ownSeat, type Seat, sharedSeat } from "./seat.ts";
-import type { Seating } from "./slots.ts";
-import { Stealing, type StealingWorld } from "./stealing.ts";
+import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
+import type { SlotCallbacks } from "./slots.ts";
+import { Stealing, type StealingDeps } from "./stealing.ts";
+import type { TakenBatches } from "./taken-batches.ts";
 import type { TaskBatch } from "./task-batch.ts";
 import { TaskBatches } from "./task-batches.ts";
+import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
 const TAKES_IN_FLIGHT = 3;
 const FAILED_PAUSE_MS = 1_000;
 
 /** Context of a {@link Taker}, without what it creates itself. */
-export interface TakerWorld
-  extends Omit<StealingWorld & FreePlacesWorld, "batches" | "probation" | "strictTakes"> {
+export interface TakerDeps
+  extends Omit<StealingDeps & UnusedSlotsDeps, "batches" | "probation" | "strictTakes"> {
   readonly worker: string;
   readonly session: Session;
-  readonly hands: Hands;
+  readonly takenBatches: TakenBatches;
   readonly permits: PermitView;
   readonly endedTrees: EndedTrees;
   /** Whether no other live worker serves any queue of this one. */
@@ -73,7 +73,7 @@ export interface TakerWorld
   /** Whether idle tasks run that can be given back. */
   canPreempt(): boolean;
   /** Runs a taken task in its slot and records the outcome. Never rejects. */
-  run(attempt: Attempt, seat: Seat, batch?: TaskBatch): Promise<void>;
+  run(attempt: Attempt, slot: SlotHandle, batch?: TaskBatch): Promise<void>;
   /** Gives a taken task back without running it. Never rejects. */
   giveBack(attempt: Attempt): Promise<void>;
 }
@@ -92,7 +92,7 @@ interface Answered {
 export class Taker {
   /** Ends tasks, and takes those that become ready by that. */
   readonly next: NextTaker;
-  readonly #with: TakerWorld & PickerWorld;
+  readonly #deps: TakerDeps & PickerDeps;
   readonly #wakeup = new Wakeup();
   readonly #takes = new Set<Promise<void>>();
   readonly #picker: Picker;
@@ -102,32 +102,32 @@ export class Taker {
   readonly #strictTakes = new Set<string>();
   readonly #stealing: Stealing;
   readonly #asks: PermitAsks;
-  readonly #freePlaces: FreePlaces;
+  readonly #freePlaces: UnusedSlots;
   /** The revision at which this worker last made its takes void; see `refused-takes.ts`. */
   #refusedAt: Revision = 0;
   #isTaking = false;
 
-  constructor(world: TakerWorld) {
-    const ring = () => this.ring();
+  constructor(deps: TakerDeps) {
+    const wake = () => this.wake();
     const own = {
-      batches: new TaskBatches(world),
-      probation: new Probation(world.world.clock, ring),
+      batches: new TaskBatches(deps),
+      probation: new Probation(deps.runtime.clock, wake),
       strictTakes: this.#strictTakes,
     };
-    this.#with = { ...world, ...own };
-    this.#picker = new Picker(this.#with);
+    this.#deps = { ...deps, ...own };
+    this.#picker = new Picker(this.#deps);
     const take = (picked: readonly Picked[], signal: AbortSignal) => this.#take(picked, signal);
-    this.#stealing = new Stealing(this.#with, { take, ring });
-    this.#freePlaces = new FreePlaces(this.#with);
-    this.#asks = new PermitAsks({ ...world, clock: world.world.clock, ring });
-    world.permits.listen((pool) => {
-      if (world.permits.wants.any(pool)) this.ring();
+    this.#stealing = new Stealing(this.#deps, { take, wake });
+    this.#freePlaces = new UnusedSlots(this.#deps);
+    this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, wake });
+    deps.permits.listen((pool) => {
+      if (deps.permits.wants.any(pool)) this.wake();
     });
     this.next = new NextTaker({
-      ...this.#with,
+      ...this.#deps,
       picker: this.#picker,
-      seating: this.#seating,
-      isOpen: () => this.#isTaking && world.settings.known,
+      slotCallbacks: this.#slotCallbacks,
+      isOpen: () => this.#isTaking && deps.settings.known,
       taker: () => this.#facts(),
       voided: (refusedAt) => this.#voided(refusedAt),
     });
@@ -135,7 +135,7 @@ export class Taker {
 
   /** Whether more slots would let more tasks run. */
   get wantsSlots(): boolean {
-    return this.#with.settings.known && this.#picker.wantsSlots;
+    return this.#deps.settings.known && this.#picker.wantsSlots;
   }
 
   /** Whether a take was refused for a reason that may pass, which is noted under `hand/`. */
@@ -144,13 +144,19 @@ export class Taker {
   }
 
   /** Wakes the loop: there may be something to take, or a free slot. */
-  ring(): void {
-    this.#wakeup.ring();
+  wake(): void {
+    this.#wakeup.wake();
+  }
+
+  /** Another worker has left a retry in its shards, and more may follow. */
+  expectRetries(): void {
+    this.#stealing.hurry();
+    this.wake();
   }
 
   /** Takes until `signal` aborts, then waits for the takes under way. */
   async run(signal: AbortSignal): Promise<void> {
-    const { settings } = this.#with;
+    const { settings } = this.#deps;
     const stop = () => {
       this.#isTaking = false;
     };
@@ -159,67 +165,67 @@ export class Taker {
     this.#isTaking = !signal.aborted;
     try {
       while (!signal.aborted) {
-        const room = this.#isWorthTaking() || this.#with.canPreempt();
+        const room = this.#isWorthTaking() || this.#deps.canPreempt();
         if (settings.known && room && this.#takes.size < TAKES_IN_FLIGHT) await this.#fill(signal);
-        if (settings.known && this.#with.canPreempt()) {
-          for (const pressure of this.#picker.pressures()) this.#with.preempt(pressure);
-          const { wants } = this.#with.permits;
-          if (wants.any()) this.#with.preempt({ count: Number.POSITIVE_INFINITY, permits: wants });
+        if (settings.known && this.#deps.canPreempt()) {
+          for (const pressure of this.#picker.pressures()) this.#deps.preempt(pressure);
+          const { wants } = this.#deps.permits;
+          if (wants.any()) this.#deps.preempt({ count: Number.POSITIVE_INFINITY, permits: wants });
         }
         if (settings.known) this.#askForPermits();
         if (settings.known && this.#takes.size === 0) this.#freePlaces.look();
         await this.#wakeup.wait(signal);
         // Under load, the bell rings many times in one turn of the event loop.
-        if (this.#takes.size > 0) await nextTurn(this.#with.world.clock);
+        if (this.#takes.size > 0) await nextTurn(this.#deps.runtime.clock);
       }
     } finally {
       forget();
       stop();
       this.#stealing.end();
-      this.#with.probation.end();
+      this.#deps.probation.end();
       this.#asks.end();
       this.#freePlaces.end();
       await Promise.all(this.#takes);
       // After an error, this loop begins again.
       if (signal.aborted) await this.next.close();
-      this.#with.slots.clear();
-      this.#with.batches.clear();
+      this.#deps.slots.clear();
+      this.#deps.batches.clear();
     }
   }
 
   /** While a take is under way, a few slots can wait: a small take costs as much as a large one. */
   #isWorthTaking(): boolean {
-    const wanted = Math.min(PICKED_MAX, this.#with.slots.takenMax / 4);
-    const takeable = this.#takeable + this.#with.batches.room;
+    const wanted = Math.min(PICKED_MAX, this.#deps.slots.takenMax / 4);
+    const takeable = this.#takeable + this.#deps.batches.room;
     return takeable > 0 && (this.#takes.size === 0 || takeable >= wanted);
   }
 
   get #takeable(): number {
-    const { slots, canPreempt } = this.#with;
+    const { slots, canPreempt } = this.#deps;
     return canPreempt() || this.#strictTakes.size > 0 ? slots.free : slots.takeable;
   }
 
   /** Starts as many takes as slots and windows allow. */
   async #fill(signal: AbortSignal): Promise<void> {
-    for (const follower of this.#with.followers()) {
+    for (const follower of this.#deps.followers()) {
       // It rings when it has read on, or when a failed read should be repeated.
       follower.refillSoon();
     }
     this.#takeFromWindows(false, signal);
-    const hasPlace = this.#with.slots.free > 0 || this.#with.canPreempt();
+    const hasPlace = this.#deps.slots.free > 0 || this.#deps.canPreempt();
     if (this.#urgentTakes === 0 && hasPlace) await this.#stealing.steal(signal);
-    if (this.#with.hasRoom()) this.#takeFromWindows(true, signal);
-    this.#with.batches.hurryHolders((pool) =>
-      this.#with.followers().some(({ window }) => window.waitsFor?.(pool)),
+    if (this.#deps.hasRoom()) this.#takeFromWindows(true, signal);
+    this.#deps.batches.hurryHolders((pool) =>
+      this.#deps.followers().some(({ window }) => window.waitsFor?.(pool)),
     );
   }
 
   /** Asks idle tasks for the permits of tasks that have a slot here, or would get one. */
   #askForPermits(): void {
-    const { followers, slots, canPreempt } = this.#with;
+    const { followers, slots, canPreempt } = this.#deps;
     const mayMakePlace = canPreempt();
     const places = slots.free || Number(mayMakePlace);
-    const isOpen = (queue: string) => roomIn(queue, this.#with) >= Number(!mayMakePlace);
+    const isOpen = (queue: string) => roomIn(queue, this.#deps) >= Number(!mayMakePlace);
     this.#asks.update(places, function* (pool) {
       for (const { queue, window } of followers()) {
         if (window.neededOf && isOpen(queue)) yield* window.neededOf(pool);
@@ -236,15 +242,15 @@ export class Taker {
   }
 
   #take(found: readonly Picked[], signal: AbortSignal): void {
-    const now = together(found, this.#with);
+    const now = together(found, this.#deps);
     for (const picked of takenTogether(now)) this.#takeBatch(picked, signal);
   }
 
   #takeBatch(picked: readonly Picked[], signal: AbortSignal): void {
-    const { world, batches, probation } = this.#with;
+    const { runtime, batches, probation } = this.#deps;
     const queues = picked.map(({ entry }) => entry.position.queue);
     const urgent = picked.some(({ entry }) => !entry.position.idle) ? 1 : 0;
-    const strict = queues.filter((queue) => isStrict(queue, this.#with));
+    const strict = queues.filter((queue) => isStrict(queue, this.#deps));
     this.#urgentTakes += urgent;
     for (const queue of strict) this.#strictTakes.add(queue);
     const places = batches.occupy(picked.map(({ entry }) => entry));
@@ -255,7 +261,7 @@ export class Taker {
       const lost = open.filter(({ entry }) => !kept.has(entry.record.id));
       for (const { entry } of lost) probation.ended(entry.record.id);
       places.release(lost.map(({ entry }) => entry));
-      places.seat(attempts, this.#seating);
+      places.slot(attempts, this.#slotCallbacks);
       open = open.filter(({ entry }) => unsure.some((each) => each.entry === entry));
     };
     const take = this.#commit(picked)
@@ -266,7 +272,7 @@ export class Taker {
       })
       .catch(async (error: unknown) => {
         publish("etask:loop:failed", { loop: "taker", error });
-        await pause(world, FAILED_PAUSE_MS, signal);
+        await pause(runtime, FAILED_PAUSE_MS, signal);
         for (const { entry, putBack } of open) {
           putBack();
           probation.ended(entry.record.id);
@@ -277,7 +283,7 @@ export class Taker {
         this.#takes.delete(take);
         this.#urgentTakes -= urgent;
         for (const queue of strict) this.#strictTakes.delete(queue);
-        this.ring();
+        this.wake();
       });
     this.#takes.add(take);
   }
@@ -287,22 +293,22 @@ export class Taker {
    * out which, while those taken for certain start.
    */
   async #commit(picked: readonly Picked[]): Promise<Answered> {
-    const { store, world, session, hands } = this.#with;
-    const beganAt = world.clock.monotonic();
-    const batch = hands.begin();
+    const { store, runtime, session, takenBatches } = this.#deps;
+    const beganAt = runtime.clock.monotonic();
+    const batch = takenBatches.begin();
     const taker = this.#facts();
     const entries = picked.map(({ entry }) => entry);
-    const take = takeBatch(taker, batch, entries, world.clock.now());
-    const results = await commitUntilKnown(store, take.parts, world, session.lost);
+    const take = takeBatch(taker, batch, entries, runtime.clock.now());
+    const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
     const heldBack = take.heldBack(results);
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
-    const ms = world.clock.monotonic() - beganAt;
-    if (entries.some((entry) => entry.permits?.startBy !== undefined)) this.#with.permits.took(ms);
+    const ms = runtime.clock.monotonic() - beganAt;
+    if (entries.some((entry) => entry.permits?.startBy !== undefined)) this.#deps.permits.took(ms);
     const unsure = new Set(held.map(({ entry }) => entry));
     const sure = entries.filter((entry) => !unsure.has(entry));
     this.#notePermits(sure, attempts, heldBack);
-    const rest = hands.taken(
+    const rest = takenBatches.taken(
       batch,
       [...attempts, ...held.map(({ entry }) => entry.record)].map(idOf),
     );
@@ -312,18 +318,18 @@ export class Taker {
       heldBack.filter(({ entry }) => !unsure.has(entry)),
     );
     const settle = async () => {
-      const late = await settleRefused(store, world, taker, { take, held, lost: session.lost });
+      const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
       this.#voided(late.refusedAt);
-      this.#with.permits.note(late.found, late.foundAt);
+      this.#deps.permits.note(late.found, late.foundAt);
       const isTaken = (id: string) => late.attempts.some((attempt) => attempt.id === id);
       const waiting = held.filter(
         ({ entry, waits }) => waits && !late.isGone && !isTaken(entry.record.id),
       );
-      this.#with.endedTrees.refused(waiting);
+      this.#deps.endedTrees.refused(waiting);
       this.#notePermits([...unsure], late.attempts, waiting);
       // Without a session nothing was found out, so the rescuer needs the entry under `hand/`.
       for (const { record } of late.isGone ? [] : unsure) {
-        const last = isTaken(record.id) ? [] : hands.ended(batch, record.id, false);
+        const last = isTaken(record.id) ? [] : takenBatches.ended(batch, record.id, false);
         if (last.length > 0) store.commit(last).catch(() => {});
       }
       this.#putBack(picked, waiting);
@@ -333,7 +339,7 @@ export class Taker {
   }
 
   #facts(): TakerFacts {
-    const { worker, session, settings } = this.#with;
+    const { worker, session, settings } = this.#deps;
     const settingsRevision = (queue: string) => settings.of(queue).revision;
     return { worker, alive: session.alive(), settingsRevision, refusedAt: this.#refusedAt };
   }
@@ -351,7 +357,7 @@ export class Taker {
     taken: readonly Attempt[],
     waiting: readonly HeldBack[],
   ): void {
-    const { permits } = this.#with;
+    const { permits } = this.#deps;
     const fences = new Map(taken.map(({ id, fence }) => [id, fence]));
     for (const entry of entries) {
       const { permits: its, record } = entry;
@@ -365,22 +371,22 @@ export class Taker {
   #putBack(picked: readonly Picked[], heldBack: readonly HeldBack[]): void {
     for (const { entry, settings, revision, refusedAt } of heldBack) {
       this.#voided(refusedAt);
-      this.#with.settings.note(entry.position.queue, settings, revision);
+      this.#deps.settings.note(entry.position.queue, settings, revision);
       picked.find((each) => each.entry === entry)?.putBack();
     }
   }
 
-  readonly #seating: Seating = {
+  readonly #slotCallbacks: SlotCallbacks = {
     begin: (attempt, batch) => {
-      const { slots, run, probation } = this.#with;
+      const { slots, run, probation } = this.#deps;
       const left = () => probation.ended(attempt.id);
       const { id, position } = attempt;
-      const seat = batch ? sharedSeat(batch, id, left) : ownSeat(slots, position.queue, left);
+      const slot = batch ? sharedSlot(batch, id, left) : ownSlot(slots, position.queue, left);
       // A slot is freed or filled in the context of another task, or of a caller.
-      outside(() => run(attempt, seat, batch)).finally(() => (batch ?? slots).recorded());
+      outside(() => run(attempt, slot, batch)).finally(() => (batch ?? slots).recorded());
     },
     giveBack: (attempt) => {
-      const { slots, giveBack, probation } = this.#with;
+      const { slots, giveBack, probation } = this.#deps;
       giveBack(attempt).finally(() => {
         probation.ended(attempt.id);
         slots.release([attempt.position.queue]);

@@ -29,8 +29,9 @@
  *
  * A handler that continues after all of its tasks have ended is a zombie, one for all of them.
  */
-import type { CancelTimer, Clock } from "../../base/clock.ts";
-import { outside } from "../../base/outside.ts";
+
+import { outside } from "../../base/events/outside.ts";
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/define/batch.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
@@ -57,7 +58,7 @@ interface Member {
   begin?: (stays: boolean) => void;
   /** It is on its way to the handler. */
   expected: boolean;
-  told: boolean;
+  isAborted: boolean;
   /** Its part of the next call: several calls if the code around the handler repeats it. */
   calls: BatchedCall[];
 }
@@ -131,7 +132,7 @@ export class TaskBatch implements BatchMeeting {
     this.#coming -= 1;
     this.#open += 1;
     this.#expected += 1;
-    this.#members.set(id, { expected: true, told: false, calls: [] });
+    this.#members.set(id, { expected: true, isAborted: false, calls: [] });
     this.#cancelTimer ??= this.#clock.after(this.#limits.waitMs, () => this.hurry());
     this.#check();
   }
@@ -156,14 +157,14 @@ export class TaskBatch implements BatchMeeting {
   gathered(id: string): Promise<boolean> {
     const member = this.#members.get(id);
     return new Promise((resolve) => {
-      if (member && !member.told && this.#stage === "gathers") member.begin = resolve;
+      if (member && !member.isAborted && this.#stage === "gathers") member.begin = resolve;
       else resolve(true);
     });
   }
 
   join(call: BatchedCall, callTogether: CallTogether): void {
     const member = this.#members.get(call.context.id);
-    if (!member || member.told) {
+    if (!member || member.isAborted) {
       call.reject(call.context.signal.reason);
       return;
     }
@@ -175,10 +176,10 @@ export class TaskBatch implements BatchMeeting {
   }
 
   /** Notes that a task was told to stop. */
-  told(id: string, reason: AbortReason): void {
+  noteAbort(id: string, reason: AbortReason): void {
     const member = this.#members.get(id);
-    if (!member || member.told) return;
-    member.told = true;
+    if (!member || member.isAborted) return;
+    member.isAborted = true;
     member.begin?.(true);
     this.#there -= member.calls.length;
     for (const { context, reject } of member.calls.splice(0)) reject(context.signal.reason);

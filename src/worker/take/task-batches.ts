@@ -6,18 +6,18 @@
  * Tasks of a batch are from one queue, because the limit of a queue counts slots as well. Idle
  * tasks have batches of their own, so that a batch can be given back as a whole.
  */
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
-import type { Seating, Slots } from "./slots.ts";
+import type { SlotCallbacks, Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 
 /** Context of {@link TaskBatches}. */
-interface TaskBatchesWorld {
+interface TaskBatchesDeps {
   readonly slots: Slots;
-  readonly world: { readonly clock: Clock };
+  readonly runtime: { readonly clock: Clock };
   readonly tasks: Pick<Registry, "find">;
 }
 
@@ -28,7 +28,7 @@ export interface TakenPlaces {
   /** Frees the slots of tasks that were not taken. */
   release(entries: readonly ReadyEntry[]): void;
   /** Starts these tasks as soon as there is a slot for each. */
-  seat(attempts: readonly Attempt[], then: Seating): void;
+  slot(attempts: readonly Attempt[], then: SlotCallbacks): void;
 }
 
 /** Tasks that can share a batch. */
@@ -45,14 +45,14 @@ interface Gathering {
 
 /** The batches of one worker that still gather. */
 export class TaskBatches {
-  readonly #with: TaskBatchesWorld;
+  readonly #deps: TaskBatchesDeps;
   /** Batches that accept tasks, by kind; each has room. */
   readonly #open = new Map<string, { readonly queue: string; readonly batch: TaskBatch }>();
   /** Batches that gather, and the pools of which their tasks have permits until they end. */
   readonly #gathering = new Map<TaskBatch, Set<string>>();
 
-  constructor(world: TaskBatchesWorld) {
-    this.#with = world;
+  constructor(deps: TaskBatchesDeps) {
+    this.#deps = deps;
   }
 
   /** How many tasks may be taken that need no slot. */
@@ -73,7 +73,7 @@ export class TaskBatches {
 
   /** Assigns slots to tasks that are about to be taken, and that {@link Fit} together. */
   occupy(entries: readonly ReadyEntry[]): TakenPlaces {
-    const { slots } = this.#with;
+    const { slots } = this.#deps;
     const batches = new Map<string, TaskBatch>();
     for (const entry of entries) {
       const kind = this.#kindOf(entry);
@@ -88,13 +88,13 @@ export class TaskBatches {
         for (const { record } of missed) batches.get(record.id)?.missed();
         slots.release(queuesOf(missed));
       },
-      seat: (attempts, then) => {
+      slot: (attempts, then) => {
         for (const attempt of attempts) {
           const batch = batches.get(attempt.id);
           batch?.enter(attempt.id);
           if (batch) then.begin(attempt, batch);
         }
-        slots.seat(
+        slots.slot(
           attempts.filter(({ id }) => !batches.has(id)),
           then,
         );
@@ -120,7 +120,7 @@ export class TaskBatches {
   }
 
   #kindOf({ record, position }: ReadyEntry): BatchKind | undefined {
-    const limits = this.#with.tasks.find(record.name)?.batch;
+    const limits = this.#deps.tasks.find(record.name)?.batch;
     if (!limits) return undefined;
     const { queue, idle = false } = position;
     const name = `${queue},${record.name},${idle},${idle && isPreemptible(record)}`;
@@ -139,10 +139,10 @@ export class TaskBatches {
   }
 
   #create(name: string, limits: BatchLimits, queue: string): TaskBatch {
-    const { slots, world } = this.#with;
+    const { slots, runtime } = this.#deps;
     slots.reserve(queue);
     let unhang: (() => void) | undefined;
-    const batch: TaskBatch = new TaskBatch(limits, world.clock, {
+    const batch: TaskBatch = new TaskBatch(limits, runtime.clock, {
       closed: () => {
         this.#gathering.delete(batch);
         if (this.#open.get(name)?.batch === batch) this.#open.delete(name);

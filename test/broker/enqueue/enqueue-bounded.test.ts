@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/deferred.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import type { EnqueueCutError, EnqueuePartialError } from "../../../src/task/define/enqueuer.ts";
 import type { WaitOptions } from "../../../src/task/define/handle.ts";

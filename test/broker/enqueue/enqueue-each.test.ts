@@ -2,7 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/deferred.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { EnqueueCutError } from "../../../src/task/define/enqueuer.ts";

@@ -4,6 +4,7 @@ import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
 import type { App } from "../../../src/app/app.ts";
 import type { EnqueuePartialError } from "../../../src/index.ts";
 import { del, put } from "../../../src/store/part.ts";
+import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { taskRange } from "../../../src/task/keys/keyspace.ts";
@@ -12,7 +13,7 @@ import { noteEvents } from "../../support/events.ts";
 import { createScheduleWorld } from "../../support/schedules.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask, defineQuickTask } from "../../support/tasks.ts";
-import { troubledApp } from "../../support/troubled-store.ts";
+import { TroubledStore, troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const KEY = { unique: "sdb" };
@@ -359,4 +360,24 @@ test("schedules: a key whose task is gone holds no run up", async () => {
   bundle.tick();
   await world.clock.advance(11_000);
   expect(bundle.ticked("s")).toEqual([10]);
+});
+
+test("unique: after a lost answer, a failed read does not say that nothing was written", async () => {
+  await using world = createWorld();
+  const store = new TroubledStore(world.storage.open());
+  const task = defineQuickTask("scan");
+  await world.app([task], { decorate: () => createResolvingStore(store, world) });
+  await task.delay({ n: 1 }, KEY);
+  const lost = new StoreUnavailableError("The request is still on its way.", "unknown");
+  const sent = store.commits.length;
+  // The second copy is refused, and then the store is gone while the holder is read.
+  store.trouble = () => {
+    if (store.commits.length === sent + 1) return { at: "before", error: lost };
+    store.away = true;
+    return undefined;
+  };
+  await expect(world.drive(task.delay({ n: 2 }, KEY))).rejects.toMatchObject({
+    code: "STORE_UNAVAILABLE",
+    applied: "unknown",
+  });
 });

@@ -1,6 +1,6 @@
 /** The program of an agent process: tells its parent what happens, and stops when told to. */
 import { channel } from "node:diagnostics_channel";
-import { aborted } from "../../../src/base/aborted.ts";
+import { aborted } from "../../../src/base/async/aborted.ts";
 import { type AgentCall, serveAgent } from "../../../src/tasks/rpc/index.ts";
 
 const [store = "", name = "", options = "{}"] = process.argv.slice(2);

@@ -9,7 +9,7 @@ import {
   type sendUnaryData,
 } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import { createDeferred } from "../../../src/base/deferred.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 
 /** The description of the service. */
 export const DISKS_PROTO: string = fileURLToPath(new URL("./disks.proto", import.meta.url));

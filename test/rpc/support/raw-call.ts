@@ -1,5 +1,5 @@
 import type { ServiceError } from "@grpc/grpc-js";
-import { createDeferred } from "../../../src/base/deferred.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Agent } from "../../../src/tasks/rpc/agent.ts";
 import { AgentConnection } from "../../../src/tasks/rpc/agent-connection.ts";
 import {

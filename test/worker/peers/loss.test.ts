@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/deferred.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { batched } from "../../../src/task/define/batch.ts";
 import { handRange, taskKey } from "../../../src/task/keys/keyspace.ts";

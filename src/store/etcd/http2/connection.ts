@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import type { CancelTimer, Clock } from "../../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import {
   FLAG,
   FRAME,
@@ -12,10 +12,10 @@ import {
 } from "./frames.ts";
 import { Holders } from "./holders.ts";
 import { decodeFields } from "./hpack.ts";
-import { Pulse, type PulseOwner } from "./pulse.ts";
+import { PingMonitor, type PulseOwner } from "./ping-monitor.ts";
 import { type Exchange, Stream, type StreamOwner } from "./stream.ts";
 
-/** Flow control: most unread bytes that a server may send, per stream and in total. */
+/** Flow-control window: how many unread bytes a server may send, per stream and in total. */
 const WINDOW_BYTES = 4_194_304;
 /** The initial flow-control window of both sides. */
 const FIRST_WINDOW_BYTES = 65_535;
@@ -25,24 +25,24 @@ const SETTING = { tableSize: 1, push: 2, streamsMax: 3, window: 4 };
 const SETTING_BYTES = 6;
 
 /**
- * After sending this many bytes, we send empty settings. The server must acknowledge them, and does
- * so once it has read everything before. So on a slow link a long request can be told from a silent
- * server. Pings would do the same, but etcd tolerates few of them.
+ * An empty SETTINGS frame is sent after this many bytes. The server acknowledges it once it has
+ * read the preceding data, which distinguishes a slow upload from a dead server. Pings would work
+ * too, but etcd limits their rate.
  */
 const MARK_BYTES = 131_072;
 const NO_SETTINGS = Buffer.alloc(0);
 
-/** Most CONTINUATION frames after the first frame of a header block. */
+/** Maximum number of CONTINUATION frames after the first frame of a header block. */
 const BLOCK_FRAMES_MAX = 15;
 
 const STREAM_MAX = 0x7fffffff;
 const REFUSED_STREAM = 7;
 const CANCEL = 8;
 
-/** How long the answer to a server's ping waits for other frames to be sent with. */
+/** How long a ping acknowledgement may be delayed to share a packet with other frames. */
 const LATER_MS = 50;
 
-/** Answers to a ping repeat its bytes; the content of ours does not matter. */
+/** The server only echoes the payload, so its content does not matter. */
 const PING_PAYLOAD = Buffer.alloc(8);
 
 /**
@@ -56,8 +56,8 @@ const PING_PAYLOAD = Buffer.alloc(8);
  * none was sent. *open*. *leaving*: one side is closing the connection; requests under way go on,
  * new ones need another connection. *over*: all requests under way have failed.
  *
- * Requests wait if the server limits the number of streams, and data for room in its flow-control
- * windows. Frames of one turn are written together.
+ * Requests queue at the server's stream limit, and data queues while a flow-control window is full.
+ * Frames from the same tick are written together.
  */
 export class Http2Connection implements StreamOwner, PulseOwner {
   readonly #clock: Clock;
@@ -75,17 +75,17 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   /** Bytes read since the last window update. */
   #read = 0;
   #out: Buffer[] = [];
-  /** Frames that wait for others to be sent with, but not for long. */
+  /** Frames deferred until the next write, for at most {@link LATER_MS}. */
   #later: Buffer[] = [];
   #cancelLater: CancelTimer | undefined;
   /** The parts of an incomplete header block. */
   #block: Buffer[] = [];
-  readonly #pulse: Pulse;
+  readonly #pingMonitor: PingMonitor;
   /**
    * Whether the server has asked us to reconnect after it had handled requests on this connection.
    */
   #moves = false;
-  /** Bytes sent since the last mark. */
+  /** Bytes sent since the last empty SETTINGS frame; see {@link MARK_BYTES}. */
   #unmarked = 0;
   movedAt: number = Number.NEGATIVE_INFINITY;
   readonly holders: Holders;
@@ -93,8 +93,8 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   /** `connect` opens the socket and passes received bytes to its argument. */
   constructor(clock: Clock, connect: (onBytes: (bytes: Buffer) => void) => Socket) {
     this.#clock = clock;
-    this.#pulse = new Pulse(clock, this);
-    this.#socket = connect((bytes) => this.#hear(bytes));
+    this.#pingMonitor = new PingMonitor(clock, this);
+    this.#socket = connect((bytes) => this.#onData(bytes));
     this.holders = new Holders(this.#socket);
     this.#socket.on("error", (error) => {
       this.#lastError = error;
@@ -196,7 +196,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
       this.pump(stream);
       if (this.#nextId > STREAM_MAX) this.leave();
     }
-    this.#pulse.begin();
+    this.#pingMonitor.begin();
   }
 
   #write(type: number, flags: number, stream: number, payload: Buffer): void {
@@ -213,13 +213,13 @@ export class Http2Connection implements StreamOwner, PulseOwner {
     this.#socket.write(out);
   }
 
-  #hear(bytes: Buffer): void {
+  #onData(bytes: Buffer): void {
     try {
       this.#reader.read(bytes, (frame) => this.#take(frame));
     } catch (error) {
       this.#end(textOf(error) ?? "");
     }
-    this.#pulse.heard();
+    this.#pingMonitor.noteActivity();
   }
 
   #take(frame: Frame): void {
@@ -328,11 +328,11 @@ export class Http2Connection implements StreamOwner, PulseOwner {
 
   #takeGoAway(payload: Buffer): void {
     const last = payload.readUInt32BE(0) & STREAM_MAX;
-    const said = payload.toString("latin1", 8);
-    const text = `the server accepts no more requests${said === "" ? "" : ` (${said})`}`;
+    const debugText = payload.toString("latin1", 8);
+    const text = `the server accepts no more requests${debugText === "" ? "" : ` (${debugText})`}`;
     const unseen = [...this.#streams.values()].filter(({ id }) => id > last);
     const complains = payload.readUInt32BE(4) !== 0;
-    // A server that has not accepted any request might refuse every connection in this way.
+    // Reconnect at once only if the server accepted a request; it may be refusing all connections.
     this.#moves = !complains && last > 0 && this.#nextId > 1;
     this.#leave(text, [...unseen, ...this.#waiting]);
   }
@@ -358,7 +358,7 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   }
 
   #finish(stream: Stream): void {
-    // The server answered without reading the whole request.
+    // Reset the stream if the server responded before the whole request was sent.
     if (stream.ended) this.#forget(stream);
     else this.drop(stream);
     stream.exchange.onEnd();
@@ -372,9 +372,9 @@ export class Http2Connection implements StreamOwner, PulseOwner {
   #end(text: string): void {
     if (this.#state === "over") return;
     this.#state = "over";
-    this.#pulse.end();
+    this.#pingMonitor.end();
     this.#cancelLater?.();
-    // Not after the last frames: a dead server would never accept them.
+    // Do not flush first: a dead server would never read the remaining frames.
     this.#socket.destroy();
     const sent = [...this.#streams.values()];
     const unsent = [...this.#waiting];

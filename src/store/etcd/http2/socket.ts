@@ -1,8 +1,8 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { addressText } from "../../../base/address-text.ts";
-import type { TlsMaterial } from "../../../base/tls-files.ts";
-import { tlsNameOf } from "../../../base/tls-name.ts";
+import type { TlsMaterial } from "../../../base/security/tls-files.ts";
+import { tlsNameOf } from "../../../base/security/tls-name.ts";
+import { addressText } from "../../../base/text/address-text.ts";
 import type { EtcdAddress } from "../etcd-options.ts";
 
 const READ_BYTES = 65_536;

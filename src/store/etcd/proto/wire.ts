@@ -1,5 +1,5 @@
 import protobuf from "protobufjs/minimal.js";
-import { remember } from "../../../base/remember.ts";
+import { remember } from "../../../base/collections/remember.ts";
 import { Writer } from "./writer.ts";
 
 export type { Writer } from "./writer.ts";

@@ -12,10 +12,10 @@ export const RAISED = {
 
 /**
  * Settings of every function. Plans must not depend on statistics, which are always out of date for
- * tables that grow and shrink within seconds.
+ * tables that grow and shrink within seconds. A statement that meets a locked table ends by itself.
  */
 export const PINNED = `set enable_seqscan = off set enable_bitmapscan = off set jit = off
-  set plan_cache_mode = force_generic_plan`;
+  set plan_cache_mode = force_generic_plan set lock_timeout = '2500ms'`;
 
 /** The expression for the bytes of the entry `e`; `wire.ts` reads them. */
 export function packed(e: string): string {

@@ -21,7 +21,8 @@ const CHANGES = { revisions: 1_000, bytes: 2_097_152 };
 export function readingSql(s: string): string {
   return `
 -- The durable revision. Raises unless this server's history contains "wanted", or it is null.
-create function ${s}.readable(wanted bigint) returns bigint language plpgsql stable ${PINNED} as $$
+create or replace function ${s}.readable(wanted bigint) returns bigint
+language plpgsql stable ${PINNED} as $$
 declare newest bigint; next bigint;
 begin
   select (select max(revision) from ${s}.durable) into newest
@@ -39,7 +40,7 @@ begin
 end $$;
 ${pagesSql(s)}
 -- The next changes within "bounds"; all of them up to "reached" are there.
-create function ${s}.changes(after bigint, bounds bytea[],
+create or replace function ${s}.changes(after bigint, bounds bytea[],
   out reached bigint, out newest bigint, out events text
 ) language plpgsql stable ${PINNED} as $$
 begin
@@ -58,7 +59,7 @@ end $$;
 function pagesSql(s: string): string {
   return `
 -- A page of each range. "deposited": the inbox has rows for the range that are not taken in yet.
-create function ${s}.pages(
+create or replace function ${s}.pages(
   starts bytea[], stops bytea[], limits int[], bounds bytea[], wanted bigint, counted boolean
 ) returns table (as_of bigint, deposited boolean, more boolean, total bigint, page text)
 language plpgsql stable ${PINNED} as $$

@@ -1,4 +1,4 @@
-/** Version of the tables and functions. A release that changes them raises it, and migrates. */
+/** Version of the tables. A release refuses any other, so raising it ends rolling deploys. */
 export const TABLES_VERSION = 1;
 
 /** The table that marks a schema as ours. */
@@ -23,7 +23,6 @@ export function tablesSql(s: string): string {
   return `
 -- "server" is where the last revision was written, see server().
 create table ${s}.${MARKER_TABLE} (version int primary key, server text not null);
-insert into ${s}.${MARKER_TABLE} values (${TABLES_VERSION}, '');
 
 -- The current entries. Keys are bytes, because collations would reorder text.
 create table ${s}.entries (
@@ -43,13 +42,11 @@ create table ${s}.log (
   written ${s}.entries[] not null default '{}',
   replaced ${s}.entries[] not null default '{}'
 ) ${BUSY};
-insert into ${s}.log values (0);
 
 -- The highest row says up to which revision no crash can undo anything.
 create table ${s}.durable (revision bigint not null) ${BUSY};
 create index on ${s}.durable (revision);
 alter table ${s}.durable replica identity full;
-insert into ${s}.durable values (0);
 
 create table ${s}.leases (
   id bigint primary key,
@@ -77,4 +74,21 @@ exception when feature_not_supported then
   alter table ${s}.log alter written set storage external, alter replaced set storage external;
 end $$;
 `;
+}
+
+/**
+ * PL/pgSQL that makes an empty store of empty tables: new ones, truncated ones, or those of a dump
+ * without data. Tables without keys are left alone, because a dump is still being loaded into them.
+ */
+export function firstRowsSql(s: string): string {
+  return `
+  if not exists (select from ${s}.${MARKER_TABLE}) and not exists (select from ${s}.entries)
+    and not exists (select from ${s}.log) and not exists (select from ${s}.durable)
+    and exists (select from pg_index where indrelid = '${s}.${MARKER_TABLE}'::regclass) then
+    insert into ${s}.${MARKER_TABLE} values (${TABLES_VERSION}, '') on conflict do nothing;
+    if found then
+      insert into ${s}.log values (0);
+      insert into ${s}.durable values (0);
+    end if;
+  end if;`;
 }

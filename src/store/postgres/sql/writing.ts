@@ -15,34 +15,46 @@
  *    reach the server. A revision that was lost has no row in `log`, which tells its readers.
  * 4. **Notifications come last**, in a transaction that writes nothing. NOTIFY takes one lock for
  *    the whole server and would hold it over the flush.
+ * 5. **A writer trusts only its own wait for replicas.** A wait that is cancelled ends with a mere
+ *    warning, and its row in `durable` shows although no replica has it. So no timeout applies to
+ *    the wait, the client takes that warning for a lost answer, and with synchronous replicas every
+ *    commit waits for a row of its own, even if it wrote nothing, as when it is sent again.
  */
 import { PINNED, packed, RAISED } from "./common.ts";
-import { MARKER_TABLE } from "./tables.ts";
+import { firstRowsSql, MARKER_TABLE } from "./tables.ts";
 
 /** A jump is at least this far, in case the clock of the new server is behind. */
 export const JUMP_MIN = 1_000_000;
 
 /** Most rows of the inbox in one revision, and the bytes after which no more are added. */
 const INTAKE = { rows: 256, bytes: 1_048_576 };
+/** One intake has up to this many times as much, because it has to sort the whole inbox. */
+const INTAKE_BATCHES = 8;
+
+/** The start of a procedure that writes. Only a new transaction can choose its isolation level. */
+const READ_COMMITTED = `if current_setting('transaction_isolation') <> 'read committed' then
+    commit;
+    set transaction isolation level read committed;
+  end if;`;
 
 /** The first half of our advisory locks: "etas" in ASCII. */
 export const LOCK_CLASS = 0x65746173;
 
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
-  return revisionSql(s, channel) + commitSql(s) + inboxSql(s) + leasesSql(s) + tickSql(s);
+  const revisions = revisionSql(s) + durabilitySql(s, channel);
+  return revisions + applySql(s) + commitSql(s, channel) + inboxSql(s) + leasesSql(s) + tickSql(s);
 }
 
-function revisionSql(s: string, channel: string): string {
+function revisionSql(s: string): string {
   return `
 -- Differs after a start of the server, on any other server, and after a dump was loaded.
-create function ${s}.server() returns text language sql stable as $$
+create or replace function ${s}.server() returns text language sql stable as $$
   select extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text
     || '/' || pg_relation_filenode('${s}.${MARKER_TABLE}')::text $$;
 
 -- Takes the lock of writers; returns the newest revision.
-create function ${s}.lock() returns bigint language plpgsql ${PINNED}
-  set lock_timeout = '2500ms' as $$
+create or replace function ${s}.lock() returns bigint language plpgsql ${PINNED} as $$
 declare head bigint; is_same boolean;
 begin
   if current_setting('transaction_isolation') <> 'read committed' then
@@ -50,18 +62,19 @@ begin
   end if;
   perform pg_advisory_xact_lock(${LOCK_CLASS}, '${s}.log'::regclass::oid::int);
   select (select max(revision) from ${s}.log), server = ${s}.server()
-    into strict head, is_same from ${s}.${MARKER_TABLE};
-  if is_same then return head; end if;
+    into head, is_same from ${s}.${MARKER_TABLE};
+  if is_same then return head; end if;${firstRowsSql(s)}
+  select (select max(revision) from ${s}.log) into strict head from ${s}.${MARKER_TABLE};
   update ${s}.${MARKER_TABLE} set server = ${s}.server();
   update ${s}.leases set expires = clock_timestamp() + ttl;
   -- 100,000 revisions for each second since 2020: more than any server has written.
-  head := greatest(head + ${JUMP_MIN}, (extract(epoch from now())::bigint - 1577836800) * 100000);
+  head := greatest(head + ${JUMP_MIN}, ((extract(epoch from now()) - 1577836800) * 1e5)::bigint);
   insert into ${s}.log values (head);
   return head;
 end $$;
 
 -- Writes one revision after "head", unless nothing changes; returns the newest revision.
-create function ${s}.write(head bigint, keys bytea[], vals bytea[], leases bigint[])
+create or replace function ${s}.write(head bigint, keys bytea[], vals bytea[], leases bigint[])
 returns bigint language plpgsql ${PINNED} set enable_nestloop = off as $$
 declare written ${s}.entries[]; replaced ${s}.entries[]; bytes int;
 begin
@@ -80,20 +93,39 @@ begin
   insert into ${s}.log values (head + 1, bytes, written, coalesce(replaced, '{}'));
   return head + 1;
 end $$;
+`;
+}
 
-create function ${s}.durable_revision() returns bigint language plpgsql stable ${PINNED} as $$
+function durabilitySql(s: string, channel: string): string {
+  return `
+-- A parameter of this type switches statement_timeout off for its statement, also behind a pooler.
+-- A procedure cannot do that, because its timer is running by then. But parameters are checked
+-- before a statement is executed, and in between the server reads the setting once more.
+do $$ begin
+  create domain ${s}.untimed as bigint check (set_config('statement_timeout', '0', true) = '0');
+exception when duplicate_object then null;
+end $$;
+
+create or replace function ${s}.durable_revision() returns bigint
+language plpgsql stable ${PINNED} as $$
 begin return (select max(revision) from ${s}.durable); end $$;
 
--- Makes the current transaction wait for the disk, whatever the server's default is.
-create function ${s}.require_flush() returns text language sql as $$
-  select set_config('synchronous_commit', 'on', true)
-  where current_setting('synchronous_commit') = 'off' $$;
+-- Makes the current transaction wait for the disk and the replicas, and warn if that is cancelled,
+-- whatever the role's settings are.
+create or replace function ${s}.require_flush() returns text language plpgsql as $$
+begin
+  return set_config('client_min_messages', 'warning', true) ||
+    case when current_setting('synchronous_commit') not in ('on', 'remote_apply')
+      then set_config('synchronous_commit', 'on', true) end;
+end $$;
 
 -- Returns when "head" and the current transaction are durable, and tells the watches.
-create procedure ${s}.publish(head bigint) language plpgsql as $$
+create or replace procedure ${s}.publish(head bigint) language plpgsql as $$
+declare unused text;
 begin
   if head <= ${s}.durable_revision() then return; end if;
-  if current_setting('synchronous_commit') = 'off' then perform ${s}.require_flush(); end if;
+  -- An assignment costs less than PERFORM.
+  unused := ${s}.require_flush();
   insert into ${s}.durable values (head);
   commit;
   perform pg_notify('${channel}', head::text);
@@ -101,22 +133,27 @@ end $$;
 `;
 }
 
-function commitSql(s: string): string {
-  const parameters = `
+const COMMIT_PARAMETERS = `
   guard_parts int[], guard_keys bytea[], guard_kinds int[], guard_revisions bigint[],
   read_parts int[], read_keys bytea[],
   write_parts int[], write_keys bytea[], write_values bytea[], write_leases bigint[]`;
+
+function applySql(s: string): string {
   return `
 -- Judges the parts of a commit, and writes those that hold. The kinds of guards are: absent,
 -- present, unchanged, created. Deposits for the keys of guards come first: they are older.
-create function ${s}.apply(${parameters},
+create or replace function ${s}.apply(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
 ) language plpgsql ${PINNED} as $$
-declare lost bigint; deposited bytea;
+declare lost bigint; deposited bytea; more boolean;
 begin
   judged := ${s}.lock();
   for deposited in select key from ${s}.inbox where key = any(guard_keys) loop
-    judged := (${s}.take_in(judged, deposited, deposited || '\\x00'::bytea)).head;
+    loop
+      select * into judged, more
+      from ${s}.take_in(judged, deposited, deposited || decode('00', 'hex'));
+      exit when not more;
+    end loop;
   end loop;
   took_in := found;
   select array_agg(g.part) into refused
@@ -141,12 +178,17 @@ begin
   end if;
   revision := ${s}.write(judged, write_keys, write_values, write_leases);
 end $$;
+`;
+}
 
-create procedure ${s}.commit(${parameters},
+function commitSql(s: string, channel: string): string {
+  return `
+create or replace procedure ${s}.commit(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text
 ) language plpgsql as $$
-declare outcome record;
+declare outcome record; is_new boolean;
 begin
+  ${READ_COMMITTED}
   outcome := ${s}.apply(guard_parts, guard_keys, guard_kinds, guard_revisions,
     read_parts, read_keys, write_parts, write_keys, write_values, write_leases);
   judged := outcome.judged;
@@ -155,9 +197,17 @@ begin
   reads := outcome.reads;
   if not outcome.took_in then
     perform set_config('synchronous_commit', 'off', true);
-    commit;
+    commit and chain;
   end if;
-  call ${s}.publish(revision);
+  if current_setting('synchronous_standby_names') = '' then
+    call ${s}.publish(revision);
+    return;
+  end if;
+  is_new := revision > ${s}.durable_revision();
+  perform ${s}.require_flush();
+  insert into ${s}.durable values (revision);
+  commit;
+  if is_new then perform pg_notify('${channel}', revision::text); end if;
 end $$;
 `;
 }
@@ -168,7 +218,7 @@ function inboxSql(s: string): string {
 -- transaction's id, or 'elsewhere' if it does not run on "expected". A statement outside of any
 -- transaction would commit by itself, and it has no id yet. So without one, this takes an id and
 -- returns 'again': only in a transaction does the next call still have it.
-create function ${s}.deposit(expected text, deposits text, is_open boolean) returns text
+create or replace function ${s}.deposit(expected text, deposits text, is_open boolean) returns text
 language plpgsql as $$
 begin
   if ${s}.server() <> expected then return 'elsewhere'; end if;
@@ -180,37 +230,47 @@ begin
   return pg_current_xact_id()::text;
 end $$;
 
--- Moves some rows of a range of the inbox into one revision. There is no cursor, because
--- transactions commit in any order. The caller holds the lock until that revision is durable, so
--- that a deposit is always visible, in the inbox or as an entry.
-create function ${s}.take_in(inout head bigint, start bytea, stop bytea, out more boolean)
+-- Moves the oldest rows of the inbox into revisions; "more": the range may still have some. They go
+-- in the order of "refused_key", whatever the range, so that a transaction's rows keep their order.
+-- There is no cursor, because transactions commit in any order. The caller holds the lock until
+-- those revisions are durable, so that a deposit is always visible, in the inbox or as an entry.
+create or replace function ${s}.take_in(inout head bigint, start bytea, stop bytea,
+  out more boolean)
 language plpgsql ${PINNED} as $$
-declare places tid[]; keys bytea[]; vals bytea[];
+declare batch record; keys bytea[]; vals bytea[];
 begin
-  select array_agg(place) filter (where before < ${INTAKE.bytes}),
-    count(*) = ${INTAKE.rows} or count(*) filter (where before >= ${INTAKE.bytes}) > 0
-  into places, more from (
-    select place, sum(bytes) over (rows unbounded preceding) - bytes as before from (
-      select ctid as place, length(value) as bytes from ${s}.inbox
-      where key >= start and key < stop or other_keys[1] >= start and other_keys[1] < stop
-      order by key, refused_key limit ${INTAKE.rows}) first) sized;
-  with taken as (
-    delete from ${s}.inbox where ctid = any(places)
-    returning *
-  ), judged as materialized (
-    select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
-      and (select true from ${s}.entries e where e.key = t.key) is null
-      and not exists (select from unnest(t.other_keys, t.other_values) o(key, value)
-        where (length(o.key) <= 1024 and o.value is not null) is not true) as holds
-    from taken t
-  )
-  select array_agg(key), array_agg(value) into keys, vals from (
-    select distinct on (key) * from (
-      select case when holds then key else refused_key end as key, value from judged
-      union all
-      select o.* from judged, unnest(other_keys, other_values) o where holds) writes
-  ) once;
-  head := ${s}.write(head, keys, vals, null);
+  more := false;
+  for batch in select number, array_agg(place) as places from (
+    select place, (row_number() over sorted - 1) / ${INTAKE.rows}
+      + (sum(bytes) over sorted - bytes) / ${INTAKE.bytes} as number
+    from (
+      select ctid as place, length(value) as bytes, refused_key from ${s}.inbox where key >= ''
+      order by refused_key limit ${INTAKE_BATCHES * INTAKE.rows + 1}) oldest
+    window sorted as (order by refused_key rows unbounded preceding)
+  ) numbered group by number order by number loop
+    if batch.number >= ${INTAKE_BATCHES} then
+      more := exists (select from ${s}.inbox where key >= start and key < stop)
+        or exists (select from ${s}.inbox where other_keys[1] >= start and other_keys[1] < stop);
+      return;
+    end if;
+    with taken as (
+      delete from ${s}.inbox where ctid = any(batch.places)
+      returning *
+    ), judged as materialized (
+      select t.*, row_number() over (partition by t.key order by t.refused_key) = 1
+        and (select true from ${s}.entries e where e.key = t.key) is null
+        and not exists (select from unnest(t.other_keys, t.other_values) o(key, value)
+          where (length(o.key) <= 1024 and o.value is not null) is not true) as holds
+      from taken t
+    )
+    select array_agg(key), array_agg(value) into keys, vals from (
+      select distinct on (key) * from (
+        select case when holds then key else refused_key end as key, value from judged
+        union all
+        select o.* from judged, unnest(other_keys, other_values) o where holds) writes
+    ) once;
+    head := ${s}.write(head, keys, vals, null);
+  end loop;
 end $$;
 `;
 }
@@ -218,7 +278,8 @@ end $$;
 function leasesSql(s: string): string {
   return `
 -- Ends a lease and deletes its keys; returns the newest revision.
-create function ${s}.end_lease(head bigint, ending bigint) returns bigint language plpgsql ${PINNED}
+create or replace function ${s}.end_lease(head bigint, ending bigint) returns bigint
+language plpgsql ${PINNED}
 as $$
 begin
   delete from ${s}.leases where id = ending;
@@ -226,12 +287,17 @@ begin
     array(select key from ${s}.entries where lease = ending order by key || ''), null, null);
 end $$;
 
-create procedure ${s}.revoke(ending bigint) language plpgsql as $$
-declare head bigint := ${s}.end_lease(${s}.lock(), ending);
-begin call ${s}.publish(head); end $$;
+create or replace procedure ${s}.revoke(ending bigint) language plpgsql as $$
+declare head bigint;
+begin
+  ${READ_COMMITTED}
+  head := ${s}.end_lease(${s}.lock(), ending);
+  call ${s}.publish(head);
+end $$;
 
 -- Grants a lease, or with a null "ms" renews it; returns whether it exists.
-create function ${s}.lease(named bigint, ms int) returns boolean language plpgsql ${PINNED} as $$
+create or replace function ${s}.lease(named bigint, ms int) returns boolean
+language plpgsql ${PINNED} as $$
 begin
   perform ${s}.require_flush();
   insert into ${s}.leases select named, ms * interval '1 ms', now() where ms is not null
@@ -245,7 +311,7 @@ end $$;
 function tickSql(s: string): string {
   return `
 -- Does what is due, and takes the lock only then; returns the newest revision.
-create function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more boolean)
+create or replace function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more boolean)
 language plpgsql ${PINNED} as $$
 declare expired bigint;
 begin
@@ -263,10 +329,11 @@ begin
 end $$;
 
 -- The tick of a client. "open" are those of "asked" that had not ended before it.
-create procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
+create or replace procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
   out revision bigint, out more boolean, out open xid8[], out server text, out expiry_ms bigint
 ) language plpgsql as $$
 begin
+  ${READ_COMMITTED}
   open := array(select x from unnest(asked) x
     where not pg_visible_in_snapshot(x, pg_current_snapshot()));
   server := ${s}.server();
@@ -276,7 +343,8 @@ begin
 end $$;
 
 -- Deletes some of the history below "target"; returns whether there may be more.
-create function ${s}.compact(target bigint) returns boolean language plpgsql ${PINNED} as $$
+create or replace function ${s}.compact(target bigint) returns boolean
+language plpgsql ${PINNED} as $$
 declare kept bigint; reached bigint;
 begin
   select max(revision) into kept from ${s}.log

@@ -1,14 +1,14 @@
-/** How far one call of a handler has got in the history of its task. */
-import type { Clock } from "../../../base/clock.ts";
+/** Tracks a handler's position in the event history of its task. */
+import type { Clock } from "../../../base/time/clock.ts";
 import type { Revision } from "../../../store/store.ts";
 import { compare, latest, reachedBy, START } from "../../../task/history-position.ts";
-import type { Position, Remembered } from "../../../task/step-record.ts";
-import type { StepEvent } from "./step.ts";
+import type { Position, StoredStep } from "../../../task/step-record.ts";
+import type { StepEvent } from "./step-state.ts";
 
 /** The events that a handler has received, and those that were recorded before it was called. */
 export class History {
   /** The records from before this call, by key. */
-  readonly records: ReadonlyMap<string, Remembered>;
+  readonly records: ReadonlyMap<string, StoredStep>;
   /** When the handler was first called. */
   readonly began: number;
   /** The position of the last delivered event. */
@@ -19,17 +19,17 @@ export class History {
   revision: Revision = 0;
   /** Number of delivered events. */
   turn = 0;
-  /** Whatever the handler does now follows from the last event alone. */
+  /** True while the handler is reacting to the last event, before any timer or I/O can run. */
   isInTurn = false;
   /** The steps whose failures the handler is receiving in this turn. */
   failures: readonly string[] = [];
   readonly #clock: Clock;
-  /** Like `end` at the start, but without the estimate for records of older versions. */
+  /** The initial value of `end`, ignoring positions estimated from older versions' records. */
   #reached: Position = START;
   #time: number;
   #movedAt: number;
 
-  constructor(clock: Clock, records: ReadonlyMap<string, Remembered>, takenAt: number) {
+  constructor(clock: Clock, records: ReadonlyMap<string, StoredStep>, takenAt: number) {
     this.#clock = clock;
     this.records = new Map(records);
     let began: number | undefined;
@@ -60,7 +60,7 @@ export class History {
     return this.#clock.monotonic() - this.#movedAt;
   }
 
-  /** Whether one of the records that count shows that an earlier call had got past this point. */
+  /** Whether any record selected by `counts` shows that an earlier call passed this position. */
   hasPassed(counts: (key: string) => boolean): boolean {
     return [...this.records].some(([key, stored]) => {
       const reached = reachedBy(stored);
@@ -75,8 +75,8 @@ export class History {
   }
 
   /**
-   * Delivers an event by calling `settle`. Resolves when the handler has done all that follows from
-   * this event alone.
+   * Delivers an event by calling `settle`. Resolves when the handler has reacted to it and the
+   * microtask queue is empty.
    */
   deliver(event: StepEvent, failures: readonly string[], settle: () => void): Promise<void> {
     return new Promise((resolve) => {

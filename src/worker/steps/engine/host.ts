@@ -1,7 +1,8 @@
-/** What the engine needs from its surroundings, and what it offers to the kinds of steps. */
-import type { IdSource } from "../../../base/ids.ts";
-import type { LoopWorld } from "../../../base/loop.ts";
-import type { Wakeup } from "../../../base/wakeup.ts";
+/** What the engine needs from the attempt in which it runs. */
+
+import type { Runtime } from "../../../base/async/loop.ts";
+import type { Wakeup } from "../../../base/async/wakeup.ts";
+import type { IdSource } from "../../../base/time/ids.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Part } from "../../../store/part.ts";
@@ -10,17 +11,12 @@ import type { Attempt } from "../../../task/attempt.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import type { RetryRecord, SpecRecord, TimeoutRecord } from "../../../task/records/records.ts";
-import type { SignalAnswers } from "../kinds/answers.ts";
-import type { Undos } from "../kinds/undo.ts";
-import type { Journal, StepFacts } from "./journal.ts";
-import type { Loop } from "./loop.ts";
-import type { Step } from "./step.ts";
 import type { Waits } from "./waits.ts";
 
 /** Shared by all workflows of a worker. */
-export interface StepsWorld {
+export interface StepsDeps {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
   /** Aborts when nothing should be retried any longer. */
   readonly giveUp: AbortSignal;
   readonly middleware: readonly Middleware[];
@@ -50,25 +46,8 @@ export interface Pause {
   readonly wakeup: Wakeup;
 }
 
-/** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
-export interface StepsHost extends StepsWorld {
-  readonly attempt: Attempt;
-  readonly spec: SpecRecord;
-  readonly nextSequence: IdSource;
-  /** The task's time limits. */
-  readonly timeout: TimeoutRecord | undefined;
-  /** Why the attempt was told to stop. */
-  readonly aborted: AbortReason | undefined;
-  /** When the handler was called, by the monotonic clock. */
-  readonly calledAt: number;
-  /** The handler has just been called and has not awaited anything yet. */
-  readonly isCalling: boolean;
-  /** The worker knows of the task's `own` cancel, or a write has `found` one here or above. */
-  readonly cancel: "own" | "found" | undefined;
-  /** The worker is stopping. */
-  readonly isStopping: boolean;
-  /** A worker of an older version takes tasks from this queue. */
-  readonly besideOlder: boolean;
+/** Writes to the store under the attempt's fence. */
+export interface HostCommits {
   /** Most guards that a part for {@link commit} may have. */
   readonly guardsMax: number;
   /** Commits a part under the attempt's fence. Rejects if the attempt has lost its task. */
@@ -79,17 +58,11 @@ export interface StepsHost extends StepsWorld {
   lostBy(attempt: Attempt): Promise<boolean>;
   /** Creates tasks under the attempt's fence; rejects like {@link commit}. */
   start(tasks: readonly NewTask[]): Promise<readonly Started[]>;
-  /** Applies the retry policy, of the step or else of the task, to what a try has thrown. */
-  judge(end: unknown, tries: number, retry: RetryRecord | undefined): Promise<Outcome>;
-  /** Whether the task's limits let a further try start; `isSameAttempt`: as the failed one. */
-  claimTry(isSameAttempt: boolean): boolean;
-  /** A function has exceeded the task's time limit. */
-  timedOut(): void;
-  /** The handler runs its own code from now on, or waits for steps. Only the former is timed. */
-  runs(ownCode: boolean): void;
-  /** The handler is about to receive an event. */
-  delivers(): void;
-  /** How much longer a handler may stay awake that has been idle for `idleMs`. */
+}
+
+/** The handler's slot in its worker, which it gives up while it waits for steps. */
+export interface HostSlot {
+  /** How much longer the handler may stay awake, after being idle for `idleMs`. */
   restMs(idleMs: number): number;
   /** The handler gives up its slot, because it waits for nothing but steps. */
   rest(): void;
@@ -97,33 +70,54 @@ export interface StepsHost extends StepsWorld {
   wait(pause: Pause): Promise<boolean>;
   /** If the handler has given up its slot: resolves to whether it has one again. */
   resume(): Promise<boolean> | undefined;
-  /** Called before an event is delivered. Returns true if the handler is replayed instead. */
-  replays?(revision: Revision, isSafe: () => boolean): boolean;
   /** Called before the task sleeps. Resolves to further fields of the outcome. */
   beforeSleep(): Promise<{ readonly share?: number }>;
+  /** A branch has moved after the task went to sleep, `idleMs` after the last change. */
+  onLateActivity(idleMs: number): void;
+}
+
+/** Applies the task's retry policy, limits and timeouts to its steps. */
+export interface HostPolicy {
+  /** The task's time limits. */
+  readonly timeout: TimeoutRecord | undefined;
+  /** Applies the retry policy, of the step or else of the task, to what a try has thrown. */
+  judge(end: unknown, tries: number, retry: RetryRecord | undefined): Promise<Outcome>;
+  /** Whether the limits allow a retry now. `isSameAttempt`: the step failed in this attempt. */
+  claimTry(isSameAttempt: boolean): boolean;
+  /** A function has exceeded the task's time limit. */
+  timedOut(): void;
+  /** The task's timeout counts while the handler runs its own code, not while it awaits steps. */
+  runs(ownCode: boolean): void;
+}
+
+/** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
+export interface StepsHost extends StepsDeps {
+  readonly attempt: Attempt;
+  readonly spec: SpecRecord;
+  readonly nextSequence: IdSource;
+  readonly commits: HostCommits;
+  readonly slot: HostSlot;
+  readonly policy: HostPolicy;
+  /** Why the attempt was told to stop. */
+  readonly aborted: AbortReason | undefined;
+  /** When the handler was called, by the monotonic clock. */
+  readonly calledAt: number;
+  /** The handler has just been called and has not awaited anything yet. */
+  readonly isCalling: boolean;
+  /** `own`: the worker got a cancel request. `found`: a write met one, maybe of an ancestor. */
+  readonly cancel: "own" | "found" | undefined;
+  /** The worker is stopping. */
+  readonly isStopping: boolean;
+  /** The worker has lost its lease, so not even tasks start. */
+  readonly hasLostLease?: boolean;
+  /** The handler is about to receive an event. */
+  delivers(): void;
+  /** Called before an event is delivered. Returns true if the handler is replayed instead. */
+  replays?(revision: Revision, isSafe: () => boolean): boolean;
+  /** Called when an error pauses the workflow. */
+  pauses?(error: unknown): void;
   /** Ends the attempt, and abandons the handler where it waits. */
   leave(outcome: Outcome): void;
   /** Ends the attempt as if the handler had thrown this. */
   fail(error: unknown): void;
-  /** A branch has moved after the task went to sleep, `idleMs` after the last change. */
-  leftBehind(idleMs: number): void;
-}
-
-/** What a step may use of its workflow. */
-export interface Engine {
-  readonly host: StepsHost;
-  readonly journal: Journal;
-  readonly loop: Pick<Loop, "stir" | "ring" | "during" | "lingers">;
-  readonly undos: Pick<Undos, "begins" | "ofLosers">;
-  readonly answers: Pick<SignalAnswers, "received">;
-  /** The steps that are not closed, in the order in which they were requested. */
-  readonly open: ReadonlySet<Step>;
-  /** The handler has ended or was abandoned. */
-  readonly isClosed: boolean;
-  /** Where the handler is now, as fields of a record. `late` is 0 directly after an event. */
-  whereNow(): Omit<StepFacts, "kind">;
-  /** The keys of the steps whose failures an error is, or was caused by. */
-  failuresIn(error: unknown): string[];
-  /** Rejects an open step, because its scope is closed. */
-  abandon(step: Step): void;
 }

@@ -6,8 +6,8 @@
  * meanwhile are written together. Each is guarded by the record before it, so that a late copy of a
  * write cannot move an event to a later revision.
  */
-import { createDeferred, type Deferred } from "../../../base/deferred.ts";
-import { inLanes } from "../../../base/lanes.ts";
+import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
+import { inLanes } from "../../../base/async/lanes.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PART_OPS_MAX, partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, put, type Write } from "../../../store/part.ts";
@@ -16,10 +16,11 @@ import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempt.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
-import { takeForgotten } from "../../../task/forgotten-steps.ts";
+import { isForgotten, takeForgotten } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { recordKey } from "../../../task/keys/step-keys.ts";
+import { keptIn, ManualRetry } from "../../../task/manual-retry.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
@@ -29,13 +30,13 @@ import {
   PASSED_STEPS,
   type PassedSteps,
   type RaceRecord,
-  type Remembered,
   racesIn,
   readAllSteps,
   type StepRecord,
+  type StoredStep,
 } from "../../../task/step-record.ts";
+import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "./host.ts";
-import { ManualRetry } from "./manual-retry.ts";
 import { removeForgotten } from "./remove-forgotten.ts";
 
 /**
@@ -70,7 +71,7 @@ export interface Draft {
 interface Queued {
   readonly draft: Draft;
   readonly also: readonly Write[];
-  readonly done?: Deferred<Remembered>;
+  readonly done?: Deferred<StoredStep>;
 }
 
 /** Whether a task may have recorded steps. A version without steps may have retried it. */
@@ -81,18 +82,18 @@ export function mayHaveHistory({ state }: Attempt): boolean {
 /** The history of one task, for one attempt. */
 export class Journal {
   readonly generation: number;
-  /** The tasks that are steps, by the keys of these. */
+  /** The child tasks, by step key. */
   readonly tasks: Map<string, TaskRead> = new Map();
   /** Reads must be as of this revision or later. */
   revision: Revision;
   /** Which failures run again; set by {@link load} if the task was retried manually. */
   retry: ManualRetry | undefined;
-  /** The task has no history, or that has been read. */
+  /** The history has been read, or the task has none. */
   isLoaded: boolean;
   readonly #host: StepsHost;
-  readonly #records = new Map<string, Remembered>();
-  /** The same by the prefix of their keys: that of an input of a chunk, otherwise `""`. */
-  readonly #byInput = new Map<string, Map<string, Remembered>>();
+  readonly #records = new Map<string, StoredStep>();
+  /** The records by key prefix. Each input of a chunk has a prefix; other tasks use `""`. */
+  readonly #byInput = new Map<string, Map<string, StoredStep>>();
   #queue: Queued[] = [];
   /** The keys of records that are queued or being written. */
   readonly #unsaved = new Set<string>();
@@ -123,9 +124,12 @@ export class Journal {
     // An undo replays the generation that it undoes, however often it is retried itself.
     const { generation } = spec.ending ?? this;
     if (generation === 1) return;
-    this.retry = new ManualRetry(generation, this.#records, this.tasks, passed.fatal);
+    const kept = keptIn(spec, generation);
+    this.retry = new ManualRetry(generation, this.#records, this.tasks, passed.fatal, kept, (key) =>
+      isForgotten(spec, key),
+    );
     for (const key of this.retry.reopened) {
-      const stored = records.get(key) as Remembered;
+      const stored = records.get(key) as StoredStep;
       this.#keep(key, {
         ...stored,
         record: this.note(key, { kind: "function", late: 0, askedAfter: START }),
@@ -133,7 +137,7 @@ export class Journal {
     }
   }
 
-  async #remove(forgotten: ReadonlyMap<string, Remembered>): Promise<void> {
+  async #remove(forgotten: ReadonlyMap<string, StoredStep>): Promise<void> {
     if (forgotten.size === 0) return;
     this.#hasForgottenTasks = !(await this.patiently(() => removeForgotten(this.#host, forgotten)));
     const { steps, fatal = {} } = this.#passed;
@@ -145,16 +149,16 @@ export class Journal {
 
   /** Repeats a read while the store is unavailable. */
   patiently<T>(read: () => Promise<T>): Promise<T> {
-    return untilAnswered(read, this.#host.world, this.#host.giveUp);
+    return untilAnswered(read, this.#host.runtime, this.#host.giveUp);
   }
 
   /** The latest stored record of a step or race. */
-  get(key: string): Remembered | undefined {
+  get(key: string): StoredStep | undefined {
     return this.#records.get(key);
   }
 
   /** The records of one input of a chunk, by its prefix; with `""`, those of any other task. */
-  recordsOf(prefix: string): ReadonlyMap<string, Remembered> {
+  recordsOf(prefix: string): ReadonlyMap<string, StoredStep> {
     return this.#byInput.get(prefix) ?? new Map();
   }
 
@@ -166,9 +170,9 @@ export class Journal {
 
   /** Reads the task of a step, as of `since` or later. */
   async readTask(key: string, since: Revision): Promise<TaskRead> {
-    const { store, attempt, world } = this.#host;
+    const { store, attempt, runtime } = this.#host;
     const id = `${attempt.id}/${key}`;
-    const seenTime = world.clock.now();
+    const seenTime = runtime.clock.now();
     const read = await this.patiently(async (): Promise<TaskRead> => {
       const page = await store.range(keyRange(taskKey(id, "state")), { limit: 1 });
       requireSince(since, page.revision);
@@ -198,10 +202,12 @@ export class Journal {
   /** Whether a step may have tasks that have not ended. After a manual retry, failed ones may. */
   mayRun(key: string): boolean {
     const task = this.tasks.get(key);
+    // An attempt that only undoes runs no failed task again.
+    if (task?.failed && isUndoing(this.#host.attempt.state)) return false;
     if (task?.failed) return (task.failed.spec.parent?.generation ?? 0) < this.generation;
     if (task) return !task.state || !isFinal(task.state.state);
     const { kind, done, error, failed, generation = 1 } = this.get(key)?.record ?? {};
-    const mayRerun = Boolean(failed) && generation < this.generation;
+    const mayRerun = Boolean(failed && this.retry?.redoes(key, generation));
     return kind === "tasks" && (!done || error !== undefined || mayRerun);
   }
 
@@ -211,22 +217,22 @@ export class Journal {
     return this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayRun(key));
   }
 
-  /** Whether a recorded race is like that. */
+  /** Whether any recorded race satisfies `matches`. */
   hasRace(matches: (race: RaceRecord) => boolean): boolean {
     return racesIn(this.#records).some(matches);
   }
 
   /** Completes a record, for a write that is part of another commit; see {@link stored}. */
   draft(key: string, facts: StepFacts): Draft {
-    const { attempt, world } = this.#host;
+    const { attempt, runtime } = this.#host;
     const { kind, ...rest } = facts;
     const later = this.generation > 1 && { generation: this.generation };
-    const record = { kind, at: world.clock.now(), fence: attempt.fence, ...later, ...rest };
+    const record = { kind, at: runtime.clock.now(), fence: attempt.fence, ...later, ...rest };
     return { key, record, write: put(recordKey(attempt.id, key), WITH_STEPS.encode(record)) };
   }
 
   /** Notes that a record was stored at a revision. */
-  stored({ key, record }: Draft, revision: Revision): Remembered {
+  stored({ key, record }: Draft, revision: Revision): StoredStep {
     const stored = { record, revision, created: this.get(key)?.created ?? revision };
     this.revision = Math.max(this.revision, revision);
     this.#keep(key, stored);
@@ -234,8 +240,8 @@ export class Journal {
   }
 
   /** Stores a record, together with other writes. Rejects if the attempt has lost its task. */
-  write(key: string, facts: StepFacts, also: readonly Write[] = []): Promise<Remembered> {
-    const done = createDeferred<Remembered>();
+  write(key: string, facts: StepFacts, also: readonly Write[] = []): Promise<StoredStep> {
+    const done = createDeferred<StoredStep>();
     this.#enqueue({ draft: this.draft(key, facts), also, done });
     this.flush().catch(() => {});
     return done.promise;
@@ -287,7 +293,7 @@ export class Journal {
     return [this.draft(PASSED_STEPS, { kind: "function", done: 1, result: this.#passed }).write];
   }
 
-  #keep(key: string, stored: Remembered): void {
+  #keep(key: string, stored: StoredStep): void {
     const prefix = this.#host.spec.chunk ? key.slice(0, key.indexOf(".") + 1) : "";
     this.#records.set(key, stored);
     this.#byInput.set(prefix, (this.#byInput.get(prefix) ?? new Map()).set(key, stored));
@@ -312,7 +318,8 @@ export class Journal {
         );
         const writes = batch.flatMap(({ draft, also }) => [draft.write, ...also]);
         // A record is unique, because it names the attempt that wrote it.
-        const revision = await this.#host.commit({ guards, writes, witness: writes[0]?.key ?? "" });
+        const witness = writes[0]?.key ?? "";
+        const revision = await this.#host.commits.commit({ guards, writes, witness });
         for (const { draft, done } of batch) {
           const stored = this.stored(draft, revision);
           const isRewritten = this.#queue.some((later) => later.draft.key === draft.key);
@@ -334,7 +341,7 @@ export class Journal {
     for (const { draft, also } of this.#queue) {
       size.writes += 1 + also.length;
       size.bytes += partBytes({ guards: [], writes: [draft.write, ...also] });
-      const fits = size.count < this.#host.guardsMax && size.writes <= WRITES_MAX;
+      const fits = size.count < this.#host.commits.guardsMax && size.writes <= WRITES_MAX;
       if (size.count > 0 && !(fits && size.bytes <= BYTES_MAX)) break;
       size.count += 1;
     }

@@ -3,21 +3,24 @@
  * writes are guarded by the attempt's fence, so an attempt that has lost its task can neither
  * record nor start anything.
  */
-import { nextTurn } from "../../../base/clock.ts";
-import { createDeferred } from "../../../base/deferred.ts";
-import { inLanes } from "../../../base/lanes.ts";
-import { Wakeup } from "../../../base/wakeup.ts";
+
+import { createDeferred } from "../../../base/async/deferred.ts";
+import { inLanes } from "../../../base/async/lanes.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Revision } from "../../../store/store.ts";
 import { following, latest } from "../../../task/history-position.ts";
-import type { Position } from "../../../task/step-record.ts";
+import type { LateBranches } from "../heuristics/late-branches.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { startTasks, type TaskWork } from "../kinds/task.ts";
+import type { Undos } from "../kinds/undo.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
+import { type PausableWorkflow, pauseFor } from "./pause.ts";
 import { planSleep, readAgain } from "./sleep.ts";
-import type { Reading, Step, StepEvent } from "./step.ts";
+import type { Reading, Step, StepLoop } from "./step.ts";
+import type { StepEvent } from "./step-state.ts";
 import { Waits } from "./waits.ts";
-import type { Workflow } from "./workflow.ts";
 
 /**
  * Ends an attempt after a cancel. The store turns every wait of a cancelled task into its end. If
@@ -29,9 +32,18 @@ export const CANCELLED: Outcome = {
   waitsFor: "the cancellation of its workflow",
 };
 
+/** The part of a workflow that its loop uses. */
+interface LoopWorkflow extends PausableWorkflow {
+  readonly prefix: string;
+  readonly undos: Undos;
+  readonly late: LateBranches;
+  deliver(step: Step, event: StepEvent): Promise<void>;
+  review(isOver: boolean): void;
+}
+
 /** Runs the steps of one call of a handler. */
-export class Loop {
-  readonly #flow: Workflow;
+export class Loop implements StepLoop {
+  readonly #flow: LoopWorkflow;
   readonly #wakeup = new Wakeup();
   readonly #left = createDeferred<void>();
   /** Functions that continue after their time was up. */
@@ -39,12 +51,12 @@ export class Loop {
   #work = 0;
   #isLooping = false;
   /** The handler's own code has run outside of a delivery, and may not be done. */
-  #isStirred = false;
+  #hasHandlerActivity = false;
   #isAsleep = false;
   #hasCancelledTasks = false;
   #wokeAt = 1;
 
-  constructor(flow: Workflow) {
+  constructor(flow: LoopWorkflow) {
     this.#flow = flow;
   }
 
@@ -63,21 +75,21 @@ export class Loop {
     return this.#left.promise;
   }
 
-  /** Resolves when the functions have returned that outlived their time; `undefined`: none. */
+  /** Resolves when all timed-out functions have returned; `undefined` if none is running. */
   get zombies(): Promise<unknown> | undefined {
     return this.#zombies.size > 0 ? Promise.all(this.#zombies) : undefined;
   }
 
   /** Called when the handler's own code has done something. */
-  stir(): void {
-    if (this.#isAsleep) this.#flow.host.leftBehind(this.#flow.history.idleMs);
-    this.#isStirred ||= !this.#flow.history.isInTurn;
-    this.ring();
+  onHandlerActivity(): void {
+    if (this.#isAsleep) this.#flow.host.slot.onLateActivity(this.#flow.history.idleMs);
+    this.#hasHandlerActivity ||= !this.#flow.history.isInTurn;
+    this.wake();
   }
 
   /** Lets the loop decide again. */
-  ring(): void {
-    this.#wakeup.ring();
+  wake(): void {
+    this.#wakeup.wake();
     if (this.#flow.isClosed && this.rests) this.#left.resolve();
     if (!this.#isLooping && !this.#flow.isClosed) void this.#run();
   }
@@ -89,29 +101,30 @@ export class Loop {
       .catch((error) => this.#fail(error))
       .finally(() => {
         this.#work -= 1;
-        this.ring();
+        this.wake();
       });
   }
 
   /** Notes a function that continues after its time was up. */
-  lingers(call: Promise<unknown>): void {
+  trackTimedOut(call: Promise<unknown>): void {
     const forget = () => this.#zombies.delete(ended);
     const ended: Promise<unknown> = call.then(forget, forget);
     this.#zombies.add(ended);
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#flow.host.world;
+    const { clock } = this.#flow.host.runtime;
     this.#isLooping = true;
     try {
       while (!this.#flow.isClosed) {
-        if (this.#isStirred) await nextTurn(clock);
-        this.#isStirred = false;
+        if (this.#hasHandlerActivity) await nextTurn(clock);
+        this.#hasHandlerActivity = false;
         if (this.#flow.isClosed || this.#flow.hasReturned) break;
+        if (this.#isMisused && this.#pauses(this.#flow.misuse)) break;
         if (this.#isMisused) throw this.#flow.misuse;
-        if (this.#flow.open.size === 0) break;
+        if (this.#flow.open.size === 0 && !this.#flow.undos.replay) break;
         if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
-        if (waitsForSteps(this.#flow.open)) this.#flow.host.runs(false);
+        if (waitsForSteps(this.#flow.open)) this.#flow.host.policy.runs(false);
         await this.#perform(nextAction([...this.#flow.open], this.#status(), clock.now()));
       }
     } catch (error) {
@@ -121,7 +134,7 @@ export class Loop {
     }
   }
 
-  /** In a chunk, misuse fails only its own input. An undo may be due to it, and goes on. */
+  /** In a chunk, misuse fails only its own input. Misuse never stops an undo. */
   get #isMisused(): boolean {
     const { misuse, prefix, undos } = this.#flow;
     return misuse !== undefined && prefix === "" && !undos.phase;
@@ -138,19 +151,19 @@ export class Loop {
       journal: this.#flow.journal.state,
       isWorking: this.isWorking,
       isCancelled: host.cancel !== undefined,
-      seeksUndos: undos.phase === "replay",
+      undoReplay: undos.replay,
       isStopping: host.isStopping,
-      besideOlder: host.besideOlder,
+      hasLostLease: host.hasLostLease === true,
       wokeAt: this.#wokeAt,
-      restMs: () => host.restMs(idleMs),
+      restMs: () => host.slot.restMs(idleMs),
       holdMs: (position) => (undos.phase === "undo" ? 0 : this.#flow.late.holdMs(position, idleMs)),
     };
   }
 
   async #perform(action: Action<Step>): Promise<unknown> {
-    const slot = runsUserCode(action) ? this.#flow.host.resume() : undefined;
+    const slot = runsUserCode(action) ? this.#flow.host.slot.resume() : undefined;
     if (slot) return (await slot) || this.#leave({ kind: "released" });
-    if ("rests" in action && action.rests) this.#flow.host.rest();
+    if ("rests" in action && action.rests) this.#flow.host.slot.rest();
     switch (action.do) {
       case "check":
         return inLanes(action.steps, async (step) => step.work.check?.());
@@ -191,7 +204,7 @@ export class Loop {
     const shared = new Map<string, Promise<never>>();
     const reading: Reading = {
       since: Math.max(since, this.#flow.journal.revision),
-      time: this.#flow.host.world.clock.now(),
+      time: this.#flow.host.runtime.clock.now(),
       once: (name, read) => {
         if (!shared.has(name)) shared.set(name, read() as Promise<never>);
         return shared.get(name) as Promise<never>;
@@ -201,11 +214,13 @@ export class Loop {
   }
 
   async #record(step: Step, cause: "timer" | "arrival"): Promise<void> {
-    const { history, host } = this.#flow;
-    const position: Position | undefined =
-      host.besideOlder && step.kind !== "race" ? undefined : following(history.last);
+    const { history } = this.#flow;
+    const { winning } = step.work;
+    // No rollback could reopen a race that the error of a bad deploy has won.
+    if (winning && "error" in winning && this.#pauses(winning.error)) return;
+    const position = following(history.last);
     await step.work.record?.(cause, position);
-    if (position) history.end = latest(history.end, position);
+    history.end = latest(history.end, position);
   }
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
@@ -213,7 +228,7 @@ export class Loop {
       this.#flow.journal.state === "saved" &&
       ![...this.#flow.open].some(({ state }) => state.is === "working");
     if (step.kind !== "race" && this.#flow.host.replays?.(event.revision, isSafe)) return;
-    this.#flow.host.runs(true);
+    this.#flow.host.policy.runs(true);
     await this.#flow.deliver(step, event);
   }
 
@@ -227,11 +242,11 @@ export class Loop {
     const waits = new Waits(
       this.#flow.open,
       false,
-      this.#wokeAt > 1 ? host.world.random : undefined,
+      this.#wokeAt > 1 ? host.runtime.random : undefined,
     );
     // A remainder that is only a rounding error would never pass on a virtual clock.
-    const hasNews = await host.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
-    this.#wokeAt = host.world.clock.now();
+    const hasNews = await host.slot.wait({ waits, ms: Math.ceil(ms), rests, wakeup: this.#wakeup });
+    this.#wokeAt = host.runtime.clock.now();
     if (hasNews) readAgain(this.#flow);
   }
 
@@ -239,9 +254,17 @@ export class Loop {
     this.#flow.review(false);
     const sleep = this.#isMisused ? undefined : await planSleep(this.#flow);
     // A branch may have moved while the sleep was planned without it.
-    if (!sleep || this.#isStirred || this.#flow.isClosed || this.#flow.host.isStopping) return;
+    if (!sleep || this.#hasHandlerActivity || this.#flow.isClosed || this.#flow.host.isStopping)
+      return;
     this.#leave({ ...sleep, writes: this.#flow.journal.takeNotes() });
     this.#isAsleep = true;
+  }
+
+  /** Ends the attempt if this error pauses the workflow. Returns true if it did. */
+  #pauses(error: unknown): boolean {
+    const paused = pauseFor(this.#flow, error);
+    if (paused) this.#flow.host.leave(paused);
+    return paused !== undefined;
   }
 
   #leave(outcome: Outcome): void {

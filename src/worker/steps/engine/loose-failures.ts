@@ -7,7 +7,7 @@
  * error, and does not end the process: the handler may still wait for that branch, and gets the
  * failure then. If it ends without doing so, its task fails with that error.
  */
-import { systemClock } from "../../../base/clock.ts";
+import { systemClock } from "../../../base/time/clock.ts";
 import type { Attempt } from "../../../task/attempt.ts";
 import { ScopeClosedError } from "../../../task/define/steps.ts";
 
@@ -70,7 +70,7 @@ export class LooseFailures {
     this.#goesOn = goesOn;
     // Node reports the last rejections only after this.
     systemClock.nextTurn(() => {
-      for (const promise of this.#loose.keys()) this.heard(promise);
+      for (const promise of this.#loose.keys()) this.markHandled(promise);
     });
   }
 
@@ -86,7 +86,7 @@ export class LooseFailures {
   }
 
   /** Called when the rejection is handled after all. */
-  heard(promise: Promise<unknown>): void {
+  markHandled(promise: Promise<unknown>): void {
     this.#loose.delete(promise);
     loose.delete(promise);
     if (loose.size === 0) process.off("rejectionHandled", onHandled);
@@ -112,7 +112,7 @@ export function* causesOf(error: unknown): Generator<object, void> {
 
 function onHandled(promise: Promise<unknown>): void {
   const owner = loose.get(promise);
-  if (owner) owner.heard(promise);
+  if (owner) owner.markHandled(promise);
   // Node's own warning, which it omits because of our listener.
   else if (process.listenerCount("rejectionHandled") === 1) {
     const message = "Promise rejection was handled asynchronously";

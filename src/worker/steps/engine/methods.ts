@@ -1,8 +1,9 @@
 /** The methods of `ctx` for steps. They check their arguments and request the steps. */
-import { type Instant, instantMs } from "../../../base/date.ts";
-import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/duration.ts";
+
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { requireKnownKeys, shown } from "../../../base/options.ts";
+import { type Instant, instantMs } from "../../../base/time/date.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
+import { requireKnownKeys, requireNoOptions, shown } from "../../../base/values/options.ts";
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
@@ -11,9 +12,9 @@ import type {
   RunOptions,
   Signal,
   SignalOptions,
+  StepContext,
   StepOptions,
   TaskSteps,
-  UndoOptions,
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
@@ -31,8 +32,11 @@ import type { Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
 const RUN_OPTIONS = ["as", ...optionsFor("step")];
-const UNDO_OPTIONS = ["undo", "undoRetry"];
+const UNDO_OPTIONS = ["undo", "undoRetry", "undoIfUnsure"];
 const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
+
+/** The options of a step, before they are checked. */
+type GivenOptions = Omit<StepOptions, "undoIfUnsure"> & { readonly undoIfUnsure?: boolean };
 
 /** Creates the work of a step in place of the usual one, or leaves that to `create`. */
 export type Substitute = (step: Step, input: unknown, create: () => StepWork) => StepWork;
@@ -67,6 +71,7 @@ class Requester {
       const work = this.#substitute?.(step, input, own) ?? own();
       this.#steps.set(step.promise, step);
       this.races.saw(step);
+      this.#flow.onRequest?.(step, input);
       if (undo) this.#flow.undos.add(step, undo);
       return work;
     }) as Promise<never>;
@@ -98,7 +103,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
   const steps = new Requester(flow, substitute);
   return flow.looseFailures.watch({
     now: () => flow.history.time,
-    step: (name, work, options: StepOptions = {}) => {
+    step: (name: string, work: (step: StepContext) => unknown, options: GivenOptions = {}) => {
       if (typeof name !== "string") {
         throw misused('ctx.step takes a name first, as in ctx.step("charge", () => …)', name);
       }
@@ -107,10 +112,10 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       const create = (step: Step) => new FunctionWork(step, work, options);
       return steps.request(name, { kind: "function" }, create, { undo: undoIn(name, options) });
     },
-    run: (given: unknown, input?: unknown, all: RunOptions & UndoOptions = {}) => {
+    run: (given: unknown, input?: unknown, all: RunOptions & GivenOptions = {}) => {
       requireTask("ctx.run", given);
       requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, ...UNDO_OPTIONS]);
-      const { undo: _undo, undoRetry: _retry, ...options } = all;
+      const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, ...options } = all;
       const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;
       // The task's time limit is not that of its undo.
@@ -130,7 +135,8 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       const create = (step: Step) => new MapWork(step, task, inputs, rest);
       return steps.request(as, natureOf("tasks", task), create, { input: { inputs, ...rest } });
     },
-    all: (parts) => {
+    all: (parts, ...extra) => {
+      requireNoOptions("ctx.all", extra);
       const promise = all(parts, steps.stepOf);
       steps.joined(promise, parts);
       return promise as Promise<never>;
@@ -150,9 +156,10 @@ function waitingMethods(
   flow: Workflow,
   steps: Requester,
 ): Pick<TaskSteps, "sleep" | "waitFor" | "answer"> {
-  const now = () => flow.host.world.clock.now();
+  const now = () => flow.host.runtime.clock.now();
   return {
-    sleep: (name, time) => {
+    sleep: (name, time, ...extra) => {
+      requireNoOptions("ctx.sleep", extra);
       if (time === undefined) {
         throw misused('ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")', name);
       }
@@ -182,18 +189,26 @@ function waitingMethods(
 }
 
 /** The undo in the options of a step. It is checked now, long before it is needed. */
-function undoIn(name: string, { undo, undoRetry, retry, timeout }: StepOptions): Undo | undefined {
-  if (undo === undefined && undoRetry === undefined) return undefined;
+function undoIn(name: string, options: GivenOptions): Undo | undefined {
+  const { undo, undoRetry, undoIfUnsure: ifUnsure = false, retry, timeout } = options;
+  if (typeof ifUnsure !== "boolean") {
+    throw misused(`Step ${name}: undoIfUnsure must be true or false`, ifUnsure);
+  }
+  if (undo === undefined && undoRetry === undefined && !ifUnsure) return undefined;
   if (typeof undo !== "function") {
-    throw misused(
-      `Step ${name}: ${undo === undefined ? "undoRetry needs undo, which" : "undo"} must be a function`,
-      undo,
-    );
+    const option = ifUnsure ? "undoIfUnsure" : "undoRetry";
+    const subject = undo === undefined ? `${option} needs undo, which` : "undo";
+    throw misused(`Step ${name}: ${subject} must be a function`, undo);
   }
   if (undoRetry !== undefined)
     namingStep(`${name}, undoRetry`, () => resolveStoredRetry(undoRetry));
   const policy = undoRetry ?? retry;
-  return { run: undo, ...(policy && { retry: policy }), ...(timeout !== undefined && { timeout }) };
+  return {
+    run: undo,
+    ifUnsure,
+    ...(policy && { retry: policy }),
+    ...(timeout !== undefined && { timeout }),
+  };
 }
 
 /** Adds the step's name to an error about its arguments. */

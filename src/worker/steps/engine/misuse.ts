@@ -1,9 +1,9 @@
 /** Errors for wrong use of steps; they say what to do about it. */
-import { firstFew } from "../../../base/first-few.ts";
-import { shown } from "../../../base/options.ts";
+import { firstFew } from "../../../base/text/first-few.ts";
+import { shown } from "../../../base/values/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import { type Remembered, STEPS_MAX, type StepKind } from "../../../task/step-record.ts";
+import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/step-record.ts";
 
 /** The kind of a step, and the name of its task or signal if it has one. */
 export interface StepNature {
@@ -28,7 +28,7 @@ interface Named {
 /** The error for a name that was recorded for a different step; `undefined` if it was the same. */
 export function changed(
   { name, key }: Named,
-  { record }: Remembered,
+  { record }: StoredStep,
   is: StepNature,
 ): StepMisusedError | undefined {
   const { kind, late, of = late === undefined ? undefined : key } = record;
@@ -83,12 +83,18 @@ export function withinUndo(undo: string, name: string): StepMisusedError {
 }
 
 /** The error for an undo that the replay has not reached. */
-export function undoMissing(name: string, blockedAt: string | undefined): StepMisusedError {
+export function undoMissing(
+  name: string,
+  hasResult: boolean,
+  blockedAt: string | undefined,
+): StepMisusedError {
+  const state = hasResult ? "has succeeded" : "may have had an effect";
+  const option = hasResult ? "an undo" : "undoIfUnsure";
   const hint =
     blockedAt &&
     ` The replay stopped at the step ${blockedAt}; if that is new, guard it with ctx.since.`;
   return new StepMisusedError(
-    `The step ${name} has succeeded, but the handler no longer gets to it with an undo. Deploy ` +
+    `The step ${name} ${state}, but the handler no longer gets to it with ${option}. Deploy ` +
       `code that does, then retry the task.${hint ?? ""}`,
   );
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { START } from "../../../task/history-position.ts";
 import { nextAction, type RunStatus, type StepStatus } from "./next-action.ts";
-import type { StepState } from "./step.ts";
+import type { StepState } from "./step-state.ts";
 
 type Named = StepStatus & { readonly name: string };
 type More = Partial<StepStatus>;
@@ -12,16 +12,24 @@ const RUN: RunStatus = {
   ...{
     isWorking: false,
     isCancelled: false,
-    seeksUndos: false,
+    undoReplay: undefined,
     isStopping: false,
-    besideOlder: false,
   },
   restMs: () => 5_000,
   holdMs: () => 0,
 };
 
 function step(name: string, kind: Named["kind"], state: StepState, more: More = {}): Named {
-  return { name, kind, state, timer: undefined, interest: "awaited", isLost: false, ...more };
+  return {
+    name,
+    key: name,
+    kind,
+    state,
+    timer: undefined,
+    interest: "awaited",
+    isLost: false,
+    ...more,
+  };
 }
 
 const ready = (name: string, more?: More) => step(name, "function", { is: "ready" }, more);

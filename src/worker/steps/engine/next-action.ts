@@ -8,10 +8,12 @@
 import type { Revision } from "../../../store/store.ts";
 import { compare, END, following } from "../../../task/history-position.ts";
 import type { Position } from "../../../task/step-record.ts";
-import type { Step, StepEvent, StepState } from "./step.ts";
+import type { UndoReplay } from "../kinds/undo-replay.ts";
+import type { Step } from "./step.ts";
+import type { StepEvent, StepState } from "./step-state.ts";
 
 /** What the decision needs to know of a step. */
-export type StepStatus = Pick<Step, "kind" | "state" | "timer" | "interest" | "isLost">;
+export type StepStatus = Pick<Step, "key" | "kind" | "state" | "timer" | "interest" | "isLost">;
 
 /** What the decision needs to know of the attempt. */
 export interface RunStatus {
@@ -26,12 +28,12 @@ export interface RunStatus {
   /** A function runs, or other work in the background. */
   readonly isWorking: boolean;
   readonly isCancelled: boolean;
-  /** The handler is replayed only so that it gives the undos of its steps. */
-  readonly seeksUndos: boolean;
+  /** Set while the handler is replayed for the undos of its steps. */
+  readonly undoReplay: Pick<UndoReplay, "needsHandler" | "delivers" | "isLate"> | undefined;
   /** The worker is stopping, or has to give the task back. */
   readonly isStopping: boolean;
-  /** An older version may replay this history, and knows no order but that of the records. */
-  readonly besideOlder: boolean;
+  /** The worker has lost its lease, so not even tasks start. */
+  readonly hasLostLease?: boolean;
   /** When the handler last stopped waiting. */
   readonly wokeAt: number;
   /** How much longer the handler may stay awake without any change. */
@@ -65,7 +67,7 @@ export function nextAction<S extends StepStatus>(
   if (run.isCancelled) return afterCancel(all, run);
   const unchecked = inState(all, "new");
   if (unchecked.length > 0) return { do: "check", steps: unchecked };
-  if (run.seeksUndos) return replay(all, [], run) ?? beforeUndo(all, run);
+  if (run.undoReplay) return beforeUndo(all, run);
   const steps = all.filter(({ isLost }) => !isLost);
   return (
     replay(all, steps, run) ??
@@ -122,10 +124,9 @@ function nextEvent<S extends StepStatus>(
   // A write under way may become the earliest event.
   if (run.journal === "writing") return FLUSH;
   const ended = earliest(inState(steps, "ended"));
-  const isFixed = ended !== undefined && run.besideOlder;
-  const arrived = isFixed ? [] : inState(steps, "arrived").filter(isWanted);
+  const arrived = inState(steps, "arrived").filter(isWanted);
   const first = least([...(ended ? [ended] : []), ...arrived], ({ state }) => state.revision);
-  const timed = isFixed ? undefined : timerBefore(first?.state, steps);
+  const timed = timerBefore(first?.state, steps);
   const due = timed?.timer?.due ?? Number.POSITIVE_INFINITY;
   // Nothing earlier may turn up afterwards.
   const since = first?.state.revision ?? 1;
@@ -172,7 +173,9 @@ function idle<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: nu
   }
   if (run.journal !== "saved") return FLUSH;
   const tasks = inState(steps, "ready").filter(({ kind }) => kind === "task");
-  if (tasks.length > 0) return { do: "start tasks", steps: tasks, rests: restMs > 0 };
+  if (tasks.length > 0 && !run.hasLostLease) {
+    return { do: "start tasks", steps: tasks, rests: restMs > 0 };
+  }
   if (!isBusy && releases) return { do: "release" };
   const times = steps.map(({ state, timer }) => (state.is === "paused" ? state.until : timer?.due));
   const waits = [holdMs, restMs, ...times.map((time = now) => time - now)];
@@ -195,9 +198,19 @@ function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): A
   return { do: "wait", ms: Number.POSITIVE_INFINITY, rests: false };
 }
 
-/** Rule 11: the history is replayed. A branch may still be on its way to a recorded step. */
+/** Rule 11: the whole history is replayed. A branch may still be on its way to a step. */
 function beforeUndo<S extends StepStatus>(all: readonly S[], run: RunStatus): Action<S> {
-  const ms = run.holdMs(END) || (waitsForSteps(all) ? 0 : Number.POSITIVE_INFINITY);
+  const ended = inState(all, "ended");
+  const inTime = ended.filter(({ key, state }) => !run.undoReplay?.isLate(key, state));
+  const recorded = replay(inTime, [], run);
+  if (recorded) return recorded;
+  const isDelivered = ({ key, state, isLost }: In<S, "ended">) =>
+    !isLost && run.undoReplay?.delivers(key, state);
+  const step = earliest(inTime.filter(isDelivered)) ?? earliest(ended.filter(isDelivered));
+  const holdMs = run.holdMs(step?.state.position ?? END);
+  if (step && holdMs === 0) return { do: "deliver", step };
+  const isBusy = run.undoReplay?.needsHandler && !waitsForSteps(all);
+  const ms = holdMs || (isBusy ? Number.POSITIVE_INFINITY : 0);
   return ms === 0 ? { do: "undo" } : { do: "wait", ms, rests: false };
 }
 

@@ -14,7 +14,7 @@ import { stepOfTask } from "../../../task/forgotten-steps.ts";
 import { inputsRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
-import type { Remembered } from "../../../task/step-record.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
 import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "./host.ts";
 
@@ -28,7 +28,7 @@ const SENT_ROUNDS = 64;
  */
 export async function removeForgotten(
   host: StepsHost,
-  forgotten: ReadonlyMap<string, Remembered>,
+  forgotten: ReadonlyMap<string, StoredStep>,
 ): Promise<boolean> {
   const { store, attempt, spec } = host;
   const guards = [attemptHolds(attempt)];
@@ -53,8 +53,8 @@ export async function removeForgotten(
 }
 
 /** Returns the keys of the steps that still have tasks. */
-async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remembered>) {
-  const { store, world, attempt } = host;
+async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, StoredStep>) {
+  const { store, runtime, attempt } = host;
   const left = new Set<string>();
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
@@ -64,7 +64,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Remem
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
     const ended = { id: task.id, since: task.stateRevision, guards };
     const reason = `Task ${attempt.id} has forgotten this step`;
-    if (!stepEnded(below)) await cancelTask(store, world, task.id, { reason });
+    if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
     const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
     if (stepEnded(below) && !isUndoing(task.state) && (await isEmpty()))
       removals.push({ key, part: removePart(task) });

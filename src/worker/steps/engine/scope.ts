@@ -6,7 +6,6 @@
  * So it is in use only while a function runs, or a handler that has raced named branches.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { Step } from "./step.ts";
 
 /** One try of a function. */
 export interface RunningTry {
@@ -25,22 +24,22 @@ export interface RunningTry {
 }
 
 /** The workflow, one input of a chunk, or a branch of a race. */
-export class Scope {
+export class Scope<Step = unknown> {
   readonly root: Scope;
   /** The name of the branch. */
   readonly name: string;
   /** Its steps and those of the scopes within it, in the order in which they were requested. */
   readonly steps: Step[] = [];
-  readonly #parent: Scope | undefined;
+  readonly #parent: Scope<Step> | undefined;
   #state: "open" | "lost" | "closed" = "open";
 
-  constructor(parent?: Scope, name = "") {
+  constructor(parent?: Scope<Step>, name = "") {
     this.#parent = parent;
     this.root = parent?.root ?? this;
     this.name = name;
   }
 
-  /** Whether it is recorded that it has lost a race, or a scope around it has. */
+  /** Whether this scope or an enclosing one is recorded as the loser of a race. */
   get isLost(): boolean {
     return this.#state !== "open" || this.#parent?.isLost === true;
   }

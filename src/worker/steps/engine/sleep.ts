@@ -4,8 +4,8 @@ import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import { bellKey } from "../../../task/keys/step-keys.ts";
 import { startTasks, TaskWork } from "../kinds/task.ts";
-import type { Engine } from "./host.ts";
-import { UNREAD } from "./step.ts";
+import type { Engine } from "./step.ts";
+import { UNREAD } from "./step-state.ts";
 import { Waits } from "./waits.ts";
 
 /** Most tasks that start in that commit, and most records that are written with it. */
@@ -15,7 +15,7 @@ const RECORDS_MAX = 5;
 /** The sleep of a workflow; `undefined` if something else had to happen first. */
 export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   const { host, journal, open } = engine;
-  const { attempt, world, store } = host;
+  const { attempt, runtime, store } = host;
   const tasks = [...open].flatMap(({ work }) => (work instanceof TaskWork ? [work] : []));
   const waiting = tasks.filter(({ step, hasStarted }) => !step.isLost && !hasStarted);
   const ready = waiting.filter(({ step }) => step.state.is === "ready");
@@ -24,22 +24,22 @@ export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   }
   await Promise.all(waiting.map((task) => task.prepare()));
   if (waiting.some(({ step }) => step.hasEnded)) return undefined;
-  const waits = new Waits(open, true, attempt.state.snoozed ? world.random : undefined);
+  const waits = new Waits(open, true, attempt.state.snoozed ? runtime.random : undefined);
   const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
   if (bytes > TOGETHER_BYTES_MAX) return void (await startTasks(engine, ready));
   if (journal.queued > RECORDS_MAX) await journal.flush();
-  const sleep = waits.sleep(world.clock.now(), attempt.ready.since);
+  const sleep = waits.sleep(runtime.clock.now(), attempt.ready.since);
   const guards = [...sleep.guards];
   if (waits.needsBell) {
     const key = bellKey(attempt.id);
-    const rungAt = (await journal.patiently(() => store.get(key)))?.modRevision ?? 0;
-    if (rungAt > waits.seenAt) {
-      journal.revision = Math.max(journal.revision, rungAt);
+    const notifiedAt = (await journal.patiently(() => store.get(key)))?.modRevision ?? 0;
+    if (notifiedAt > waits.seenAt) {
+      journal.revision = Math.max(journal.revision, notifiedAt);
       return void readAgain(engine);
     }
-    guards.push(keyUnchanged(key, rungAt));
+    guards.push(keyUnchanged(key, notifiedAt));
   }
-  return { ...sleep, guards, ...(await host.beforeSleep()) };
+  return { ...sleep, guards, ...(await host.slot.beforeSleep()) };
 }
 
 /** Marks all open steps as unread, because something may have happened to them. */

@@ -1,96 +1,73 @@
-/**
- * A step that a handler has requested, and its states. `next-action.ts` decides from these states
- * what happens next, and `loop.ts` does it. The rules are in `docs/guides/workflow-rules.md`.
- */
-
-import { createDeferred } from "../../../base/deferred.ts";
-import { copyJson } from "../../../base/json.ts";
+/** A step that a handler has requested, and the interfaces between it, its kind and the engine. */
+import { createDeferred } from "../../../base/async/deferred.ts";
+import { copyJson } from "../../../base/values/json.ts";
 import type { Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { eventPosition, START } from "../../../task/history-position.ts";
-import type { FailingStep } from "../../../task/records/records.ts";
-import type { Position, Remembered, StepKind } from "../../../task/step-record.ts";
+import type { Position, StepKind, StoredStep } from "../../../task/step-record.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
-import type { Engine } from "./host.ts";
-import type { StepFacts } from "./journal.ts";
+import type { History } from "./history.ts";
+import type { StepsHost } from "./host.ts";
+import type { Journal, StepFacts } from "./journal.ts";
 import type { Scope } from "./scope.ts";
+import type { Interest, Result, StepState, Timer } from "./step-state.ts";
 import type { Waits } from "./waits.ts";
 
-/** What the handler receives. */
-export type Result = { readonly value: unknown } | { readonly error: unknown };
-
-/** The end of a step, as an entry of the history. */
-export interface StepEvent {
-  readonly position: Position;
-  /** The revision at which it was stored. */
-  readonly revision: Revision;
-  readonly time: number;
-  readonly result: Result;
+/** The methods of `loop.ts` that a step may call. */
+export interface StepLoop {
+  onHandlerActivity(): void;
+  wake(): void;
+  during(work: () => Promise<void>): void;
+  trackTimedOut(call: Promise<unknown>): void;
 }
 
-/** Where a step is in its life. */
-export type StepState =
-  /** Its input has to be checked. */
-  | { readonly is: "new" }
-  /** It can start. */
-  | { readonly is: "ready" }
-  /** It can start again at that time, once all known events have been delivered. */
-  | {
-      readonly is: "paused";
-      readonly until: number;
-      readonly reason?: string;
-      readonly failing?: FailingStep | undefined;
-    }
-  /** Only another attempt can start it. */
-  | { readonly is: "deferred" }
-  /** Its function runs, or it is starting its tasks. */
-  | { readonly is: "working" }
-  /** It waits for its timer, for the steps that provide its input, or for its branches. */
-  | { readonly is: "blocked" }
-  /** It waits for a task or a signal. As of that revision and time, the store had neither. */
-  | { readonly is: "open"; readonly seenAt: Revision; readonly seenTime: number }
-  /** The store has its signal, or the end of its last task. Its event is not recorded yet. */
-  | { readonly is: "arrived"; readonly revision: Revision; readonly time: number }
-  /** A branch of this race has settled; `inTurn`: as a direct result of the last event. */
-  | { readonly is: "decided"; readonly inTurn: boolean }
-  /** Its event is recorded and can be delivered. */
-  | ({ readonly is: "ended" } & StepEvent)
-  /** Its event was delivered, or its scope was closed. */
-  | { readonly is: "closed" };
-
-/** The state of an open step that has to be read. */
-export const UNREAD: StepState = { is: "open", seenAt: 0, seenTime: 0 };
-
-/** The deadline of a sleep or a wait. */
-export interface Timer {
-  readonly due: number;
-  /** The revision of the record with the deadline; `Infinity` until it is stored. */
-  readonly storedAt: Revision;
+/** The part of `kinds/undo.ts` that a step may use. */
+export interface StepUndos {
+  readonly phase: "replay" | "undo" | undefined;
+  readonly isEnding: boolean;
+  begins(step: Step): Promise<unknown> | undefined;
+  ofLosers(steps: readonly Step[]): Promise<void> | undefined;
 }
 
-/**
- * Whether code waits for a step: `awaited` now, `not yet`, or `no longer` because the step has lost
- * a race.
- */
-export type Interest = "awaited" | "not yet" | "no longer";
+/** What a step may use of its workflow. */
+export interface Engine {
+  readonly host: StepsHost;
+  readonly journal: Journal;
+  readonly history: History;
+  readonly loop: StepLoop;
+  readonly undos: StepUndos;
+  readonly answers: { received(step: Step, signal: string): void };
+  /** By key, in the order in which they were requested; without races. */
+  readonly steps: ReadonlyMap<string, Step>;
+  /** The steps that are not closed, in the order in which they were requested. */
+  readonly open: ReadonlySet<Step>;
+  /** The handler has ended or was abandoned. */
+  readonly isClosed: boolean;
+  /** Where the handler is now, as fields of a record. `late` is 0 directly after an event. */
+  whereNow(): Omit<StepFacts, "kind">;
+  /** The keys of the steps whose failures an error is, or was caused by. */
+  failuresIn(error: unknown): string[];
+  /** Rejects an open step, because its scope is closed. */
+  abandon(step: Step): void;
+}
 
 /** What every step is created with. */
 export interface StepSeed {
   readonly engine: Engine;
-  readonly scope: Scope;
+  readonly scope: Scope<Step>;
   /** Its name in messages. */
   readonly name: string;
   /** Its name in keys and ids. */
   readonly key: string;
   /** Its record from before this call of the handler. */
-  readonly stored: Remembered | undefined;
+  readonly stored: StoredStep | undefined;
   /** The fields that all of its records have. */
   readonly facts: StepFacts;
 }
 
-/** What one pass of reads shares. */
+/** Shared by the steps that are read in one pass. */
 export interface Reading {
   /** Reads must be as of this revision or later. */
   readonly since: Revision;
@@ -104,6 +81,8 @@ export interface Reading {
 export interface StepWork {
   readonly kind: StepKind | "race";
   readonly timer?: Timer | undefined;
+  /** In state `decided`: the result of the branch that is about to win. */
+  readonly winning?: Result | undefined;
   /** In state `new`: checks its input. Has no side effects. */
   check?(): Promise<void>;
   /** In states `ready` and `paused`: starts it in the background. */
@@ -111,10 +90,10 @@ export interface StepWork {
   /** In state `open`: reads what has happened to it. */
   read?(reading: Reading): Promise<void>;
   /** Records its event at `position`; without one, the event's position is that of the record. */
-  record?(cause: "timer" | "arrival", position: Position | undefined): Promise<void>;
+  record?(cause: "timer" | "arrival", position: Position): Promise<void>;
   /** Stores its timer again, so that everything stored until now comes before it. */
   postpone?(): void;
-  /** Called in the turn of its delivery. Its promise settles after the one that this returns. */
+  /** Called in the turn of its delivery. The step's promise waits for the returned one. */
   delivering?(): Promise<void> | undefined;
   /** Tells its running function to stop. */
   abort?(reason: AbortReason): void;
@@ -129,10 +108,10 @@ export interface StepWork {
 /** What all kinds of steps share: a state, a record, and the promise that the handler has. */
 export class Step implements StepSeed {
   readonly engine: Engine;
-  readonly scope: Scope;
+  readonly scope: Scope<Step>;
   readonly name: string;
   readonly key: string;
-  readonly stored: Remembered | undefined;
+  readonly stored: StoredStep | undefined;
   readonly facts: StepFacts;
   readonly listeners: Listeners;
   readonly promise: Promise<unknown>;
@@ -151,7 +130,7 @@ export class Step implements StepSeed {
     this.key = seed.key;
     this.stored = seed.stored;
     this.facts = seed.facts;
-    this.listeners = new Listeners(() => this.engine.loop.stir());
+    this.listeners = new Listeners(() => this.engine.loop.onHandlerActivity());
     this.promise = observed(this.#result.promise, this.listeners);
     this.work = create(this);
     this.kind = this.work.kind;
@@ -196,12 +175,12 @@ export class Step implements StepSeed {
   }
 
   /** Stores a record of this step. */
-  save(facts: Partial<StepFacts>, also?: readonly Write[]): Promise<Remembered> {
+  save(facts: Partial<StepFacts>, also?: readonly Write[]): Promise<StoredStep> {
     return this.engine.journal.write(this.key, { ...this.facts, ...facts }, also);
   }
 
   /** Ends with the event of a record: its failure, if it has one, or else `result`. */
-  end(stored: Remembered, result?: Result): void {
+  end(stored: StoredStep, result?: Result): void {
     const { revision, record } = stored;
     const failure = record.error && { error: new StepFailedError(this.name, record.error) };
     this.state = {

@@ -1,14 +1,16 @@
 /** What a handler waits for. The same description serves while it is awake and while it sleeps. */
-import { firstFew } from "../../../base/first-few.ts";
-import type { Random } from "../../../base/random.ts";
+
+import { firstFew } from "../../../base/text/first-few.ts";
+import type { Random } from "../../../base/values/random.ts";
 import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import type { FailingStep, NextStep } from "../../../task/records/records.ts";
-import type { Step } from "./step.ts";
+import type { StepKind } from "../../../task/step-record.ts";
+import type { Interest, StepState } from "./step-state.ts";
 
-/** Most tasks whose ends are heard. With more, the steps are also read periodically. */
+/** Most tasks whose ends are watched. With more, the steps are also read periodically. */
 export const TASKS_MAX = 16;
 const READ_AGAIN_MS = 1_000;
 
@@ -19,12 +21,23 @@ const AFTER_MAX = 6;
 /** Most running steps that they may wait for; the sleep is guarded by the state of each. */
 const BEFORE_MAX = 8;
 
+/** The fields of a step that {@link Waits} reads. */
+interface WaitingStep {
+  readonly name: string;
+  readonly kind: StepKind | "race";
+  readonly state: StepState;
+  readonly interest: Interest;
+  readonly isLost: boolean;
+  readonly listeners: { readonly group: object | undefined };
+  readonly work: { waitsOn?(waits: Waits, wakes: boolean): void };
+}
+
 /** Collects what the steps of a handler wait for. */
 export class Waits {
   /** The tasks whose end wakes it, with the revisions of their states; none: it starts only now. */
   readonly tasks: Map<string, Revision | undefined> = new Map();
   readonly signals: Set<string> = new Set();
-  /** For people. */
+  /** What the handler waits for, as shown to users. */
   readonly names: Set<string> = new Set();
   /** Tasks that start when this one falls asleep. */
   readonly starts: Set<StepStart> = new Set();
@@ -35,14 +48,14 @@ export class Waits {
   /** The task is about to sleep. */
   readonly isSleep: boolean;
   readonly #random: Random | undefined;
-  readonly #groups = new Map<object, Set<Step>>();
+  readonly #groups = new Map<object, Set<WaitingStep>>();
   readonly #next = new Map<string, NextStep>();
   readonly #before = new Map<string, Revision>();
   #failing: FailingStep | undefined;
   #until = Number.POSITIVE_INFINITY;
 
   /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
-  constructor(steps: Iterable<Step>, isSleep: boolean, random: Random | undefined) {
+  constructor(steps: Iterable<WaitingStep>, isSleep: boolean, random: Random | undefined) {
     this.isSleep = isSleep;
     this.#random = random;
     for (const step of steps) {
@@ -59,7 +72,7 @@ export class Waits {
   }
 
   /** Waits until all steps that `by` needs have ended, or one of them has failed. */
-  needs(by: object, step: Step): void {
+  needs(by: object, step: WaitingStep): void {
     this.#groups.set(by, (this.#groups.get(by) ?? new Set()).add(step));
   }
 
@@ -124,7 +137,7 @@ export class Waits {
     };
   }
 
-  #add(step: Step, wakes: boolean): void {
+  #add(step: WaitingStep, wakes: boolean): void {
     const { state } = step;
     const isDeaf = step.kind === "signal" && step.interest !== "awaited";
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);

@@ -5,11 +5,11 @@
  * the task goes to sleep or is given back, the handler is abandoned: its promises never settle, so
  * no `catch` sees that.
  */
-import { nextTurn } from "../../../base/clock.ts";
+import { nextTurn } from "../../../base/time/clock.ts";
 import { isAgain } from "../../../task/define/outcome.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
-import { currentKey, isUndoKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
+import { currentKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
@@ -18,7 +18,7 @@ import { SignalAnswers } from "../kinds/answers.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { Undos } from "../kinds/undo.ts";
 import { History } from "./history.ts";
-import type { Engine, StepsHost } from "./host.ts";
+import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { causesOf, LooseFailures } from "./loose-failures.ts";
@@ -33,7 +33,8 @@ import {
   withinUndo,
 } from "./misuse.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
-import { Step, type StepEvent, type StepSeed, type StepWork } from "./step.ts";
+import { type Engine, Step, type StepSeed, type StepWork } from "./step.ts";
+import type { StepEvent } from "./step-state.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
 const REFUSALS_MAX = 10_000;
@@ -45,7 +46,6 @@ export class Workflow implements Engine {
   readonly history: History;
   /** The keys of its steps begin with this; only the inputs of a chunk have one. */
   readonly prefix: string;
-  /** By key, in the order in which they were requested; without races. */
   readonly steps: Map<string, Step> = new Map();
   readonly open: Set<Step> = new Set();
   readonly looseFailures: LooseFailures;
@@ -60,7 +60,9 @@ export class Workflow implements Engine {
   hasReturned = false;
   /** See `heuristics/renamed.ts`. */
   hasCountedLap = false;
-  readonly #root = new Scope();
+  /** In tests: called for each step that the handler requests. */
+  onRequest: ((step: Step, input: unknown) => void) | undefined;
+  readonly #root = new Scope<Step>();
   readonly #races = new Map<string, Step>();
   readonly #raceCounts = new Map<string, number>();
   /** The keys of failed steps, by the errors that the handler has received for them. */
@@ -75,7 +77,7 @@ export class Workflow implements Engine {
   #releaseContexts: (() => void) | undefined;
 
   constructor(host: StepsHost, journal: Journal, prefix = "") {
-    const { clock } = host.world;
+    const { clock } = host.runtime;
     this.host = host;
     this.journal = journal;
     this.prefix = prefix;
@@ -90,9 +92,9 @@ export class Workflow implements Engine {
   }
 
   /** The scope of the running code. */
-  get scope(): Scope {
+  get scope(): Scope<Step> {
     const scope = currentContext()?.scope;
-    return scope?.root === this.#root ? scope : this.#root;
+    return scope?.root === this.#root ? (scope as Scope<Step>) : this.#root;
   }
 
   /** The try of a function to which the running code belongs. */
@@ -102,7 +104,7 @@ export class Workflow implements Engine {
   }
 
   /** A scope for a branch of a race. */
-  branch(name: string): Scope {
+  branch(name: string): Scope<Step> {
     if (!this.isClosed) this.#releaseContexts ??= useContexts();
     return new Scope(this.scope, name);
   }
@@ -124,7 +126,7 @@ export class Workflow implements Engine {
     const misuse = misuseBy({ name, key }, around, this.steps, history.records);
     if (misuse) {
       this.misuse ??= misuse;
-      this.loop.stir();
+      this.loop.onHandlerActivity();
       throw misuse;
     }
     const stored = history.records.get(key);
@@ -177,7 +179,8 @@ export class Workflow implements Engine {
     if (call && !call.isSource) throw sinceWithin(call.step, name);
     const known = this.#changes.get(key) ?? history.records.get(key)?.record.result;
     if (known !== undefined) return known === true;
-    // After I/O of its own, the steps that the handler has requested already prove nothing.
+    // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
+    // requested so far are no evidence that the old code got past this point.
     const isLate = this.whereNow().late !== 0;
     const result = !history.hasPassed((step) => !isLate || !this.steps.has(stepOfRecord(step)));
     this.#changes.set(key, result);
@@ -210,7 +213,7 @@ export class Workflow implements Engine {
   whereNow(before?: StepFacts): Omit<StepFacts, "kind"> {
     const { history, host } = this;
     const isLate = !history.isInTurn && !host.isCalling;
-    const sinceCall = () => Math.max(1, Math.ceil(host.world.clock.monotonic() - host.calledAt));
+    const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
     const late = before?.late ?? (isLate ? sinceCall() : 0);
     return {
       late,
@@ -241,14 +244,15 @@ export class Workflow implements Engine {
     if (losersUndone) await losersUndone;
     this.hasReturned = true;
     // Node reports unhandled rejections only when no code is running.
-    if (this.looseFailures.mayExist) await nextTurn(this.host.world.clock);
+    if (this.looseFailures.mayExist) await nextTurn(this.host.runtime.clock);
     this.looseFailures.requireNone();
     if (this.misuse) throw this.misuse;
     for (const { name, interest, isInput, scope } of this.steps.values()) {
       if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
     this.review(true);
-    if (isAgain(result)) this.answers.refuseRest();
+    // A cancelled workflow does not start over: the senders see it end instead.
+    if (isAgain(result) && this.host.cancel !== "own") this.answers.refuseRest();
     this.close(false);
   }
 
@@ -256,7 +260,7 @@ export class Workflow implements Engine {
   fails(): Promise<unknown> {
     this.hasReturned = true;
     if (!this.loop.isWorking) return this.undos.stop();
-    // That may take all of the grace, and the other steps must not continue meanwhile.
+    // Stopping the functions may take the whole grace period, so cancel the other steps now.
     this.abort("cancelled");
     return Promise.allSettled([this.undos.stop(), cancelTasks(this, [...this.steps.keys()])]);
   }
@@ -264,10 +268,7 @@ export class Workflow implements Engine {
   /** Called when this error has ended the workflow, so that a retry runs its cause again. */
   failedBy(error: unknown): void {
     const { journal } = this;
-    const records = [...journal.recordsOf(this.prefix).values()];
     for (const key of this.failuresIn(error)) {
-      // A retry runs all other failures again anyway.
-      if (!records.some(({ record }) => record.handles?.includes(key))) continue;
       const fatal = { ...journal.passed.fatal, [key]: journal.generation };
       journal.passed = { ...journal.passed, fatal };
     }
@@ -280,7 +281,7 @@ export class Workflow implements Engine {
     this.looseFailures.close(continues);
     this.abort(this.host.aborted ?? "cancelled");
     this.#releaseContexts?.();
-    this.loop.ring();
+    this.loop.wake();
   }
 
   /** Reports recorded steps that the handler no longer requests; `isOver`: it has ended. */
@@ -324,9 +325,8 @@ export class Workflow implements Engine {
 
   #add(step: Step): Promise<unknown> {
     if (step.scope !== this.#root) step.scope.add(step);
-    // The request that has completed the replay before an undo must not start.
-    if (this.undos.phase !== "undo" || isUndoKey(step.key)) this.open.add(step);
-    this.loop.stir();
+    this.open.add(step);
+    this.loop.onHandlerActivity();
     this.history.moved();
     return step.promise;
   }

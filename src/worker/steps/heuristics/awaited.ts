@@ -9,7 +9,7 @@
  * Only steps are observed: if something else has won a race, it is not known that the race is over.
  */
 import { currentContext } from "../engine/scope.ts";
-import type { Interest, Result } from "../engine/step.ts";
+import type { Interest, Result } from "../engine/step-state.ts";
 
 type Handler<T> = ((value: T) => unknown) | null | undefined;
 
@@ -61,7 +61,7 @@ export class Listeners implements Listener {
 /** Returns the same promise, now observed. Its rejection is never reported as unhandled. */
 export function observed<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
   promise.catch(() => {});
-  return telling(promise, listeners);
+  return notifying(promise, listeners);
 }
 
 /** A promise of the same result. Waiting for it does not count as waiting for `promise`. */
@@ -82,7 +82,7 @@ export function listenTo(
   quietly(() => Promise.prototype.then.call(promise, take, (error) => settled({ error })));
 }
 
-/** A listener of the running code, which is also gone when the scope of that has lost a race. */
+/** A listener for the running code. It stops waiting when that code's scope loses a race. */
 class CodeListener implements Listener {
   readonly #scope = currentContext()?.scope;
   readonly #isOver: (() => boolean) | undefined;
@@ -104,7 +104,7 @@ const OBSERVED: object = Object.create(Promise.prototype, {
   then: { value: noteThen },
 });
 
-function telling<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
+function notifying<T>(promise: Promise<T>, listeners: Listeners): Promise<T> {
   listenersOf.set(promise, listeners);
   return Object.setPrototypeOf(promise, OBSERVED);
 }
@@ -129,7 +129,7 @@ function noteThen<T>(this: Promise<T>, take: Handler<T>, refuse: Handler<unknown
   const listeners = listenersOf.get(this);
   const listener = new CodeListener(() => isOver() || own.isGone);
   listeners?.add(listener, isBuiltIn(take) ? listeners.asking : undefined);
-  return telling(derived, own);
+  return notifying(derived, own);
 }
 
 function quietly<Out>(work: () => Out): Out {

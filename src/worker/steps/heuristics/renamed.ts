@@ -5,15 +5,14 @@
  * it is probably done a second time, which must be reported. If there is no new step in its place,
  * nothing is reported. Findings are stored with the attempt's outcome, so each is reported once.
  */
-import { publish } from "../../../base/events.ts";
+import { publish } from "../../../base/events/events.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import type { Remembered } from "../../../task/step-record.ts";
-import { failedIn, hasSucceeded } from "../engine/manual-retry.ts";
+import { failedIn, hasSucceeded } from "../../../task/manual-retry.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
 import { otherEachTime } from "../engine/misuse.ts";
-import type { Step } from "../engine/step.ts";
-import type { Workflow } from "../engine/workflow.ts";
+import type { Engine, Step } from "../engine/step.ts";
 import { losersIn } from "./late-branches.ts";
 
 /** Most calls in a row that may start other steps than the call before. */
@@ -21,6 +20,11 @@ const LAPS_MAX = 5;
 
 /** Only steps of the same sort can take each other's place. */
 const SORTS = { function: "work", task: "work", tasks: "work", time: "time", signal: "signal" };
+
+interface ReviewedWorkflow extends Engine {
+  /** This call of the handler has been counted towards {@link LAPS_MAX}. */
+  hasCountedLap: boolean;
+}
 
 /** A requested step; `created` is `Infinity` if it has no record from before. */
 interface Requested {
@@ -34,7 +38,7 @@ interface Requested {
  * how many events each step was requested. Returns an error if the names change in every call.
  */
 export function reportRenamed(
-  flow: Workflow,
+  flow: ReviewedWorkflow,
   turns: ReadonlyMap<string, number>,
   isOver: boolean,
 ): StepMisusedError | undefined {
@@ -75,8 +79,8 @@ export function reportRenamed(
  * and starts others, their names depend on the time or on chance.
  */
 function countLap(
-  flow: Workflow,
-  missing: readonly (readonly [key: string, stored: Remembered])[],
+  flow: ReviewedWorkflow,
+  missing: readonly (readonly [key: string, stored: StoredStep])[],
 ): StepMisusedError | undefined {
   const { journal, history, steps } = flow;
   const begun = [...steps.keys()].filter((key) => !history.records.has(key));
@@ -92,7 +96,7 @@ function countLap(
 }
 
 /** The revision at which the first step was recorded that had failed before a manual retry. */
-function firstRetriedFailure({ journal, history }: Workflow): Revision {
+function firstRetriedFailure({ journal, history }: ReviewedWorkflow): Revision {
   const failed = [...history.records].filter(([key, stored]) => {
     const task = journal.tasks.get(key);
     const { generation = 1 } = task?.state ?? stored.record;
@@ -107,7 +111,7 @@ function firstRetriedFailure({ journal, history }: Workflow): Revision {
  * has passed that place, unless it has ended.
  */
 function inPlaceOf(
-  { record, created }: Remembered,
+  { record, created }: StoredStep,
   requested: readonly Requested[],
   isOver: boolean,
 ): string | undefined {

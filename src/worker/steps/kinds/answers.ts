@@ -11,8 +11,7 @@ import { sentKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { SentRecord } from "../../../task/records/mail.ts";
-import type { Engine } from "../engine/host.ts";
-import type { Step } from "../engine/step.ts";
+import type { Engine, Step } from "../engine/step.ts";
 
 /** The signals that one call of a handler has received. */
 export class SignalAnswers {
@@ -31,7 +30,7 @@ export class SignalAnswers {
   }
 
   /**
-   * SignalAnswers the last signal of that name, or the one of the wait `as`.
+   * Answers the last signal of that name, or the one of the wait `as`.
    *
    * @throws StepMisusedError, NotJsonError or PayloadTooLargeError.
    */
@@ -65,7 +64,7 @@ export class SignalAnswers {
     const { ask } = journal.get(step.key)?.record ?? {};
     this.#answered.add(step);
     if (ask === undefined || journal.get(key) || isClosed) return;
-    const sent: SentRecord = { at: host.world.clock.now(), answer };
+    const sent: SentRecord = { at: host.runtime.clock.now(), answer };
     const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
     // If this fails, the attempt has lost its task, and the next one answers.
     journal.write(key, { kind: "function", late: 0, askedAfter: START }, [reply]).catch(() => {});

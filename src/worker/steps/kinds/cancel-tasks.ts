@@ -1,12 +1,13 @@
 /** Cancels the tasks of steps that no longer matter. Tasks that have ended stay as they are. */
-import { inLanes } from "../../../base/lanes.ts";
+import { inLanes } from "../../../base/async/lanes.ts";
+import { releaseHolds } from "../../../broker/limits/held-permits.ts";
 import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
 import { readRetention } from "../../../broker/queues/queue-settings.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { currentState } from "../../../task/records/current.ts";
+import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import type { Engine } from "../engine/host.ts";
+import type { Engine } from "../engine/step.ts";
 import { readMany } from "../map/map-results.ts";
 
 /** Most tasks that are cancelled in one commit. */
@@ -15,9 +16,10 @@ const TOGETHER_MAX = 50;
 /** Cancels the tasks of these steps, also those that are running. */
 export async function cancelTasks(engine: Engine, keys: readonly string[]): Promise<void> {
   const { host, journal } = engine;
-  const { store, world, attempt } = host;
+  const { store, runtime, attempt } = host;
   const reason = `Task ${attempt.id} is no longer waiting for it`;
-  const cancel = (id: string) => journal.patiently(() => cancelTask(store, world, id, { reason }));
+  const cancel = (id: string) =>
+    journal.patiently(() => cancelTask(store, runtime, id, { reason }));
   await inLanes(keys, async (key) => {
     if (!journal.mayRun(key)) return;
     if (journal.tasks.has(key)) await cancel(`${attempt.id}/${key}`);
@@ -31,7 +33,7 @@ export async function cancelUnstarted(
   key: string,
   reason: string,
 ): Promise<string[]> {
-  const { store, world, giveUp } = host;
+  const { store, runtime, giveUp } = host;
   const started: string[] = [];
   const cancel = async (tasks: readonly StoredTask[]) => {
     const [first] = tasks;
@@ -41,27 +43,26 @@ export async function cancelUnstarted(
     const { id, heldAt, fence } = host.attempt;
     // Without the parent's state, the parts are guarded by its fence, and do not ring its bell.
     const facts = { failedMs, parent: { id, state: undefined, revision: heldAt ?? fence } };
-    const at = world.clock.now();
+    const at = runtime.clock.now();
     const parts = tasks.map((task) =>
       cancelledPart(task, currentState(task.spec, task.state), { reason, at }, facts),
     );
-    const results = await commitUntilKnown(store, parts, world, giveUp);
+    const results = await commitUntilKnown(store, parts, runtime, giveUp);
     for (const [index, { applied, revision }] of results.entries()) {
       journal.revision = Math.max(journal.revision, revision);
       if (!applied) started.push(tasks[index]?.id as string);
     }
   };
   const waiting: StoredTask[] = [];
+  let mayHold = false;
   for await (const task of readMany(host, key, journal.revision)) {
-    if (isUnstarted(task)) waiting.push(task);
+    mayHold ||= task.spec.parent?.stops === 1;
+    if (isUnstarted(task.state)) waiting.push(task);
     else if (!isFinal(currentState(task.spec, task.state).state)) started.push(task.id);
     if (waiting.length === TOGETHER_MAX) await cancel(waiting.splice(0));
   }
   await cancel(waiting);
+  const release = () => releaseHolds(store, `${host.attempt.id}/${key}.`, journal.revision);
+  if (mayHold) await journal.patiently(release);
   return started;
-}
-
-/** Whether a task waits, and no worker has taken it yet. */
-export function isUnstarted({ state }: StoredTask): boolean {
-  return !state || (state.takenAt === undefined && !isFinal(state.state));
 }

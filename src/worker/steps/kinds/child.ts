@@ -15,13 +15,13 @@ import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
 import type { NewTask, StepsHost } from "../engine/host.ts";
-import type { StepState } from "../engine/step.ts";
+import type { StepState } from "../engine/step-state.ts";
 import { parentRecord } from "./held-above.ts";
 
-/** Pause before a step tries again to start a task, while the store accepts none. */
+/** Retry delay for starting a step's task while the store is full. */
 const NO_ROOM_MS = 10_000;
 
-/** The id of a step's task. It follows from the step's name, so no attempt creates another one. */
+/** The id of a step's task. It is derived from the step's name, so retries create no duplicate. */
 export function childId(parent: string, name: string): string {
   const id = `${parent}/${name}`;
   if (isId(id)) return id;
@@ -72,21 +72,18 @@ export function childDraft(
   return { ...(made as EnqueueRequest), parent: parentRecord(host) };
 }
 
-/** Completes a {@link childDraft} with the id, the input and the limits that follow from it. */
+/** Completes a {@link childDraft} with the id, the input and the input's limits and agent. */
 export function childRequest(
   draft: EnqueueRequest,
   id: string,
-  { input, limits }: TakenInput,
+  { input, limits, agent }: TakenInput,
 ): EnqueueRequest {
   const { options } = draft;
   const settings = limits ? { ...options.settings, limits } : options.settings;
-  return { ...draft, input, options: { ...options, id, settings } };
+  return { ...draft, input, options: { ...options, id, settings }, ...(agent && { agent }) };
 }
 
-/**
- * The task with some members replaced. A proxy, because getters of a class may accept no other
- * object.
- */
+/** Overrides fields of a task. Uses a proxy, because class getters may need the original `this`. */
 function withMembers(task: RegisteredTask, others: Record<string, unknown>): RegisteredTask {
   return new Proxy(task, {
     get: (own, member) =>
@@ -106,9 +103,9 @@ export function surrounded(
   return aroundEnqueue(middleware, call, enqueue, () => ({ count }));
 }
 
-/** The part that creates a task, together with further writes. */
+/** Builds the transaction part that creates a task and applies the writes in `also`. */
 export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly Write[]): NewTask {
-  const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
+  const times = { createdAt: host.runtime.clock.now(), sequence: host.nextSequence() };
   const { spec, bytes } = encodeSpec(request, times);
   const part = enqueuePart(spec, bytes);
   return {
@@ -117,12 +114,12 @@ export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly
   };
 }
 
-/** The state of a step whose tasks the store has no room for. */
-export function noRoom({ world }: StepsHost): StepState {
-  return { is: "paused", until: world.clock.now() + NO_ROOM_MS, reason: "room in the store" };
+/** The state of a step that is paused because the store is full. */
+export function noRoom({ runtime }: StepsHost): StepState {
+  return { is: "paused", until: runtime.clock.now() + NO_ROOM_MS, reason: "room in the store" };
 }
 
-/** Not an error object: it is rarely needed, and creating one costs as much as starting a task. */
+/** The failure for an id conflict. A plain object: an `Error` costs as much as starting a task. */
 export function idTaken(id: string): TaskFailure {
   const message = `The id ${id} is already used by another task. Rename the step with the option "as".`;
   return { name: "StepMisusedError", code: "STEP_MISUSED", message };

@@ -5,6 +5,7 @@ import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
 import type { AbortReason } from "../../../task/failure.ts";
+import { isUndoKey } from "../../../task/forgotten-steps.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
 import { idOfFunction } from "../../../task/step-names.ts";
 import { againWithin } from "../engine/misuse.ts";
@@ -25,7 +26,7 @@ export class FunctionWork implements StepWork {
   /** The async context in which the handler requested it, so that traces work. */
   readonly #around: AsyncResource | undefined;
 
-  constructor(step: Step, work: Work, { retry, timeout }: StepOptions) {
+  constructor(step: Step, work: Work, { retry, timeout }: Pick<StepOptions, "retry" | "timeout">) {
     this.step = step;
     const { stored, engine, key } = step;
     const { done, error, generation = 1 } = stored?.record ?? {};
@@ -63,7 +64,7 @@ export class FunctionWork implements StepWork {
 
   async #run(): Promise<void> {
     const { host, journal, undos } = this.step.engine;
-    const since = host.world.clock.now();
+    const since = host.runtime.clock.now();
     const declared = undos.begins(this.step);
     if (declared && (await declared.then(() => host.cancel ?? host.isStopping))) {
       this.step.state = { is: "deferred" };
@@ -74,16 +75,19 @@ export class FunctionWork implements StepWork {
       () => ({}),
     );
     if (!end || this.step.engine.isClosed) return;
+    const done = {
+      since,
+      done: 1,
+      ...(undos.isEnding && isUndoKey(this.step.key) && { afterEnd: 1 }),
+    };
     if ("error" in end) {
       const tries = this.#tries.count;
       const { generation } = journal;
-      return this.step.end(
-        await this.step.save({ since, done: 1, tries, error: end.error, generation }),
-      );
+      return this.step.end(await this.step.save({ ...done, tries, error: end.error, generation }));
     }
     if (isSnooze(end.value)) return this.#snooze(end.value);
     const result = end.value !== undefined && { result: end.value };
-    this.step.end(await this.step.save({ since, done: 1, ...result }));
+    this.step.end(await this.step.save({ ...done, ...result }));
   }
 
   async #call(call: RunningTry): Promise<unknown> {
@@ -107,7 +111,7 @@ export class FunctionWork implements StepWork {
   /** Does not count as a try. */
   #snooze({ delayMs, reason }: Snooze): void {
     const { host, journal } = this.step.engine;
-    const until = host.world.clock.now() + delayMs;
+    const until = host.runtime.clock.now() + delayMs;
     journal.note(this.step.key, { ...this.step.facts, tries: this.#tries.count, until });
     this.step.state = {
       is: "paused",

@@ -15,7 +15,7 @@ import { keyText } from "../../../task/keys/key-text.ts";
 import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
 import type { ParentRecord } from "../../../task/records/records.ts";
-import type { StepsHost, StepsWorld } from "../engine/host.ts";
+import type { StepsDeps, StepsHost } from "../engine/host.ts";
 
 /**
  * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
@@ -37,11 +37,11 @@ export function parentRecord({ attempt, spec }: StepsHost): ParentRecord {
 
 /** Checks whether steps can get their permits. */
 export class PermitsAbove {
-  readonly #with: StepsWorld;
+  readonly #deps: StepsDeps;
   readonly #known = new Map<string, Promise<string | undefined>>();
 
-  constructor(world: StepsWorld) {
-    this.#with = world;
+  constructor(deps: StepsDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -72,7 +72,7 @@ export class PermitsAbove {
     const pool = poolOf(limit);
     const holders = Object.keys(held).filter((key) => parsePermitKey(key)?.pool === pool);
     if (holders.length === 0) return undefined;
-    const { store, world } = this.#with;
+    const { store, runtime } = this.#deps;
     const book = new PermitBook();
     book.set(limit.name, await store.get(limitKey(limit.name)));
     const { count } = book.numberOf(limit);
@@ -82,7 +82,7 @@ export class PermitsAbove {
       const ids = new Set(holders.map((key) => held[key]));
       return `${lets}. It is held by ${[...ids].join(", ")} until that workflow ends`;
     }
-    const isShut = await new CircleSearch(store, world.clock.now()).shuts(limit, parent.id);
+    const isShut = await new CircleSearch(store, runtime.clock.now()).shuts(limit, parent.id);
     return isShut ? `${lets}. The tasks holding it are waiting for each other` : undefined;
   }
 }

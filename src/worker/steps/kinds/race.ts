@@ -2,20 +2,22 @@
  * `ctx.race` (rule 7). The first branch to settle is recorded as the winner, together with the
  * steps that have lost. A replay calls all branches again, and waits for that winner alone.
  */
-import { digestOf } from "../../../base/digest.ts";
+
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { publish } from "../../../base/events.ts";
-import { shown } from "../../../base/options.ts";
+import { publish } from "../../../base/events/events.ts";
+import { digestOf } from "../../../base/values/digest.ts";
+import { shown } from "../../../base/values/options.ts";
 import { ownKey } from "../../../task/forgotten-steps.ts";
 import {
   type Position,
   type RaceRecord,
-  type Remembered,
   raceIn,
+  type StoredStep,
 } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { runIn, type Scope, useContexts } from "../engine/scope.ts";
-import type { Result, Step, StepWork } from "../engine/step.ts";
+import type { Step, StepWork } from "../engine/step.ts";
+import type { Result } from "../engine/step-state.ts";
 import type { Workflow } from "../engine/workflow.ts";
 import { listenTo } from "../heuristics/awaited.ts";
 import { cancelTasks } from "./cancel-tasks.ts";
@@ -27,7 +29,7 @@ interface Branch {
   readonly name: string;
   readonly part: unknown;
   /** Named form: the scope in which its function runs. */
-  readonly scope?: Scope;
+  readonly scope?: Scope<Step>;
   /** List form: the step that it is, if it is a bare one. */
   readonly step?: Step | undefined;
   result?: Result;
@@ -90,7 +92,7 @@ class RaceWork implements StepWork {
   /** The first branch to settle, and where the handler was then. */
   #first: { readonly branch: Branch; readonly at: Omit<StepFacts, "kind"> } | undefined;
   #winner: Branch | undefined;
-  #stored: Remembered | undefined;
+  #stored: StoredStep | undefined;
 
   constructor(step: Step, branches: readonly Branch[]) {
     this.step = step;
@@ -104,7 +106,7 @@ class RaceWork implements StepWork {
     }
   }
 
-  async record(_cause: unknown, position: Position | undefined): Promise<void> {
+  async record(_cause: unknown, position: Position): Promise<void> {
     const { engine } = this.step;
     const { branch, at } = this.#first as { branch: Branch; at: Omit<StepFacts, "kind"> };
     this.#winner = branch;
@@ -122,7 +124,7 @@ class RaceWork implements StepWork {
     };
     const isFirstWarning = continues && !engine.journal.hasRace(({ continues }) => continues === 1);
     // A winner without a step takes time, which no event has recorded.
-    const time = at.late ? engine.host.world.clock.now() : 0;
+    const time = at.late ? engine.host.runtime.clock.now() : 0;
     this.#recorded(
       await this.step.save({ ...at, done: 1, result: race, time, position: position as Position }),
     );
@@ -144,15 +146,19 @@ class RaceWork implements StepWork {
       scope?.close();
       for (const step of scope?.steps ?? []) engine.abandon(step);
     }
-    this.#cancelLosers(this.#stored as Remembered);
+    this.#cancelLosers(this.#stored as StoredStep);
     // A loser's later steps must reject even if the handler has ended, or its `finally` never runs.
     const unsettled = this.#losers.filter(({ scope, result }) => scope && !result);
     if (unsettled.length === 0) return;
     const release = useContexts();
-    const cancel = engine.host.world.clock.after(UNWIND_MS_MAX, release);
+    const cancel = engine.host.runtime.clock.after(UNWIND_MS_MAX, release);
     Promise.allSettled(unsettled.map(({ part }) => part))
       .then(cancel)
       .then(release);
+  }
+
+  get winning(): Result | undefined {
+    return this.#first?.branch.result;
   }
 
   get #losers(): readonly Branch[] {
@@ -171,10 +177,10 @@ class RaceWork implements StepWork {
       this.#first = { branch, at };
       this.step.state = { is: "decided", inTurn: !at.late };
     }
-    this.step.engine.loop.stir();
+    this.step.engine.loop.onHandlerActivity();
   }
 
-  #recorded(stored: Remembered): void {
+  #recorded(stored: StoredStep): void {
     const { lost } = raceIn(stored) as RaceRecord;
     this.#stored = stored;
     for (const { scope, step } of this.#losers) {
@@ -192,7 +198,7 @@ class RaceWork implements StepWork {
   }
 
   /** Every replay does this again, until it is recorded as done. */
-  #cancelLosers(stored: Remembered): void {
+  #cancelLosers(stored: StoredStep): void {
     const { engine, key } = this.step;
     const race = raceIn(stored) as RaceRecord;
     const keys = race.cancelled ? [] : race.lost.filter((each) => engine.journal.mayRun(each));

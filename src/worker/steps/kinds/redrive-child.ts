@@ -1,4 +1,4 @@
-import { digestOf } from "../../../base/digest.ts";
+import { digestOf } from "../../../base/values/digest.ts";
 import { redrivePart } from "../../../broker/moves/redrive.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
@@ -9,7 +9,10 @@ import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
+import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
+import { choiceBelow } from "../../../task/retry-decision.ts";
+import type { Position } from "../../../task/step-record.ts";
 import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
@@ -23,28 +26,44 @@ import { parentRecord } from "./held-above.ts";
  */
 export function redriveChild(
   host: StepsHost,
+  stepKey: string,
   task: StoredTask,
-  { input, limits }: TakenInput,
+  { input, limits, agent }: TakenInput,
   { options: { expiresAt } }: EnqueueRequest,
+  askedAfter?: Position,
 ): Promise<Revision> {
-  const { store, world, giveUp } = host;
+  const { store, runtime, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
-  const own = kindOf(task.spec.name) === task.spec.name ? limits : undefined;
+  const own = kindOf(task.spec.name) === task.spec.name ? { limits, agent } : undefined;
   // A loop continues in its round if the handler's input is the same. A failed undo comes first.
   const continues = task.spec.origin === digestOf([input]) || isUndoing(task.state);
-  const edit = continues ? {} : { input: { value: input, limits: own } };
+  const { retried } = host.spec;
+  const isPlanned = retried?.generation === host.attempt.state.generation && !isUndoing(task.state);
+  const edit = {
+    ...(isPlanned && choiceBelow(retried, stepKey)),
+    ...(!continues && { input: { value: input, ...own } }),
+  };
+  const parent = { ...parentRecord(host), ...(task.spec.parent?.stops && { stops: 1 }) };
   const redrive = async (): Promise<Revision> => {
     const { attempt } = host;
-    const facts = { clock: world.clock, sequence: host.nextSequence(), expiresAt };
-    const part = await redrivePart(store, task, edit, facts, parentRecord(host));
+    const facts = { clock: runtime.clock, sequence: host.nextSequence(), expiresAt, askedAfter };
+    const part = await redrivePart(store, task, edit, facts, parent);
     const guards = [...part.guards, attemptHolds(attempt)];
-    const [result] = await commitUntilKnown(store, [{ ...part, guards }], world, giveUp);
+    const otherwise = [taskKey(attempt.id, "state")];
+    const [result] = await commitUntilKnown(
+      store,
+      [{ ...part, guards, otherwise }],
+      runtime,
+      giveUp,
+    );
     if (result?.applied) return result.revision;
-    if (!(await host.lostBy(attempt))) return redrive();
+    if (!(await host.commits.lostBy(attempt))) return redrive();
     const now = await readRecords(store, task.id);
     requireSince(result?.revision ?? 0, now.readRevision);
     if (now.stateRevision !== task.stateRevision) return now.readRevision;
+    // A call or a permit that the task inherits has changed.
+    if (result?.reads[0]?.modRevision === (attempt.heldAt ?? attempt.fence)) return redrive();
     throw new AttemptStaleError(`This attempt no longer holds task ${host.attempt.id}.`);
   };
-  return untilAnswered(redrive, world, giveUp);
+  return untilAnswered(redrive, runtime, giveUp);
 }

@@ -6,9 +6,9 @@
  * handler sleeps (`broker/moves/next-steps.ts`), if its definition takes inputs as they are.
  */
 import { AsyncResource } from "node:async_hooks";
-import { copyJson } from "../../../base/json.ts";
-import { inLanes } from "../../../base/lanes.ts";
-import { madeNow } from "../../../base/made-now.ts";
+import { inLanes } from "../../../base/async/lanes.ts";
+import { copyJson } from "../../../base/values/json.ts";
+import { madeNow } from "../../../base/values/made-now.ts";
 import { encodeSpec } from "../../../broker/enqueue/spec.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import { inputFrom } from "../../../broker/moves/next-steps.ts";
@@ -22,9 +22,9 @@ import { failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import type { Joined } from "../../../task/records/records.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import type { Engine, Started } from "../engine/host.ts";
+import type { Started } from "../engine/host.ts";
 import type { Draft, TaskRead } from "../engine/journal.ts";
-import type { Reading, Step, StepWork } from "../engine/step.ts";
+import type { Engine, Reading, Step, StepWork } from "../engine/step.ts";
 import type { Waits } from "../engine/waits.ts";
 import { unobserved } from "../heuristics/awaited.ts";
 import {
@@ -212,11 +212,11 @@ export class TaskWork implements StepWork {
         takeInput(this.#task, inputFrom(results, source), resultBytesMax),
       );
       this.step.state = { is: "new" };
-      this.step.engine.loop.ring();
+      this.step.engine.loop.wake();
     };
     const refuse = (error: unknown) => {
       this.step.refuse(error);
-      this.step.engine.loop.ring();
+      this.step.engine.loop.wake();
     };
     if (source)
       Promise.all(source.steps.map(({ step }) => unobserved(step.promise))).then(take, refuse);
@@ -229,7 +229,9 @@ export class TaskWork implements StepWork {
     if (declared) await declared;
     if (this.#failed) {
       const draft = this.#draft?.() as EnqueueRequest;
-      const revision = input && (await redriveChild(host, this.#failed, input, draft));
+      const { askedAfter } = this.step.facts;
+      const revision =
+        input && (await redriveChild(host, this.step.key, this.#failed, input, draft, askedAfter));
       if (revision === undefined) return;
       journal.revision = Math.max(journal.revision, revision);
       return this.#saw(NOT_READ);
@@ -268,7 +270,7 @@ export class TaskWork implements StepWork {
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
-    const times = { createdAt: host.world.clock.now(), sequence: host.nextSequence() };
+    const times = { createdAt: host.runtime.clock.now(), sequence: host.nextSequence() };
     const { spec } = encodeSpec(childRequest(this.#request, this.#id, {}), times);
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
@@ -293,6 +295,6 @@ export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Pr
   if (ready.length === 0 || engine.isClosed || host.cancel) return;
   // The attempt may end before the answer comes, and must know that these tasks may exist.
   for (const { step } of ready) journal.tasks.set(step.key, NOT_READ);
-  const answers = await host.start(starts.filter((start) => start !== undefined));
+  const answers = await host.commits.start(starts.filter((start) => start !== undefined));
   await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));
 }

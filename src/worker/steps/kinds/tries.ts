@@ -1,8 +1,10 @@
 /** What functions and the sources of maps share: tries, with a retry policy and time limits. */
-import type { CancelTimer } from "../../../base/clock.ts";
-import { createDeferred } from "../../../base/deferred.ts";
-import { publish } from "../../../base/events.ts";
+
+import { createDeferred } from "../../../base/async/deferred.ts";
+import { publish } from "../../../base/events/events.ts";
+import type { CancelTimer } from "../../../base/time/clock.ts";
 import { AttemptAbort } from "../../../task/attempt-abort.ts";
+import { isSnooze, thrownDirectiveText } from "../../../task/define/outcome.ts";
 import {
   type AbortReason,
   briefFailure,
@@ -14,7 +16,8 @@ import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.t
 import type { StepRecord } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { type RunningTry, runIn, useContexts } from "../engine/scope.ts";
-import type { Step, StepState } from "../engine/step.ts";
+import type { Step } from "../engine/step.ts";
+import type { StepState } from "../engine/step-state.ts";
 
 /** How long a function whose scope is closed may continue before the workflow stops waiting. */
 const GRACE_MS = 10_000;
@@ -75,7 +78,7 @@ export class Tries {
       call?.cutOff.reject(call);
     };
     this.abort("cancelled");
-    call?.timers.push(this.#step.engine.host.world.clock.after(GRACE_MS, cutOff));
+    call?.timers.push(this.#step.engine.host.runtime.clock.after(GRACE_MS, cutOff));
   }
 
   /** The state in which it continues after a record that has no result. */
@@ -92,7 +95,7 @@ export class Tries {
 
   /** Whether the task's limits allow the next try in this attempt. */
   claim(): boolean {
-    return !this.failed || this.#step.engine.host.claimTry(this.failed === "in this call");
+    return !this.failed || this.#step.engine.host.policy.claimTry(this.failed === "in this call");
   }
 
   /**
@@ -110,7 +113,7 @@ export class Tries {
     try {
       return { value: await this.#call(call, work) };
     } catch (error) {
-      thrown = error;
+      thrown = isSnooze(error) ? new Error(thrownDirectiveText(error)) : error;
     }
     const why = call.abort.reason;
     if (this.#step.engine.isClosed || (why !== undefined && why !== "timeout")) {
@@ -119,7 +122,7 @@ export class Tries {
     }
     const end =
       why === "timeout" ? this.#timeoutError(thrown === call ? undefined : thrown) : thrown;
-    const outcome = await host.judge(end, call.attempt, this.retry);
+    const outcome = await host.policy.judge(end, call.attempt, this.retry);
     this.count = call.attempt;
     if (outcome.kind === "failed") return { error: outcome.error };
     if (outcome.kind !== "retry" || this.#step.engine.isClosed) {
@@ -127,7 +130,7 @@ export class Tries {
       return undefined;
     }
     const { delayMs, error } = outcome;
-    const failing = { tries: this.count, at: host.world.clock.now(), error: briefFailure(error) };
+    const failing = { tries: this.count, at: host.runtime.clock.now(), error: briefFailure(error) };
     const until = failing.at + delayMs;
     await this.#step.save({ ...facts(), tries: this.count, until, failure: failing.error });
     const about = { id: host.attempt.id, name: host.spec.name, step: this.#step.name };
@@ -139,14 +142,14 @@ export class Tries {
 
   async #call<Out>(call: Try, work: (call: RunningTry) => Promise<Out>): Promise<Out> {
     const { host } = this.#step.engine;
-    const { softMs, hardMs } = this.timeout ?? host.timeout ?? {};
+    const { softMs, hardMs } = this.timeout ?? host.policy.timeout ?? {};
     const limit = (ms: number | undefined, isHard: boolean) => {
       const exceed = () => {
         call.abort.abort("timeout");
-        if (!this.timeout) host.timedOut();
+        if (!this.timeout) host.policy.timedOut();
         if (isHard) call.cutOff.reject(call);
       };
-      if (ms !== undefined) call.timers.push(host.world.clock.after(ms, exceed));
+      if (ms !== undefined) call.timers.push(host.runtime.clock.after(ms, exceed));
     };
     limit(softMs, false);
     limit(hardMs, true);
@@ -161,12 +164,12 @@ export class Tries {
     } finally {
       for (const cancel of call.timers) cancel();
       this.#try = undefined;
-      if (!call.isOver) this.#step.engine.loop.lingers(running);
+      if (!call.isOver) this.#step.engine.loop.trackTimedOut(running);
     }
   }
 
   #timeoutError(cause: unknown): TimeoutError {
-    const { softMs, hardMs } = this.timeout ?? this.#step.engine.host.timeout ?? {};
+    const { softMs, hardMs } = this.timeout ?? this.#step.engine.host.policy.timeout ?? {};
     const message = `The step ${this.#step.name} took longer than ${softMs ?? hardMs} ms.`;
     return new TimeoutError(message, cause === undefined ? {} : { cause });
   }

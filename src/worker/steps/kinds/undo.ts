@@ -3,27 +3,39 @@
  * function step under that key. Only its code comes from the handler: whether there is something
  * to undo, and the result, come from the records of its step.
  */
-import { createDeferred } from "../../../base/deferred.ts";
-import { publish } from "../../../base/events.ts";
-import { copyJson } from "../../../base/json.ts";
+import { createDeferred } from "../../../base/async/deferred.ts";
+import { publish } from "../../../base/events/events.ts";
+import { copyJson } from "../../../base/values/json.ts";
 import { isDirective, snooze } from "../../../task/define/outcome.ts";
-import { type StepContext, type StepOptions, UndoFailedError } from "../../../task/define/steps.ts";
+import {
+  type StepContext,
+  type StepOptions,
+  type UndoContext,
+  UndoFailedError,
+} from "../../../task/define/steps.ts";
 import { attachedKey } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
+import { hasSucceeded, keptIn } from "../../../task/manual-retry.ts";
 import { hasBegun } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import type { Remembered } from "../../../task/step-record.ts";
-import { isUndoing, type UndoResult, undosIn } from "../../../task/undo.ts";
-import { hasSucceeded } from "../engine/manual-retry.ts";
+import { idOfFunction } from "../../../task/step-names.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
+import { isUndoing, UNDO, type UndoResult, undosIn } from "../../../task/undo.ts";
 import { undoMissing } from "../engine/misuse.ts";
-import type { Step } from "../engine/step.ts";
-import type { Workflow } from "../engine/workflow.ts";
+import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
+import { childId } from "./child.ts";
 import { FunctionWork } from "./function.ts";
+import { UndoReplay } from "./undo-replay.ts";
 
 /** How a step is undone. */
 export interface Undo extends Pick<StepOptions, "retry" | "timeout"> {
-  run(result: unknown, step: StepContext): unknown;
+  /** It also runs for a step that has failed or was cut off. */
+  readonly ifUnsure: boolean;
+  run(result: unknown, step: UndoContext): unknown;
 }
+
+/** A step that needs its undo. It has no `value` if its outcome is unknown. */
+type Undoable = { readonly value?: unknown };
 
 /**
  * How long to wait before checking again whether a step has stopped, `waitedMs` after it was told.
@@ -32,33 +44,46 @@ export function checkAgainMs(waitedMs: number): number {
   return Math.min(Math.max(50, Math.ceil(waitedMs / 2)), 10_000);
 }
 
+/** The part of a workflow that its undos use. */
+interface UndoWorkflow extends Engine {
+  readonly open: Set<Step>;
+  requestInternal(seed: Omit<StepSeed, "engine" | "scope">, create: (step: Step) => StepWork): Step;
+}
+
 /** The undos of one call of a handler. */
-export class Undos {
+export class Undos implements StepUndos {
   /**
-   * `"replay"`: the workflow is being undone, and the handler is replayed until it has given the
+   * `"replay"`: the workflow is being undone, and the handler is replayed so that it gives the
    * undos. `"undo"`: it has done so, and is abandoned.
    */
   phase: "replay" | "undo" | undefined;
-  readonly #flow: Workflow;
+  /** Set in the phase `"replay"`, unless no step needs its undo. */
+  replay: UndoReplay | undefined;
+  /** The workflow has failed or was cancelled, and its handler receives no new event. */
+  isEnding = false;
+  readonly #flow: UndoWorkflow;
   /** By the keys of their steps, in the order in which these were requested. */
   readonly #given = new Map<string, { readonly step: Step; readonly undo: Undo }>();
   readonly #requested = new Map<string, Step>();
   readonly #ofLosers: Promise<unknown>[] = [];
-  /** The keys of steps that have succeeded, and whose undos the replay has yet to give. */
+  /** The keys of steps whose undos the replay has yet to give. */
   readonly #missing = new Set<string>();
   readonly #replayed = createDeferred<void>();
   /** A step without a record at which the replay has stopped. */
   #blockedAt: string | undefined;
 
-  constructor(flow: Workflow) {
+  constructor(flow: UndoWorkflow) {
     const { host, journal } = flow;
     this.#flow = flow;
     if (!isUndoing(host.attempt.state)) return;
     this.phase = "replay";
+    this.isEnding = true;
     for (const key of this.#unfinished()) {
       const stored = journal.get(key);
-      if (stored && hasSucceeded(stored, journal.tasks.get(key))) this.#missing.add(key);
+      const hasResult = stored && hasSucceeded(stored, journal.tasks.get(key));
+      if (hasResult || this.#recordOf(key)?.record.unsure) this.#missing.add(key);
     }
+    if (!this.areGiven) this.replay = new UndoReplay(flow, this.#missing);
   }
 
   /** Whether the handler has given all undos that are needed. */
@@ -66,26 +91,31 @@ export class Undos {
     return this.#missing.size === 0;
   }
 
-  /** Resolves when a replay can give no further undo that is needed. */
-  get replayed(): Promise<void> {
-    return this.#replayed.promise;
+  /** Settles with the replayed handler, or when the replay has delivered all that it can. */
+  replayed(handler: Promise<unknown>): Promise<unknown> {
+    const settled = handler.finally(() => {
+      if (this.replay) this.replay.hasSettled = true;
+    });
+    return Promise.race([this.#replayed.promise, settled]);
   }
 
   /** Called when the handler requests a step that has an undo. */
   add(step: Step, undo: Undo): void {
     step.hasUndo = true;
     this.#given.set(step.key, { step, undo });
-    if (this.#missing.delete(step.key) && this.areGiven) this.endReplay();
+    this.#missing.delete(step.key);
   }
 
   /** Called before a step starts. Returns the write that must come first, if there is one. */
   begins({ key, name, facts, hasUndo }: Step): Promise<unknown> | undefined {
     const { host, journal } = this.#flow;
     const stored = hasUndo ? this.#recordOf(key) : undefined;
+    const unsure = this.#given.get(key)?.undo.ifUnsure ? 1 : undefined;
     // A finished undo had nothing to do, and its step runs again after a manual retry.
-    if (!hasUndo || (stored && !stored.record.done)) return undefined;
-    host.declaresUndo();
-    const at = { late: 0, askedAfter: facts.askedAfter ?? START };
+    if (!hasUndo || (stored && !stored.record.done && stored.record.unsure === unsure))
+      return undefined;
+    host.commits.declaresUndo();
+    const at = { late: 0, askedAfter: facts.askedAfter ?? START, ...(unsure && { unsure }) };
     return journal.write(attachedKey(key, "undo"), { kind: "function", name, ...at });
   }
 
@@ -106,6 +136,7 @@ export class Undos {
 
   /** Stops the functions that have an undo. Awaits their records, and those of running undos. */
   stop(): Promise<unknown> {
+    this.isEnding = true;
     const steps = [...this.#given.values()].map(({ step }) => step);
     const stopping = [...steps, ...this.#requested.values()].map(({ work }) => {
       if (!(work instanceof FunctionWork)) return undefined;
@@ -119,6 +150,7 @@ export class Undos {
   endReplay(): void {
     if (this.phase === "undo") return;
     this.phase = "undo";
+    this.replay = undefined;
     const isNew = ({ stored, kind }: Step) => !stored && kind !== "race";
     this.#blockedAt = [...this.#flow.open].find(isNew)?.name;
     this.#flow.open.clear();
@@ -127,14 +159,18 @@ export class Undos {
   }
 
   /** Undoes all steps. @throws UndoFailedError (`UNDO_FAILED`) after the last one. */
-  all(): Promise<void> {
+  async all(): Promise<void> {
+    if (this.replay) {
+      this.#flow.loop.wake();
+      await this.#replayed.promise;
+    }
     this.endReplay();
     const open = this.#unfinished();
     const known = [...this.#given.keys()].filter((key) => open.includes(key));
     return this.#inReverse([...new Set([...known, ...open])]);
   }
 
-  #recordOf(key: string): Remembered | undefined {
+  #recordOf(key: string): StoredStep | undefined {
     return this.#flow.journal.get(attachedKey(key, "undo"));
   }
 
@@ -153,7 +189,7 @@ export class Undos {
       await step.promise.catch(() => {});
       if (isNew) this.#report(key);
     }
-    const records = keys.map((key) => (this.#recordOf(key) as Remembered).record);
+    const records = keys.map((key) => (this.#recordOf(key) as StoredStep).record);
     const failed = records.filter(({ error }) => error);
     const names = failed.map(({ name }) => name).join(", ");
     if (failed[0]) throw new UndoFailedError(this.#flow.host.attempt.id, names, failed[0].error);
@@ -161,21 +197,22 @@ export class Undos {
 
   #request(key: string): Step {
     const { host, journal } = this.#flow;
-    const last = this.#recordOf(key) as Remembered;
-    const { name = key, askedAfter = START, error, generation = 1 } = last.record;
+    const last = this.#recordOf(key) as StoredStep;
+    const { name = key, askedAfter = START, error, generation = 1, unsure } = last.record;
+    const isKept = keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo"));
     // A manual retry runs a failed undo again; a replay needs its failure first.
     const runsAgain = error && generation < journal.generation && this.phase !== "replay";
     const seed = {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
-      stored: runsAgain ? undefined : last,
-      facts: { kind: "function", name, late: 0, askedAfter } as const,
+      stored: runsAgain && !isKept ? undefined : last,
+      facts: { kind: "function", name, late: 0, askedAfter, ...(unsure && { unsure }) } as const,
     };
-    const since = host.world.clock.now();
+    const since = host.runtime.clock.now();
     const run = async (context: StepContext) => {
       const end = await this.#endOf(key);
-      if (!end) return snooze(checkAgainMs(host.world.clock.now() - since), "its step to stop");
-      return typeof end === "string" ? end : this.#call(key, end.value, context);
+      if (!end) return snooze(checkAgainMs(host.runtime.clock.now() - since), "its step to stop");
+      return typeof end === "string" ? end : this.#call(key, end, context);
     };
     const policy = this.#given.get(key)?.undo ?? {};
     const step = this.#flow.requestInternal(seed, (own) => new FunctionWork(own, run, policy));
@@ -187,35 +224,48 @@ export class Undos {
 
   #report(key: string): void {
     const { attempt, spec } = this.#flow.host;
-    const { name = key, result, error } = (this.#recordOf(key) as Remembered).record;
+    const { name = key, result, error } = (this.#recordOf(key) as StoredStep).record;
     const about = { id: attempt.id, name: spec.name, step: name };
     if (error) publish("etask:task:undo-failed", { ...about, failure: error });
     if (result === "undone" || result === "cut-off")
       publish("etask:task:undo", { ...about, result });
   }
 
-  async #call(key: string, value: unknown, context: StepContext): Promise<unknown> {
+  async #call(key: string, end: Undoable, context: StepContext): Promise<unknown> {
+    const { spec } = this.#flow.host;
     const given = this.#given.get(key);
-    if (!given) throw undoMissing(this.#recordOf(key)?.record.name ?? key, this.#blockedAt);
-    const returned = await given.undo.run(copyJson(value), context);
+    const hasResult = "value" in end;
+    if (!given || !(hasResult || given.undo.ifUnsure)) {
+      const name = this.#recordOf(key)?.record.name ?? key;
+      throw undoMissing(name, hasResult, given ? undefined : this.#blockedAt);
+    }
+    const isTask = given.step.facts.kind === "task";
+    const stepId = isTask ? childId(spec.id, key) : idOfFunction(spec, key);
+    const returned = await given.undo.run(copyJson(end.value), { ...context, stepId });
     return isDirective(returned) ? returned : "undone";
   }
 
   /** How a step has ended; `undefined` if it is still running. */
-  async #endOf(key: string): Promise<{ readonly value: unknown } | UndoResult | undefined> {
+  async #endOf(key: string): Promise<Undoable | UndoResult | undefined> {
     const { host, journal } = this.#flow;
     const { work } = this.#given.get(key)?.step ?? {};
     const record = journal.get(key)?.record;
-    if (record?.done) return record.error ? "needless" : { value: record.result };
-    if (record?.kind !== "task") {
-      if (work?.kind === "task") return "needless";
-      return work instanceof FunctionWork && work.running ? undefined : "cut-off";
+    const isUnsure = this.#recordOf(key)?.record.unsure === 1;
+    if (record?.done && !record.error) return { value: record.result };
+    if ((record ?? work)?.kind !== "task") {
+      if (work instanceof FunctionWork && work.running) return undefined;
+      if (isUnsure) return {};
+      return record?.error ? "needless" : "cut-off";
     }
+    // Its task was never created.
+    if (!record || record.error) return "needless";
     const { state } = await journal.readTask(key, journal.revision);
     if (!state || !isFinal(state.state)) return undefined;
     if (isUndoing(state) && state.error)
       throw new UndoFailedError(`${host.attempt.id}/${key}`, "its steps", state.error.cause);
     if (state.state === "succeeded") return { value: state.result };
-    return state.state === "cancelled" && hasBegun(state) ? "cut-off" : "needless";
+    if (!hasBegun(state) || state.cancel?.returned) return "needless";
+    if (isUnsure) return {};
+    return state.state === "cancelled" && state.undo !== UNDO.done ? "cut-off" : "needless";
   }
 }

@@ -9,7 +9,8 @@ import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeMail, inOrder } from "../../../task/records/mail.ts";
 import type { Position } from "../../../task/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
-import { type Reading, type Step, type StepWork, type Timer, UNREAD } from "../engine/step.ts";
+import type { Reading, Step, StepWork } from "../engine/step.ts";
+import { type Timer, UNREAD } from "../engine/step-state.ts";
 import type { Waits } from "../engine/waits.ts";
 
 /** Most unread signals read at once. Their keys are only roughly in the order of acceptance. */
@@ -22,6 +23,8 @@ export class WaitWork implements StepWork {
   readonly #signal: string | undefined;
   readonly #since: number;
   readonly #due: number | undefined;
+  /** Set if a manual retry has kept its deadline, which keeps its place among the events too. */
+  #storedAt: Revision | undefined;
   /** The oldest unread signal, in state `arrived`. */
   #mail: Entry | undefined;
 
@@ -36,26 +39,35 @@ export class WaitWork implements StepWork {
     const isCurrent = (record?.generation ?? 1) === journal.generation;
     const keeps =
       record && (isCurrent || signal === undefined || journal.retry?.keepsDeadline(key));
-    this.#since = keeps ? (record.since ?? record.at) : host.world.clock.now();
+    this.#since = keeps ? (record.since ?? record.at) : host.runtime.clock.now();
     if (stored?.record.done) {
       step.end(stored);
       return;
     }
     this.#due = keeps ? record.until : dueOf();
-    if (!record || (!isCurrent && signal !== undefined)) this.postpone();
+    if (keeps) this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
+    if (!record || (!isCurrent && signal !== undefined)) this.#store();
     if (signal !== undefined) this.step.state = UNREAD;
   }
 
   get timer(): Timer | undefined {
     if (this.#due === undefined || this.step.state.is === "ended") return undefined;
-    return { due: this.#due, storedAt: this.step.engine.journal.storedAt(this.step.key) };
+    const storedAt = this.#storedAt ?? this.step.engine.journal.storedAt(this.step.key);
+    return { due: this.#due, storedAt };
   }
 
   postpone(): void {
-    const { journal, isClosed } = this.step.engine;
+    this.#storedAt = undefined;
+    this.#store();
+  }
+
+  #store(): void {
+    const { host, journal, undos, isClosed } = this.step.engine;
+    // Rule 6: no timer starts in a closed scope, or a manual retry would find it expired.
+    if (isClosed || host.cancel || undos.phase) return;
     const until = this.#due !== undefined && { until: this.#due };
-    if (!isClosed)
-      journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until });
+    const kept = this.#storedAt !== undefined && { storedAt: this.#storedAt };
+    journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until, ...kept });
   }
 
   async read({ since, time, once }: Reading): Promise<void> {
@@ -71,14 +83,14 @@ export class WaitWork implements StepWork {
   }
 
   /** Rule 4: the commit that records a signal also consumes it. */
-  async record(cause: "timer" | "arrival", position: Position | undefined): Promise<void> {
+  async record(cause: "timer" | "arrival", position: Position): Promise<void> {
     const mail = cause === "arrival" ? this.#mail : undefined;
     // A signal without a value must differ from a timeout.
     const { value = true, at = this.#since, ask } = (mail && readOr(mail, decodeMail)) ?? {};
     const end = mail
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
       : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
-    const facts = { since: this.#since, done: 1, ...end, ...(position && { position }) };
+    const facts = { since: this.#since, done: 1, ...end, position };
     const stored = await this.step.save(facts, mail ? [del(mail.key)] : []);
     this.step.end(stored);
     for (const other of mail ? this.step.engine.open : []) {

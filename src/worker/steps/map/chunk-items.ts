@@ -5,7 +5,7 @@
  * each is stored under a key of its own, and the task's result only says so.
  */
 import { RecordMalformedError } from "../../../base/errors.ts";
-import { decodeJson } from "../../../base/json.ts";
+import { decodeJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import { put, type Write } from "../../../store/part.ts";
@@ -14,7 +14,7 @@ import type { TaskFailure } from "../../../task/failure.ts";
 import { itemKey, itemsRange } from "../../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
-import type { StepsWorld } from "../engine/host.ts";
+import type { StepsDeps } from "../engine/host.ts";
 
 /** Most items read at once; each may be as large as a payload. */
 const PAGE_ITEMS = 50;
@@ -52,7 +52,7 @@ export function itemWrite(id: string, index: number, item: ChunkItem): Write {
  * @throws RecordMalformedError (`RECORD_MALFORMED`) if one is missing or damaged.
  */
 export async function* readItems(
-  { store, world, giveUp }: StepsWorld,
+  { store, runtime, giveUp }: StepsDeps,
   { id, spec, stateRevision }: StoredTask,
   result: readonly ChunkItem[],
 ): AsyncGenerator<ChunkItem, void> {
@@ -63,7 +63,7 @@ export async function* readItems(
   for (let index = 0; index < length; ) {
     const range = { start: itemKey(id, index), end };
     const limit = Math.min(length - index, PAGE_ITEMS);
-    const { entries } = await untilAnswered(() => reader.range(range, { limit }), world, giveUp);
+    const { entries } = await untilAnswered(() => reader.range(range, { limit }), runtime, giveUp);
     if (entries.length === 0) throw missing(id, index);
     for (const entry of entries) {
       const item = entry.key === itemKey(id, index) ? readOr(entry, decodeItem) : undefined;

@@ -16,14 +16,15 @@
  * remaining inputs run in another attempt, and the one that was cut off does not count against the
  * task: only an input that had the whole time for itself was too slow.
  */
-import { encodeJson } from "../../../base/json.ts";
-import { inLanes } from "../../../base/lanes.ts";
+
+import { inLanes } from "../../../base/async/lanes.ts";
+import { encodeJson } from "../../../base/values/json.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
-import { CHUNK_STEP, type Remembered } from "../../../task/step-record.ts";
+import { CHUNK_STEP, type StoredStep } from "../../../task/step-record.ts";
 import type { AttemptSteps as Steps } from "../attempt-steps.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { CANCELLED } from "../engine/loop.ts";
@@ -78,11 +79,11 @@ export async function runChunk(
   inputs: readonly unknown[],
   run: (input: unknown, prefix: string) => unknown,
 ): Promise<readonly Known[]> {
-  const { journal, world } = steps;
+  const { journal, runtime } = steps;
   const { signal } = steps.run;
   await journal.load();
   const memory = new ChunkMemory(steps, inputs.length, journal.get(NAME));
-  let savedAt = world.clock.monotonic();
+  let savedAt = runtime.clock.monotonic();
   let pause: Pause | undefined;
   let begun = 0;
   let current = 0;
@@ -109,7 +110,7 @@ export async function runChunk(
     // The handler may have steps itself, with the same names for each input.
     const got = await endOf(steps, () => run(input, `${index}.`));
     const scope = steps.endCall();
-    const isPaused = "instead" in got && (await steps.pausesLimit(got.instead));
+    const isPaused = "instead" in got && (await steps.policy.pausesLimit(got.instead));
     const end = "instead" in got ? judged(steps, got.instead, memory.triesOf(index)) : got;
     // Interrupted without having had the whole time: it runs again as if it had not started.
     if (signal.aborted && begun > 1 && !Array.isArray(end)) break;
@@ -119,9 +120,9 @@ export async function runChunk(
     const left = "kind" in end ? [] : runningIn(scope);
     const isFull = memory.isFull;
     if (isFull) await memory.storeItems();
-    if (isFull || left.length > 0 || world.clock.monotonic() >= savedAt + PERIOD_MS) {
+    if (isFull || left.length > 0 || runtime.clock.monotonic() >= savedAt + PERIOD_MS) {
       await memory.save();
-      savedAt = world.clock.monotonic();
+      savedAt = runtime.clock.monotonic();
     }
     // Rule 6: the input's result has closed its scope.
     if (scope && left.length > 0) await cancelTasks(scope, left);
@@ -163,7 +164,7 @@ function runningIn(scope: Workflow | undefined): string[] {
 
 /** Decides about an end without a result, after `tries` failures. */
 function judged(steps: Steps, end: unknown, tries: number): ChunkItem | Pause {
-  const outcome = steps.policy.verdict(end, tries + 1, undefined);
+  const outcome = steps.options.verdict(end, tries + 1, undefined);
   if (outcome.kind === "failed") return { error: outcome.error };
   if (outcome.kind === "retry" || outcome.kind === "snoozed") return outcome;
   throw end;
@@ -176,8 +177,8 @@ function isTimeLimit(outcome: Outcome): boolean {
 }
 
 /** Ends the attempt between two inputs. @throws the abort reason, unless it is the time limit. */
-function cutOff({ run: { signal }, policy }: Steps): Pause {
-  const outcome = policy.verdict(signal.reason, 1, undefined);
+function cutOff({ run: { signal }, options }: Steps): Pause {
+  const outcome = options.verdict(signal.reason, 1, undefined);
   if (outcome.kind !== "retry" && outcome.kind !== "failed") throw signal.reason;
   return { kind: "retry", error: outcome.error, delayMs: 0, outcome: "timeout" };
 }
@@ -198,9 +199,9 @@ class ChunkMemory {
   /** The outcome of the attempt has the record. */
   #isWritten = false;
 
-  constructor(steps: Steps, count: number, remembered: Remembered | undefined) {
+  constructor(steps: Steps, count: number, storedSteps: StoredStep | undefined) {
     this.#steps = steps;
-    const { record } = remembered ?? {};
+    const { record } = storedSteps ?? {};
     const before = record?.result as Done | undefined;
     const isOld = record?.generation !== steps.journal.generation;
     this.items = Array.from({ length: count }, (_, index) => {
@@ -231,7 +232,7 @@ class ChunkMemory {
     await inLanes([...this.items.entries()], async ([index, item]) => {
       if (item === null || typeof item === "number") return;
       const write = itemWrite(steps.attempt.id, index, item);
-      await steps.commit({ guards: [], writes: [write], witness: write.key });
+      await steps.commits.commit({ guards: [], writes: [write], witness: write.key });
       this.items[index] = failureIn(item) ? STORED.failed : STORED.succeeded;
       this.#bytes -= bytesOf(item);
     });
@@ -300,7 +301,7 @@ class ChunkMemory {
   }
 
   get #now(): number {
-    return this.#steps.world.clock.now();
+    return this.#steps.runtime.clock.now();
   }
 }
 

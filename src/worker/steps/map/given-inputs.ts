@@ -3,7 +3,7 @@
  * single task; a generator or a query is read when the inputs are to be stored.
  */
 
-import { onAbort } from "../../../base/aborted.ts";
+import { onAbort } from "../../../base/async/aborted.ts";
 import { type TakenInput, takeChunk, takeInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 

@@ -21,9 +21,8 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { inputsKey, inputsRange, placeInKey } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeInputs, encodeInputs } from "../../../task/stored-inputs.ts";
-import type { Engine } from "../engine/host.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import type { Step } from "../engine/step.ts";
+import type { Engine, Step } from "../engine/step.ts";
 
 /** Most tasks of one step. */
 export const MANY_MAX = 10_000;

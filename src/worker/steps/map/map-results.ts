@@ -1,4 +1,4 @@
-import { copyJson } from "../../../base/json.ts";
+import { copyJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import type { KeyRange } from "../../../store/range.ts";
@@ -9,12 +9,12 @@ import { tasksRange } from "../../../task/keys/keyspace.ts";
 import { readTasks } from "../../../task/read/read-tasks.ts";
 import { joinTask, type StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState } from "../../../task/records/current.ts";
-import type { Remembered } from "../../../task/step-record.ts";
-import type { StepsHost, StepsWorld } from "../engine/host.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
+import type { StepsDeps, StepsHost } from "../engine/host.ts";
 import { failureOfChild } from "../kinds/child.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
 
-/** The name of one task in a step with many. Names sort by index. */
+/** The name of the task at `index` in a map. Names sort by index. */
 export function nameOfOne(name: string, index: number): string {
   return `${name}.${String(index).padStart(5, "0")}`;
 }
@@ -25,11 +25,11 @@ export function indexInStep({ id }: Pick<StoredTask, "id">): number {
 }
 
 /**
- * Reads the tasks of such a step in order, page by page, as of `since` or later, from index
- * `from` to below `to`. Retries while the store is unavailable.
+ * Reads a map's tasks with indexes in [`from`, `to`), in order, at revision `since` or later.
+ * Retries while the store is unavailable.
  */
 export async function* readMany(
-  { store, world, giveUp, attempt }: StepsHost,
+  { store, runtime, giveUp, attempt }: StepsHost,
   name: string,
   since: Revision,
   from = 0,
@@ -44,7 +44,7 @@ export async function* readMany(
     const next: KeyRange = range;
     const { groups, revision, rest } = await untilAnswered(
       () => readTasks(reader, next),
-      world,
+      runtime,
       giveUp,
     );
     for (const { id, entries } of groups) {
@@ -56,41 +56,41 @@ export async function* readMany(
   }
 }
 
-/** The result of each input of an ended task: a single one, or those of a chunk. */
+/** The results of a finished task: one, or one per input if the task is a chunk. */
 export function itemsOf(
-  world: StepsWorld,
+  deps: StepsDeps,
   task: StoredTask,
 ): Iterable<ChunkItem> | AsyncIterable<ChunkItem> {
   const { id, spec, state: record } = task;
   const state = currentState(spec, record);
   const inputs = spec.chunk && Array.isArray(spec.input) ? spec.input : [spec.input];
   if (state.state !== "succeeded") return inputs.map(() => ({ error: failureOfChild(id, state) }));
-  if (spec.chunk) return readItems(world, task, state.result as readonly ChunkItem[]);
+  if (spec.chunk) return readItems(deps, task, state.result as readonly ChunkItem[]);
   return [state.result === undefined ? [] : [state.result]];
 }
 
-/** What a handler returned. Results of `ctx.map` that it returned as they are become a list. */
+/** Converts a handler's return value to an array if it is the result of `ctx.map`. */
 export async function readOut(returned: unknown): Promise<unknown> {
   return returned instanceof MapResults ? await returned.toArray() : returned;
 }
 
-/** The results of a step with many tasks, read on demand. */
+/** The results of a map, read on demand. */
 export class MapResults implements StepResults<unknown> {
   readonly count: number;
   readonly failed: number;
-  readonly #with: StepsWorld;
+  readonly #deps: StepsDeps;
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
-  constructor(host: StepsHost, key: string, { record, revision }: Remembered) {
+  constructor(host: StepsHost, key: string, { record, revision }: StoredStep) {
     this.count = record.inputs ?? 0;
     this.failed = record.failed ?? 0;
-    this.#with = host;
+    this.#deps = host;
     this.#read = () => readMany(host, key, revision);
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
     for await (const task of this.#read()) {
-      for await (const item of itemsOf(this.#with, task)) {
+      for await (const item of itemsOf(this.#deps, task)) {
         if (!("error" in item)) yield copyJson(item[0]);
       }
     }
@@ -108,7 +108,7 @@ export class MapResults implements StepResults<unknown> {
       const { chunk, input } = task.spec;
       const isList = chunk && Array.isArray(input) && input.length > 1;
       let index = 0;
-      for await (const item of itemsOf(this.#with, task)) {
+      for await (const item of itemsOf(this.#deps, task)) {
         const error = failureIn(item);
         const which = isList ? `${step}[${index}]` : step;
         if (error) yield new StepFailedError(which, error, task.id);

@@ -4,11 +4,10 @@ import type { Revision } from "../../../store/store.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { currentState } from "../../../task/records/current.ts";
+import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { MapTally } from "../../../task/step-record.ts";
-import type { Engine } from "../engine/host.ts";
-import { isUnstarted } from "../kinds/cancel-tasks.ts";
+import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
 import { indexInStep, itemsOf, readMany } from "./map-results.ts";
 
@@ -86,7 +85,7 @@ export class MapTasks {
         }
         open.push({ id: task.id, revision: task.stateRevision });
         seenAt = Math.min(seenAt, task.readRevision);
-        hasUnstarted ||= isUnstarted(task);
+        hasUnstarted ||= isUnstarted(task.state);
       }
     }
     return { open, seenAt, hasUnstarted };

@@ -6,10 +6,10 @@
  * attempt starts a task twice. When the last one has ended, the map's event is recorded.
  */
 import { AsyncResource } from "node:async_hooks";
+import { inLanes } from "../../../base/async/lanes.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
-import { inLanes } from "../../../base/lanes.ts";
-import { madeNow } from "../../../base/made-now.ts";
-import { requireInteger, requireOneOf } from "../../../base/options.ts";
+import { madeNow } from "../../../base/values/made-now.ts";
+import { requireInteger, requireOneOf } from "../../../base/values/options.ts";
 import { StoreError } from "../../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
@@ -17,9 +17,10 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import type { Position, Remembered } from "../../../task/step-record.ts";
+import type { Position, StoredStep } from "../../../task/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import { type Reading, type Step, type StepWork, UNREAD } from "../engine/step.ts";
+import type { Reading, Step, StepWork } from "../engine/step.ts";
+import { UNREAD } from "../engine/step-state.ts";
 import { TASKS_MAX, type Waits } from "../engine/waits.ts";
 import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
 import {
@@ -168,11 +169,11 @@ export class MapWork implements StepWork {
     else this.step.state = { is: "arrived", ...tasks.last };
   }
 
-  async record(_cause: unknown, position: Position | undefined): Promise<void> {
+  async record(_cause: unknown, position: Position): Promise<void> {
     const { inputs, failed, failure, last } = this.#tasks;
     const unfinished = this.#areLeft ? lostItsRace(this.step.name) : undefined;
     const error = this.#isFailing ? failure?.error : unfinished;
-    const end = { inputs, failed, time: last.time, ...(position && { position }) };
+    const end = { inputs, failed, time: last.time, position };
     await this.#finish(error ? { ...end, failed: Math.max(1, failed), error } : end);
   }
 
@@ -254,7 +255,13 @@ export class MapWork implements StepWork {
     const { host, journal } = this.step.engine;
     await inLanes(tasks, async (task) => {
       const input = this.#list[indexInStep(task)] ?? task.spec;
-      const revision = await redriveChild(host, task, input, this.#draft?.() as EnqueueRequest);
+      const revision = await redriveChild(
+        host,
+        this.step.key,
+        task,
+        input,
+        this.#draft?.() as EnqueueRequest,
+      );
       journal.revision = Math.max(journal.revision, revision);
     });
   }
@@ -293,8 +300,10 @@ export class MapWork implements StepWork {
     const idOf = (at: number) =>
       childId(host.attempt.id, nameOfOne(this.step.key, this.#begun + at));
     if (host.cancel || this.step.engine.isClosed || this.#isStopped) return false;
-    const answers = await host.start(
-      inputs.map((input, at) => newTask(host, childRequest(request, idOf(at), input), [])),
+    const answers = await host.commits.start(
+      inputs.map((input, at) =>
+        newTask(host, this.#stopping(childRequest(request, idOf(at), input)), []),
+      ),
     );
     for (const { revision } of answers) journal.revision = Math.max(journal.revision, revision);
     const taken = answers.findIndex(({ is }) => is === "taken");
@@ -302,6 +311,18 @@ export class MapWork implements StepWork {
     const isFull = answers.some(({ is }) => is === "no room");
     if (isFull) this.step.state = noRoom(host);
     return !isFull;
+  }
+
+  /** Marks a task whose permits are held after a failure, until the map has stopped. */
+  #stopping(request: EnqueueRequest): EnqueueRequest {
+    const { limits = [] } = request.options.settings;
+    const held = limits.filter(({ kind }) => kind === "running" || kind === "unfinished");
+    if (this.#collects || held.length === 0 || !request.parent) return request;
+    // A workflow that needs such a permit to resume could never stop the map.
+    const isShared = this.step.engine.host.spec.limits?.some(
+      ({ name, kind }) => kind === "running" && held.some((limit) => limit.name === name),
+    );
+    return isShared ? request : { ...request, parent: { ...request.parent, stops: 1 } };
   }
 
   /** The step's record until it is over. */
@@ -327,7 +348,7 @@ export class MapWork implements StepWork {
     this.#end(await this.step.save({ ...facts, done: 1, ...end, ...generation }));
   }
 
-  #end(stored: Remembered): void {
+  #end(stored: StoredStep): void {
     const { engine, key } = this.step;
     this.step.end(stored, { value: new MapResults(engine.host, key, stored) });
   }

@@ -1,6 +1,6 @@
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { OrderedMap } from "../../../store/memory/ordered-map.ts";
-import { Aside } from "./aside.ts";
+import { BlockedLines } from "./blocked-lines.ts";
 
 /** Pool name for lines that may continue, but not soon. No real pool has it. */
 const BEHIND = "";
@@ -19,11 +19,11 @@ interface Place<Line> {
  */
 export class FarLines<Line extends { readonly key: string }> {
   readonly #places = new Map<string, Place<Line>>();
-  readonly #aside: Aside<Line>;
+  readonly #aside: BlockedLines<Line>;
 
   /** `changed` is called when a line may continue because time has passed. */
   constructor(clock: Clock, changed: () => void) {
-    this.#aside = new Aside(clock, changed);
+    this.#aside = new BlockedLines(clock, changed);
   }
 
   /** The line with this key. */
@@ -75,7 +75,7 @@ export class FarLines<Line extends { readonly key: string }> {
     return this.#aside.room(pool);
   }
 
-  /** See {@link Aside.wakeAt}. */
+  /** See {@link BlockedLines.wakeAt}. */
   wakeAt(pool: string, until: number, ms: number): void {
     this.#aside.wakeAt(pool, until, ms);
   }

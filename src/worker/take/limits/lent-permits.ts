@@ -12,7 +12,7 @@
  * its session. The permits of a dead worker are left to the rescuer, and `hand/{worker}/permits`
  * says that there may be some.
  */
-import type { CancelTimer, Clock } from "../../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { freePart } from "../../../broker/moves/permits.ts";
 import { commitBulk } from "../../../coordination/commit-bulk.ts";
 import type { Store } from "../../../store/store.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { put } from "../../../store/part.ts";
 import { lineKey, lineOf } from "../../../task/keys/limit-keys.ts";
@@ -42,12 +42,13 @@ test("line follower: other work has its turn after a few lines of a page", async
   const follower = new LineFollower(
     {
       store,
-      world: { clock, random: createSeededRandom(1) },
+      runtime: { clock, random: createSeededRandom(1) },
       permits: { listen: () => () => {}, known: false } as unknown as PermitView,
       knows: () => true,
       changed: () => {},
       share: () => ({ part: 0, count: 1 }),
       prefers: () => true,
+      retries: { waitMs: () => 0 },
     },
     "default",
   );

@@ -6,10 +6,10 @@
  * buckets over which lines are spread, because on etcd it costs all keys of its range, and the next
  * read skips the rest of a long line. From time to time everything is read afresh (`rounds.ts`).
  */
-import { Breather } from "../../../base/breather.ts";
-import { nextTurn } from "../../../base/clock.ts";
-import { inLanes } from "../../../base/lanes.ts";
-import type { LoopWorld } from "../../../base/loop.ts";
+import { Breather } from "../../../base/async/breather.ts";
+import { inLanes } from "../../../base/async/lanes.ts";
+import type { Runtime } from "../../../base/async/loop.ts";
+import { nextTurn } from "../../../base/time/clock.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
 import { readingSince } from "../../../store/read-since.ts";
@@ -24,7 +24,7 @@ import {
 import { currentRevision } from "../../../task/read/current-revision.ts";
 import type { TakingSource } from "../picker.ts";
 import { Rounds } from "../rounds.ts";
-import { Lines, type LinesWorld } from "./lines.ts";
+import { Lines, type LinesDeps } from "./lines.ts";
 
 const RESCAN_MS = 120_000;
 const PAGE = 256;
@@ -37,9 +37,9 @@ const HELD_MS = 3;
 const HEAD = 8;
 
 /** Context of a {@link LineFollower}. */
-interface LineFollowerWorld extends Omit<LinesWorld, "clock"> {
+interface LineFollowerDeps extends Omit<LinesDeps, "clock"> {
   readonly store: Store;
-  readonly world: LoopWorld;
+  readonly runtime: Runtime;
 }
 
 /** Follows the lines of one queue. */
@@ -47,16 +47,16 @@ export class LineFollower implements TakingSource {
   readonly queue: string;
   readonly window: Lines;
   revision: Revision = 0;
-  readonly #with: LineFollowerWorld;
+  readonly #deps: LineFollowerDeps;
   readonly #rounds: Rounds;
   /** Resolves after all requested turns of the event loop. */
   #turns = Promise.resolve();
 
-  constructor(world: LineFollowerWorld, queue: string) {
+  constructor(deps: LineFollowerDeps, queue: string) {
     this.queue = queue;
-    this.#with = world;
-    this.window = new Lines({ ...world, clock: world.world.clock });
-    this.#rounds = new Rounds(world.world, linesRange(queue), RESCAN_MS);
+    this.#deps = deps;
+    this.window = new Lines({ ...deps, clock: deps.runtime.clock });
+    this.#rounds = new Rounds(deps.runtime, linesRange(queue), RESCAN_MS);
   }
 
   /** Always false: there is something to take from while more of a line is read. */
@@ -64,7 +64,7 @@ export class LineFollower implements TakingSource {
 
   /** Follows until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { permits, changed } = this.#with;
+    const { permits, changed } = this.#deps;
     const unlisten = permits.listen((pool) => {
       if (this.window.room(pool) || pool === undefined) changed();
     });
@@ -83,11 +83,11 @@ export class LineFollower implements TakingSource {
 
   /** Reads on in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
-    for (const refill of this.window.refill()) this.#rounds.retryAfter(refill, this.#with.changed);
+    for (const refill of this.window.refill()) this.#rounds.retryAfter(refill, this.#deps.changed);
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { store, changed } = this.#with;
+    const { store, changed } = this.#deps;
     const range = linesRange(this.queue);
     const after = await currentRevision(store);
     this.window.restart();
@@ -153,7 +153,7 @@ export class LineFollower implements TakingSource {
    * that other work of the process can go on.
    */
   #inTurn(work: () => void | Promise<void>): Promise<void> {
-    const done = this.#turns.then(() => nextTurn(this.#with.world.clock)).then(work);
+    const done = this.#turns.then(() => nextTurn(this.#deps.runtime.clock)).then(work);
     this.#turns = done.catch(() => {});
     return done;
   }
@@ -167,7 +167,7 @@ export class LineFollower implements TakingSource {
       if (line) line.push(entry);
       else lines.set(start, [entry]);
     }
-    const breather = new Breather(this.#with.world.clock, HELD_MS);
+    const breather = new Breather(this.#deps.runtime.clock, HELD_MS);
     let left = lines.size;
     for (const line of lines.values()) {
       if (breather.isDue) await breather.breathe();
@@ -176,6 +176,6 @@ export class LineFollower implements TakingSource {
       const isWhole = line.length <= HEAD && !(more && left === 0);
       this.window.read(line.slice(0, HEAD), isWhole);
     }
-    if (lines.size > 0) this.#with.changed();
+    if (lines.size > 0) this.#deps.changed();
   }
 }

@@ -4,10 +4,11 @@
  * Otherwise, one worker is the first to take from the line. Every worker may take what is still
  * there after a moment.
  */
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
+import type { RetryHandoff } from "../retry-handoff.ts";
 import { isInShare, type Share } from "../shares.ts";
 import type { PermitView } from "./permit-view.ts";
 
@@ -17,8 +18,9 @@ export const PATIENCE_MS = 25;
 const BEFORE_MAX = 192;
 
 /** The shares of a queue's workers, and the free permits. */
-export interface SharingWorld {
+export interface SharingDeps {
   readonly clock: Clock;
+  readonly retries: Pick<RetryHandoff, "waitMs">;
   readonly permits: Pick<PermitView, "room" | "hasSpare">;
   /** The share of the queue's tasks that this worker takes before others do. */
   share(): Share;
@@ -38,7 +40,19 @@ export interface SharedLine {
 export function ownOf(
   line: SharedLine,
   head: ReadyEntry,
-  { clock, permits, share, prefers }: SharingWorld,
+  deps: SharingDeps,
+): ReadyEntry | undefined {
+  const isLeft = (entry: ReadyEntry) => deps.retries.waitMs(entry, "head") > 0;
+  const own = nextInShare(line, head, deps);
+  if (!own || !isLeft(own)) return own;
+  // Two workers may each leave a retry to the other, so the head is not left to anybody.
+  return isLeft(head) ? undefined : head;
+}
+
+function nextInShare(
+  line: SharedLine,
+  head: ReadyEntry,
+  { clock, permits, share, prefers }: SharingDeps,
 ): ReadyEntry | undefined {
   const own = share();
   if (own.count === 1) return head;

@@ -39,6 +39,7 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
     changed: () => {},
     share: () => ({ part: 0, count: 1 }),
     prefers: () => true,
+    retries: { waitMs: () => 0 },
   });
   for (const [at, key] of ["a", "b"].entries()) {
     const entry = waiting(key, 9 - at, at + 1);

@@ -8,7 +8,7 @@
  * last turn if later.
  *
  * A line whose limit has no permit left is put aside until the limit may have one again. Other
- * lines that wait for the same limit stay behind it, in turn (`aside.ts`).
+ * lines that wait for the same limit stay behind it, in turn (`blocked-lines.ts`).
  *
  * Any number of lines get their turns. Beyond {@link NEAR_MAX}, only the position of a line is
  * known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
@@ -26,10 +26,10 @@ import type { LimitRecord } from "../../../task/limit-record.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { TakingWindow } from "../picker.ts";
 import { readReady } from "../read-ready.ts";
-import { type FeedWorld, ReadyFeed } from "../ready-feed.ts";
-import { Aside } from "./aside.ts";
+import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
+import { BlockedLines } from "./blocked-lines.ts";
 import { FarLines } from "./far-lines.ts";
-import { ownOf, PATIENCE_MS, type SharedLine, type SharingWorld } from "./line-shares.ts";
+import { ownOf, PATIENCE_MS, type SharedLine, type SharingDeps } from "./line-shares.ts";
 import { type LineName, LineTurns, placeOf } from "./line-turns.ts";
 import type { PermitView } from "./permit-view.ts";
 
@@ -46,7 +46,7 @@ const COMING_MAX = 64;
 const READS_MAX = 256;
 
 /** Context of {@link Lines}. */
-export interface LinesWorld extends FeedWorld, SharingWorld {
+export interface LinesDeps extends FeedDeps, SharingDeps {
   readonly permits: PermitView;
 }
 
@@ -63,13 +63,13 @@ interface Next {
 
 /** The lines of one queue. */
 export class Lines implements TakingWindow {
-  readonly #with: LinesWorld;
+  readonly #deps: LinesDeps;
   readonly #lines = new Map<string, Line>();
   readonly #turns: LineTurns;
   /** Lines that may have a task to take. */
   #open = new OrderedMap<Line>();
   /** Lines that wait for a permit. */
-  readonly #aside: Aside<Line>;
+  readonly #aside: BlockedLines<Line>;
   readonly #low = new Set<Line>();
   readonly #far: FarLines<LineName>;
   /** Lines that were far, and are being read. */
@@ -77,15 +77,15 @@ export class Lines implements TakingWindow {
   #next: Next | "none" | undefined;
   #isReading = false;
 
-  constructor(world: LinesWorld) {
-    this.#with = world;
+  constructor(deps: LinesDeps) {
+    this.#deps = deps;
     const changed = () => {
       this.#next = undefined;
-      world.changed();
+      deps.changed();
     };
-    this.#aside = new Aside(world.clock, changed);
-    this.#far = new FarLines(world.clock, changed);
-    this.#turns = new LineTurns(world.clock, (limit) => world.permits.numberOf(limit));
+    this.#aside = new BlockedLines(deps.clock, changed);
+    this.#far = new FarLines(deps.clock, changed);
+    this.#turns = new LineTurns(deps.clock, (limit) => deps.permits.numberOf(limit));
   }
 
   get size(): number {
@@ -113,7 +113,7 @@ export class Lines implements TakingWindow {
     const next = this.#find();
     // If the permits are gone by now, another task is next.
     this.#next = undefined;
-    const permits = next && this.#with.permits.reserve(limitsOf(next.entry), next.entry);
+    const permits = next && this.#deps.permits.reserve(limitsOf(next.entry), next.entry);
     if (!permits) return undefined;
     const { line, entry } = next;
     const { window } = line.feed;
@@ -126,7 +126,7 @@ export class Lines implements TakingWindow {
 
   /** Puts back a task that was not taken. */
   putBack({ permits, ...entry }: ReadyEntry): void {
-    this.#with.permits.release(permits);
+    this.#deps.permits.release(permits);
     if (this.#isFar(entry.key)) return;
     const known = this.#lines.get(lineRange(entry.key).start);
     const line = known ?? this.#lineOf(entry.key, entry);
@@ -139,7 +139,7 @@ export class Lines implements TakingWindow {
 
   /** Forgets a task that was removed but is not for this worker. */
   pass({ permits }: ReadyEntry): void {
-    this.#with.permits.release(permits);
+    this.#deps.permits.release(permits);
   }
 
   waitsFor(pool: string): boolean {
@@ -247,27 +247,27 @@ export class Lines implements TakingWindow {
   }
 
   #check(): Next | undefined {
-    if (!this.#with.permits.known) return undefined;
+    if (!this.#deps.permits.known) return undefined;
     for (let looks = 0; looks < READS_MAX; looks += 1) {
       const line = this.#firstLine();
       if (!line) return undefined;
       const { head } = line.feed.window;
       const order = orderOf(line);
       if (!head || order !== line.at?.order) this.#file(line);
-      else if (isTooLate(head, this.#with.clock.now())) {
+      else if (isTooLate(head, this.#deps.clock.now())) {
         line.feed.window.takeHead();
         this.#file(line);
       } else {
-        const obstacle = this.#with.permits.obstacle(limitsOf(head), head);
-        const entry = obstacle ? undefined : ownOf(line, head, this.#with);
+        const obstacle = this.#deps.permits.obstacle(limitsOf(head), head);
+        const entry = obstacle ? undefined : ownOf(line, head, this.#deps);
         if (entry) return { line, order, entry };
         if (obstacle) this.#putAside(line, order, obstacle);
         else this.#putAside(line, order, { pool: LEFT, until: 0 });
       }
     }
-    this.#with.clock.nextTurn(() => {
+    this.#deps.clock.nextTurn(() => {
       this.#next = undefined;
-      this.#with.changed();
+      this.#deps.changed();
     });
     return undefined;
   }
@@ -285,7 +285,7 @@ export class Lines implements TakingWindow {
     if (isFar) this.#moveAway(line, order, pool);
     else line.at = { map: this.#aside.put(pool, order, line), order };
     if (!Number.isFinite(until)) return;
-    const ms = pool === LEFT ? PATIENCE_MS : Math.max(1, until - this.#with.clock.now());
+    const ms = pool === LEFT ? PATIENCE_MS : Math.max(1, until - this.#deps.clock.now());
     (isFar ? this.#far : this.#aside).wakeAt(pool, until, ms);
   }
 
@@ -366,11 +366,11 @@ export class Lines implements TakingWindow {
   }
 
   #hold(name: LineName): Line {
-    const { store, knows } = this.#with;
+    const { store, knows } = this.#deps;
     const changed = () => {
       // It may have been forgotten during the read.
       if (this.#lines.get(line.key) === line) this.#file(line);
-      this.#with.changed();
+      this.#deps.changed();
     };
     const feed = new ReadyFeed({ store, knows, changed }, prefixRange(name.key), KNOWN_MIN);
     feed.restart();

@@ -1,4 +1,4 @@
-import type { LoopWorld } from "../../../base/loop.ts";
+import type { Runtime } from "../../../base/async/loop.ts";
 import { Limits } from "../../../broker/limits.ts";
 import type { Store } from "../../../store/store.ts";
 import { hintsOf } from "../../../task/failure.ts";
@@ -15,7 +15,7 @@ const PAUSE_MS_MIN = 10;
  */
 export async function pauseLimit(
   store: Store,
-  world: LoopWorld,
+  runtime: Runtime,
   { id, limits = [] }: SpecRecord,
   thrown: unknown,
 ): Promise<boolean> {
@@ -25,7 +25,7 @@ export async function pauseLimit(
   const { name, key } = limit;
   const reason = `Requested by the service that task ${id} called`;
   const options = { for: Math.ceil(retryAfterMs), reason, ...(key !== undefined && { key }) };
-  const paused = new Limits(store, world).pause(name, options);
+  const paused = new Limits(store, runtime).pause(name, options);
   return paused.then(
     () => true,
     () => false,

@@ -17,7 +17,7 @@
  * that end the one and take the other, as always. If two workers want the same permit, the guards
  * decide. Requests of a dead worker go with its lease.
  */
-import type { CancelTimer, Clock } from "../../../base/clock.ts";
+import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { GivenBack, Supply } from "../../../broker/limits/permit-book.ts";
 import type { Session } from "../../../coordination/session.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../store/part.ts";
@@ -35,14 +35,14 @@ const AGAIN_MS = 100;
 const SCANNED_MAX = 64;
 
 /** Context of {@link PermitAsks}. */
-interface PermitAsksWorld {
+interface PermitAsksDeps {
   readonly store: Store;
   readonly clock: Clock;
   readonly worker: string;
   readonly session: Session;
   readonly permits: PermitView;
   /** Called when {@link PermitAsks.update} is due. */
-  ring(): void;
+  wake(): void;
 }
 
 /** The limits of tasks that wait for a pool, are not idle and could run here, in order. */
@@ -50,7 +50,7 @@ export type NeededOf = (pool: string) => Iterable<readonly LimitRecord[]>;
 
 /** The requests of one worker. */
 export class PermitAsks {
-  readonly #with: PermitAsksWorld;
+  readonly #deps: PermitAsksDeps;
   #needed: ReadonlyMap<string, GivenBack> = new Map();
   /** Permits requested a moment ago, whose request may not be in the view yet. */
   readonly #asking = new Set<string>();
@@ -58,19 +58,19 @@ export class PermitAsks {
   readonly #own = new Set<string>();
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(world: PermitAsksWorld) {
-    this.#with = world;
+  constructor(deps: PermitAsksDeps) {
+    this.#deps = deps;
     // Every request that names this worker is its own, also one that was written late.
-    world.permits.listen(() => {
-      if (!world.permits.wants.any()) return;
-      for (const permit of world.permits.wants.of(world.worker)) this.#own.add(permit);
+    deps.permits.listen(() => {
+      if (!deps.permits.wants.any()) return;
+      for (const permit of deps.permits.wants.of(deps.worker)) this.#own.add(permit);
       this.#leaveLater();
     });
   }
 
   /** Requests the permits that `places` more tasks need, and no others. */
   update(places: number, neededOf: NeededOf): void {
-    const { preemptible, wants } = this.#with.permits;
+    const { preemptible, wants } = this.#deps.permits;
     if (this.#own.size === 0 && (preemptible.size === 0 || places === 0)) return;
     this.#needed = this.#reckon(places, neededOf);
     for (const [permit, given] of this.#needed) {
@@ -86,7 +86,7 @@ export class PermitAsks {
   }
 
   #reckon(places: number, neededOf: NeededOf): ReadonlyMap<string, GivenBack> {
-    const { permits } = this.#with;
+    const { permits } = this.#deps;
     const supplies = new Map<string, Supply & { tasks: number }>();
     const supplyOf = (limit: LimitRecord) => {
       const pool = poolOf(limit);
@@ -117,7 +117,7 @@ export class PermitAsks {
   }
 
   #ask({ key, revision }: GivenBack): void {
-    const { store, clock, worker, session, ring } = this.#with;
+    const { store, clock, worker, session, wake } = this.#deps;
     const want = wantKey(key);
     const guards = [session.alive(), keyUnchanged(key, revision), keyAbsent(want)];
     const writes = [put(want, encodeRecord({ worker }), session.lease.id)];
@@ -131,14 +131,14 @@ export class PermitAsks {
     asked.then(() => {
       clock.after(AGAIN_MS, () => {
         this.#asking.delete(key);
-        ring();
+        wake();
       });
     });
   }
 
   #leaveLater(): void {
     if (this.#left().length === 0) return;
-    this.#cancelTimer ??= this.#with.clock.after(LEAVE_MS, () => this.#leave());
+    this.#cancelTimer ??= this.#deps.clock.after(LEAVE_MS, () => this.#leave());
   }
 
   #left(): string[] {
@@ -152,7 +152,7 @@ export class PermitAsks {
       // Removed before the answer, because the permit may be requested again meanwhile.
       this.#own.delete(permit);
       const part = { guards: [], writes: [del(wantKey(permit))] };
-      this.#with.store.commit([part]).catch(() => {
+      this.#deps.store.commit([part]).catch(() => {
         this.#own.add(permit);
         this.#leaveLater();
       });

@@ -7,8 +7,8 @@
  * run or have started lately.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { hash } from "../../../base/hash.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { hash } from "../../../base/values/hash.ts";
 import {
   PermitBook,
   type PermitLack,
@@ -85,7 +85,7 @@ export class PermitView {
       reset: (entries: readonly Entry[], revision: Revision) => {
         this.#book.resetLimits(entries, removedBy);
         this.#limitsSeen = revision;
-        this.#tell(undefined);
+        this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
         this.#limitsSeen = revision;
@@ -94,7 +94,7 @@ export class PermitView {
           if (event.type === "put") this.#book.set(name, event.entry);
           else this.#book.set(name, undefined, event.modRevision);
         }
-        if (events.length > 0) this.#tell(undefined);
+        if (events.length > 0) this.#notify(undefined);
       },
     };
     return follow(store, LIMITS_RANGE, sink, signal, this.#clock);
@@ -108,17 +108,17 @@ export class PermitView {
         this.wants.reset(entries);
         this.#permitsSeen = revision;
         this.#book.seen(revision);
-        this.#tell(undefined);
+        this.#notify(undefined);
       },
       apply: ({ events, revision }: WatchBatch) => {
         this.#permitsSeen = revision;
         for (const event of events) {
           const wanted = this.wants.note(event);
-          if (wanted !== undefined) this.#tell(wanted);
+          if (wanted !== undefined) this.#notify(wanted);
           else if (event.type === "put") this.#taken(event.entry);
-          else this.#tellFreed(this.#book.freed(event.key, event.modRevision));
+          else this.#notifyFreed(this.#book.freed(event.key, event.modRevision));
         }
-        if (this.#book.seen(revision)) this.#tell(undefined);
+        if (this.#book.seen(revision)) this.#notify(undefined);
       },
     };
     return follow(store, PERMITS_RANGE, sink, signal, this.#clock);
@@ -177,7 +177,7 @@ export class PermitView {
     if (!permits) return;
     this.#book.settle(permits);
     this.back(permits.lent);
-    this.#tellWanted(permits);
+    this.#notifyWanted(permits);
   }
 
   /** Notes that a task got its permits at `revision`. */
@@ -191,7 +191,7 @@ export class PermitView {
   /** Takes back lent permits: their task has ended, and so has its handler. */
   back(lent: readonly LentPermit[]): void {
     this.#lent.back(lent);
-    for (const { limit } of lent) this.#tell(poolOf(limit));
+    for (const { limit } of lent) this.#notify(poolOf(limit));
   }
 
   /** See {@link LentPermits.close}. */
@@ -210,7 +210,7 @@ export class PermitView {
       if (parsePermitKey(key)) {
         if (revision <= (this.#permitsSeen ?? revision)) continue;
         if (entry) this.#book.taken(entry);
-        else this.#tellFreed(this.#book.freed(key, revision));
+        else this.#notifyFreed(this.#book.freed(key, revision));
       } else if (revision > (this.#limitsSeen ?? revision)) {
         if (entry) this.#book.set(nameOfKey(key), entry);
         else this.#book.missing(nameOfKey(key), revision);
@@ -230,18 +230,18 @@ export class PermitView {
     const pool = this.#book.taken(permit) ?? "";
     this.#lent.fills(pool);
     // A task that waits for the pool may request this permit.
-    if (this.preemptible.has(pool)) this.#tell(pool);
+    if (this.preemptible.has(pool)) this.#notify(pool);
   }
 
-  #tellWanted({ wanted }: Permits): void {
-    for (const { pool } of wanted) this.#tell(pool);
+  #notifyWanted({ wanted }: Permits): void {
+    for (const { pool } of wanted) this.#notify(pool);
   }
 
-  #tellFreed(pool: string | undefined): void {
-    if (pool !== undefined) this.#tell(pool);
+  #notifyFreed(pool: string | undefined): void {
+    if (pool !== undefined) this.#notify(pool);
   }
 
-  #tell(pool: string | undefined): void {
+  #notify(pool: string | undefined): void {
     for (const listener of this.#listeners) listener(pool);
   }
 }

@@ -1,4 +1,4 @@
-import { decodeJson } from "../../../base/json.ts";
+import { decodeJson } from "../../../base/values/json.ts";
 import type { Entry, WatchEvent } from "../../../store/store.ts";
 import { parsePermitKey, poolOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";

@@ -211,6 +211,10 @@ export const agentDescriptor: object = {
                       "rule": "repeated",
                       "type": "Failure",
                       "id": 8
+                    },
+                    "fieldsJson": {
+                      "type": "string",
+                      "id": 9
                     }
                   }
                 },

@@ -1,0 +1,87 @@
+/** The tasks and workflows of a simulated fleet. */
+import type { Clock } from "../../src/base/time/clock.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { rpcTask } from "../../src/tasks/rpc/rpc-task.ts";
+import type { SimLife } from "../world/actor.ts";
+import type { Journal } from "./journal.ts";
+
+/** The input of every task but `rollout`, which takes a list of them. */
+export interface Job {
+  /** Unique in its world. Methods return it. */
+  readonly serial: number;
+  readonly node: string;
+  /** How long the work or the reboot takes. */
+  readonly ms: number;
+  /** The method ignores its signal; a reboot kills its agent. */
+  readonly isRough: boolean;
+  /** The work throws. */
+  readonly fails: boolean;
+  /** The node stays down after the reboot. */
+  readonly breaksNode: boolean;
+  /** How long the reboot may take. */
+  readonly withinMs: number;
+}
+
+/** The delay before another attempt; no task waits for any other time. */
+export const RETRY_DELAY_MS = 200;
+
+/** The first two nodes share a rack. */
+export function rackOf({ node }: Job): string {
+  return node === "n3" ? "b" : "a";
+}
+
+/** Whether tasks of this kind call the agent that their input names. */
+export function namesNode(kind: string): boolean {
+  return !["any", "pay", "renew", "rollout"].includes(kind);
+}
+
+/** Defines the tasks for one process. `limit-check.ts` says what their limits must achieve. */
+export function fleetTasks({ clock, process }: SimLife, journal: Journal): BaseTask[] {
+  const agent = ({ node }: Job) => node;
+  const works = { agent, method: "work" };
+  const reboots = { agent, method: "reboot", atMostOnce: true };
+  const limit = { across: "disks", running: 2 };
+  const retry = { attempts: 3, delay: RETRY_DELAY_MS, backoff: "constant" } as const;
+  const format = rpcTask<Job>({ name: "format", ...works, limit, retry, atMostOnce: true });
+  const upgrade = rpcTask<Job>({ name: "upgrade", ...reboots });
+  const renew = defineTask({
+    name: "renew",
+    limit: [{ across: "racks", key: rackOf, unfinished: 1 }, { unfinished: 2 }],
+    run: async (job: Job, ctx) => {
+      await ctx.run(upgrade, job);
+      await ctx.run(format, job);
+    },
+  });
+  const tasks = [
+    ...[format, upgrade, renew],
+    rpcTask({ name: "work", ...works, limit, retry }),
+    rpcTask({ name: "reboot", ...reboots, limit: { running: 1 } }),
+    rpcTask({ name: "wipe", ...works, limit: { key: agent, running: 1 } }),
+    rpcTask({ name: "window", ...works, expiresIn: "4s", limit: { unfinished: 2 } }),
+    rpcTask({ name: "timed", ...works, limit, retry, timeout: { hard: "2s" } }),
+    rpcTask({ name: "plain", ...works }),
+    rpcTask({ name: "service", ...works, whileDrained: true }),
+    rpcTask<Job>({ name: "any", ...works, agent: { labels: {} }, retry, atMostOnce: true }),
+    defineTask({
+      ...{ name: "pay", atMostOnce: true, retry },
+      run: (job: Job, { id, fence, signal }) => {
+        const start = { id, fence, signal, job, life: process, node: process.name };
+        return journal.during(start, () => work(job, clock, signal));
+      },
+    }),
+    defineTask({
+      name: "rollout",
+      run: async (jobs: Job[], ctx) => {
+        await ctx.map(renew, jobs, { open: 3, failures: "stop" });
+      },
+    }),
+  ];
+  return tasks as unknown as BaseTask[];
+}
+
+/** Does the work of a job. */
+export async function work(job: Job, clock: Clock, signal: AbortSignal): Promise<number> {
+  await clock.sleep(job.ms, job.isRough ? undefined : signal);
+  if (job.fails) throw new Error("It fails.");
+  return job.serial;
+}

@@ -1,0 +1,76 @@
+import { Attendance, type OwnWorker } from "../backend/attendance.ts";
+import { BackendHandle, type HandleFacts, type HandleParts } from "../backend/backend-handle.ts";
+import { Waiters } from "../backend/waiters.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { createIdSource, type IdSource } from "../base/time/ids.ts";
+import { Consumer } from "../broker/consumer.ts";
+import type { BeginNew } from "../broker/enqueue/enqueue.ts";
+import { Producer } from "../broker/producer.ts";
+import { TaskEditor } from "../broker/task-editor.ts";
+import type { Store } from "../store/store.ts";
+import type { TaskControl } from "../task/define/control.ts";
+import type { Middleware } from "../task/define/middleware.ts";
+import { Registry } from "../task/define/registry.ts";
+
+/** Optional dependencies that an app passes to its {@link TaskServices}. */
+interface ServiceOptions {
+  readonly registry?: Registry | undefined;
+  readonly middleware?: readonly Middleware[] | undefined;
+  readonly begin?: BeginNew | undefined;
+  readonly writer?: Store;
+  readonly workers?: (() => Iterable<OwnWorker>) | undefined;
+  /** Performs the actions of handles. Default: the editor. */
+  readonly control?: TaskControl;
+}
+
+/** The state that `app.tasks`, `task.delay` and the handles of one app share. */
+export class TaskServices {
+  readonly store: Store;
+  /** The same store, for writes that may put a task into a queue. It wakes the app's workers. */
+  readonly writer: Store;
+  readonly clock: Clock;
+  readonly payloadBytesMax: number;
+  readonly nextSequence: IdSource;
+  readonly producer: Producer;
+  readonly editor: TaskEditor;
+  readonly consumer: Consumer;
+  readonly parts: HandleParts;
+
+  constructor(store: Store, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
+    const { registry = new Registry([]), middleware, begin, writer = store } = options;
+    this.store = store;
+    this.writer = writer;
+    this.clock = runtime.clock;
+    this.payloadBytesMax = bytesMax;
+    this.nextSequence = createIdSource(runtime.clock, runtime.random);
+    this.producer = new Producer(writer, runtime, bytesMax, this.nextSequence, middleware, begin);
+    this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry);
+    this.consumer = new Consumer(writer, runtime, bytesMax);
+    const { control = this.editor, workers = () => [] } = options;
+    const waiters = new Waiters(store, runtime);
+    const attendance = new Attendance(store, runtime, () => this.#awaited(), workers);
+    this.parts = { store, clock: runtime.clock, control, waiters, attendance, watched: [] };
+  }
+
+  /** The ids of the tasks that this app is currently waiting for or watching. */
+  get awaited(): readonly string[] {
+    return [...new Set(this.#awaited())];
+  }
+
+  *#awaited(): Generator<string, void> {
+    yield* this.parts.watched;
+    yield* this.parts.waiters.ids;
+  }
+
+  /** Creates a handle, which calls `parts` each time it is used. */
+  handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
+    return new BackendHandle(parts, receipt);
+  }
+
+  /** Fails all waits with `STORE_CLOSED`. */
+  endWaits(): Promise<void> {
+    this.parts.attendance.close();
+    return this.parts.waiters.close();
+  }
+}

@@ -1,0 +1,80 @@
+import type { Clock } from "../base/time/clock.ts";
+import { requireKnownKeys } from "../base/values/options.ts";
+import { AGAIN, untilHeld } from "../coordination/until-held.ts";
+import { keyUnchanged } from "../store/part.ts";
+import type { Store } from "../store/store.ts";
+import type { Attempt } from "../task/attempt.ts";
+import { AttemptStaleError, TaskNotFoundError, TaskRunningError } from "../task/failure.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
+import { requireId } from "../task/keys/names.ts";
+import { clampPercent, detailOf, progressPart, requirePercent } from "../task/progress.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import type { ProgressRecord } from "../task/records/records.ts";
+
+/** A progress report of a running attempt. */
+export interface ProgressUpdate {
+  /** Sets the percentage. */
+  readonly percent?: number;
+  /** Adds to the percentage. */
+  readonly advance?: number;
+  readonly detail?: unknown;
+}
+
+/**
+ * Records progress of an attempt that runs outside of a `Worker`. `percent` sets the percentage,
+ * `advance` adds to what this attempt has reported before; the result is clamped to 0 to 100 and
+ * rounded to 4 decimals. Writes only if something changes. Concurrent calls add up.
+ *
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`) for an unknown id.
+ * @throws AttemptStaleError (`ATTEMPT_STALE`) when `attempt.fence` no longer holds the task.
+ * @throws TaskRunningError (`TASK_RUNNING`) when others reported faster for each of 200 tries.
+ */
+export async function updateProgress(
+  store: Store,
+  clock: Clock,
+  attempt: Pick<Attempt, "id" | "fence">,
+  given: ProgressUpdate,
+): Promise<void> {
+  requireKnownKeys("update", given, ["percent", "advance", "detail"]);
+  const { percent, advance } = given;
+  if (percent !== undefined) clampPercent(percent);
+  if (advance !== undefined) requirePercent(advance);
+  const update = { ...given, detail: detailOf(given.detail) };
+  const id = requireId(attempt?.id);
+  const report = async () => {
+    const task = await readTask(store, id);
+    if (!task) throw new TaskNotFoundError(id);
+    const { state, stateRevision, progressRevision } = task;
+    if (stateRevision !== attempt.fence || state?.state !== "running") throw stale(id);
+    // Progress reported before this attempt was taken belongs to an earlier attempt.
+    const own = progressRevision > attempt.fence ? task.progress : undefined;
+    const next = progressAfter(own, update, state.attempt);
+    if (!next) return undefined;
+    const part = progressPart(attempt, { ...next, at: clock.now() });
+    const unchanged = keyUnchanged(taskKey(id, "progress"), progressRevision);
+    const guarded = { ...part, guards: [...part.guards, unchanged] };
+    const [result] = await store.commit([guarded]);
+    return result?.applied ? undefined : AGAIN;
+  };
+  const busy = `The progress of task ${id} kept changing. Try again later.`;
+  await untilHeld(report, () => new TaskRunningError(busy));
+}
+
+/** The new progress of an attempt; `undefined` if nothing changes. */
+function progressAfter(
+  own: ProgressRecord | undefined,
+  { percent, advance, detail }: ProgressUpdate,
+  attempt: number,
+): Omit<ProgressRecord, "at"> | undefined {
+  const base = percent ?? own?.percent ?? 0;
+  const next = clampPercent(base + (advance ?? 0));
+  const asked = percent !== undefined || advance !== undefined;
+  const same = own ? next === own.percent : !asked;
+  if (detail === undefined && same) return undefined;
+  const shownDetail = detail ?? own?.detail;
+  return { percent: next, ...(shownDetail === undefined ? {} : { detail: shownDetail }), attempt };
+}
+
+function stale(id: string): AttemptStaleError {
+  return new AttemptStaleError(`The attempt no longer holds task ${id}; nothing was written.`);
+}

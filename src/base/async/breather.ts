@@ -1,0 +1,29 @@
+import { type Clock, nextTurn } from "../time/clock.ts";
+
+/** How long a piece of long work may block the event loop, unless its caller wants less. */
+const HELD_MS = 10;
+
+/**
+ * Lets the event loop run during long synchronous work: ask `isDue` after each small piece of it.
+ */
+export class Breather {
+  readonly #clock: Pick<Clock, "monotonic" | "nextTurn">;
+  readonly #heldMs: number;
+  #since: number;
+
+  constructor(clock: Pick<Clock, "monotonic" | "nextTurn">, heldMs: number = HELD_MS) {
+    this.#clock = clock;
+    this.#heldMs = heldMs;
+    this.#since = clock.monotonic();
+  }
+
+  get isDue(): boolean {
+    return this.#clock.monotonic() - this.#since >= this.#heldMs;
+  }
+
+  /** Resolves after timers, sockets and streams had their turn. */
+  async breathe(): Promise<void> {
+    await nextTurn(this.#clock);
+    this.#since = this.#clock.monotonic();
+  }
+}

@@ -1,0 +1,81 @@
+import { InvalidOptionsError, WaitTimeoutError } from "../errors.ts";
+import { type Clock, holdProcess, releaseProcess } from "../time/clock.ts";
+import { type Duration, durationMs } from "../time/duration.ts";
+import { shown } from "../values/options.ts";
+import { onAbort } from "./aborted.ts";
+
+/** The longest timer that Node supports, in whole days. */
+export const WAIT_MS_MAX: number = 24 * 86_400_000;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `timeout` is longer than timers allow. */
+export function waitMs(timeout: Duration | undefined): number | undefined {
+  return timeout === undefined ? undefined : durationMs("timeout", timeout, 1, WAIT_MS_MAX);
+}
+
+/** What may end a wait early. */
+export interface WaitLimits {
+  readonly clock: Clock;
+  /** Default: no limit. */
+  readonly ms: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** The message of the timeout error: what had not happened after `ms`. */
+  readonly late: () => string;
+}
+
+/** The limit of one wait; dispose of it when the wait is over. */
+export interface WaitLimit extends Disposable {
+  /** Aborts with the reason of the given signal, or with a `WaitTimeoutError`. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Limits a wait and keeps the process alive meanwhile; with a store in memory, nothing else may do
+ * so. Not made with `AbortSignal.any`, which leaves a trace on long-lived signals.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `signal` is not an `AbortSignal`.
+ */
+export function limitWait({ clock, ms, signal, late }: WaitLimits): WaitLimit {
+  if (signal !== undefined && typeof Object(signal).addEventListener !== "function") {
+    throw new InvalidOptionsError(`signal must be an AbortSignal; got ${shown(signal)}.`);
+  }
+  holdProcess();
+  const over = new AbortController();
+  const cancel =
+    ms === undefined ? undefined : clock.after(ms, () => over.abort(new WaitTimeoutError(late())));
+  const forget = signal && onAbort(signal, () => over.abort(signal.reason));
+  return {
+    signal: over.signal,
+    [Symbol.dispose]: () => {
+      cancel?.();
+      forget?.();
+      releaseProcess();
+    },
+  };
+}
+
+/**
+ * Passes the same values on. If a signal can end the wait for the next value, the process is kept
+ * alive during it; an endless wait does not keep it.
+ */
+export async function* awaited<T>(
+  values: AsyncIterable<T>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<T, void> {
+  if (!signal) {
+    yield* values;
+    return;
+  }
+  holdProcess();
+  try {
+    for await (const value of values) {
+      releaseProcess();
+      try {
+        yield value;
+      } finally {
+        holdProcess();
+      }
+    }
+  } finally {
+    releaseProcess();
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * Turns the events of this process into log messages.
+ *
+ * A logger gets the events of all apps in the process, and each one only once, however many apps it
+ * was given to. Events hold no inputs and no results, so neither does the log; errors of handlers
+ * are logged as they were thrown.
+ */
+
+import { isEtaskError, messageOf } from "../errors.ts";
+import { printable } from "../text/printable.ts";
+import { type EventLogLine, LOG_LINES } from "./event-texts.ts";
+import { type Events, type Failure, listen } from "./events.ts";
+import { Outage } from "./outage.ts";
+
+/** Severity of a message, lowest first. */
+export type LogLevel = "debug" | "info" | "warn" | "error";
+
+/** The details of a message, by name; `event` is the name of the event behind it. */
+export type LogFacts = Readonly<Record<string, unknown>>;
+
+/**
+ * Receives messages with their details. `console` is one, and so are the loggers of Winston and
+ * Nest; for Pino write `{ warn: (text, facts) => log.warn(facts, text), … }`. Levels without a
+ * method are skipped at no cost. `log` gets what is for `info` if there is no such method.
+ */
+export type Logger = {
+  readonly [Level in LogLevel | "log"]?: (message: string, facts: LogFacts) => void;
+};
+
+const PLACES_MAX = 4;
+const NOT_THE_USERS = /node:internal|[\\/]node_modules[\\/]etask[\\/]/;
+
+/** Logs warnings and errors to stderr as plain text. */
+export const consoleLogger: Logger = {
+  warn: (message, facts) => console.warn(`etask: ${logText(message, facts)}`),
+  error: (message, facts) => console.error(`etask: ${logText(message, facts)}`),
+};
+
+const logged = new Map<Logger, { users: number; readonly end: () => void }>();
+
+/** Logs every event to `logger` until the returned function is called. */
+export function logEvents(logger: Logger): () => void {
+  const log = logged.get(logger) ?? { users: 0, end: subscribe(logger) };
+  log.users += 1;
+  logged.set(logger, log);
+  let over = false;
+  return () => {
+    if (over) return;
+    over = true;
+    log.users -= 1;
+    if (log.users > 0) return;
+    log.end();
+    logged.delete(logger);
+  };
+}
+
+function subscribe(logger: Logger): () => void {
+  const methodFor = (level: LogLevel) => (level === "info" && !logger.info ? "log" : level);
+  const outage = new Outage();
+  // Counted apart, so that an outage does not hide that the store refuses us for good.
+  const refusal = new Outage();
+  const ends = (Object.keys(LOG_LINES) as (keyof Events)[]).map((name) => {
+    const entry = LOG_LINES[name] as EventLogLine | ((event: unknown) => EventLogLine) | undefined;
+    if (!entry) return () => {};
+    if (typeof entry !== "function" && !logger[methodFor(entry[0])]) return () => {};
+    const onEvent = (event: unknown) => {
+      const [level, message] = typeof entry === "function" ? entry(event) : entry;
+      const write = () => logger[methodFor(level)]?.(message, factsOf(name, event));
+      if (name === "etask:store:away" || name === "etask:store:back") {
+        outage.noteReported(name === "etask:store:away");
+      }
+      const code = name === "etask:loop:failed" ? codeOf(event) : undefined;
+      if (code === "STORE_UNAVAILABLE") outage.failed(write);
+      else if (code === "STORE_REFUSED") refusal.failed(write);
+      else write();
+    };
+    return listen(name, onEvent);
+  });
+  return () => {
+    for (const end of ends) end();
+  };
+}
+
+function codeOf(event: unknown): string | undefined {
+  const { error } = event as Events["etask:loop:failed"];
+  return isEtaskError(error) ? error.code : undefined;
+}
+
+/** Turns errors into text; their code and stack become details of their own. */
+function factsOf(event: keyof Events, given: unknown): LogFacts {
+  const { error, failure, ...facts } = given as {
+    readonly error?: unknown;
+    readonly failure?: Failure;
+  };
+  return {
+    event,
+    ...facts,
+    ...(error === undefined ? undefined : errorFacts(error)),
+    ...(failure === undefined ? undefined : failureFacts(failure)),
+  };
+}
+
+function errorFacts(error: unknown): LogFacts {
+  const code = isEtaskError(error) ? { code: error.code } : undefined;
+  return { ...code, error: messageOf(error) };
+}
+
+function failureFacts({ code, ...failure }: Failure): LogFacts {
+  const places = placesIn(failure);
+  return {
+    ...(code === undefined ? undefined : { code }),
+    error: headOf(failure),
+    ...(places.length === 0 ? undefined : { stack: places.join("\n") }),
+  };
+}
+
+function headOf({ name, message }: Failure): string {
+  return `${name}: ${message}`;
+}
+
+/** The first stack lines in the user's code, followed by those of causes and nested errors. */
+function placesIn({ stack = "", cause, errors = [] }: Failure): readonly string[] {
+  const places = stack.split("\n").filter((line) => /^\s+at /.test(line));
+  const own = places.filter((line) => !NOT_THE_USERS.test(line));
+  const caused = cause === undefined ? [] : [`caused by ${headOf(cause)}`, ...placesIn(cause)];
+  const parts = errors.flatMap((each) => [`inner error: ${headOf(each)}`, ...placesIn(each)]);
+  return [...own.slice(0, PLACES_MAX).map((line) => line.trim()), ...parts, ...caused];
+}
+
+/**
+ * A message with its details on one line for people, and below it the stack of an error. `faint`
+ * styles the less important parts.
+ */
+export function logText(
+  message: string,
+  facts: LogFacts,
+  faint: (text: string) => string = (text) => text,
+): string {
+  const { event: _name, stack, ...rest } = withoutRepeatedFields(message, facts);
+  const pairs = Object.entries(rest).map(([name, value]) => `${name}=${shownFact(value)}`);
+  const places = typeof stack === "string" ? stack.split("\n") : [];
+  const first = [printable(message), faint(pairs.join(" "))].filter(Boolean).join("  ");
+  return [first, ...places.map((line) => faint(`    ${printable(line)}`))].join("\n");
+}
+
+/** Drops details that the message already contains. */
+export function withoutRepeatedFields(message: string, facts: LogFacts): LogFacts {
+  const isStated = (value: unknown) =>
+    typeof value === "string" && value.includes(" ") && message.includes(value);
+  return Object.fromEntries(Object.entries(facts).filter(([, value]) => !isStated(value)));
+}
+
+function shownFact(value: unknown): string {
+  if (Array.isArray(value)) return value.map(shownFact).join(",");
+  if (value !== null && typeof value === "object") return printable(JSON.stringify(value));
+  const text = printable(String(value));
+  return text.includes(" ") ? JSON.stringify(text) : text;
+}

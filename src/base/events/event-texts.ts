@@ -1,0 +1,207 @@
+import { firstFew } from "../text/first-few.ts";
+import { ageText } from "../time/duration.ts";
+import type { LogLevel } from "./event-log.ts";
+import type { Events } from "./events.ts";
+
+/** The level and the text of a log message. */
+export type EventLogLine = readonly [LogLevel, string];
+
+const FINISHED: Readonly<Record<string, EventLogLine>> = {
+  failed: ["error", "task failed"],
+  retry: ["warn", "attempt failed, the task will be retried"],
+};
+
+/** What the log says of each event; `undefined` for nothing. */
+export const LOG_LINES: {
+  readonly [Name in keyof Events]:
+    | EventLogLine
+    | ((event: Events[Name]) => EventLogLine)
+    | undefined;
+} = {
+  // Most releases have some, and none harms a task: `etask doctor` tells what to do about them.
+  "etask:store:hazard": ({ restored }) =>
+    restored
+      ? ["warn", "the store was restored, and its revisions repeat"]
+      : ["info", "the store's server has a known issue"],
+  "etask:store:misconfigured": ({ problem, advice }) => ["warn", `${problem}. ${advice}`],
+  "etask:store:newer-layout": [
+    "error",
+    "the store has a newer layout, so this process stops taking, scheduling and enqueueing tasks",
+  ],
+  "etask:store:away": ["warn", "the store is unavailable; work resumes when it is back"],
+  "etask:store:back": ["warn", "the store is available again"],
+  "etask:store:reconnecting": ({ alone }) => [
+    // If no server answers at all, "away" has reported it already.
+    alone ? "debug" : "warn",
+    "connecting to another store server",
+  ],
+  "etask:store:resolving": ["warn", "no response to a write, sending it again"],
+  "etask:record:malformed": ["warn", "found a corrupt or foreign record"],
+  "etask:watch:relisted": ["info", "watch history was lost, listed the keys again"],
+  "etask:worker:started": ["info", "worker started"],
+  "etask:worker:no-init": [
+    "warn",
+    "the worker is PID 1, so orphaned child processes become zombies; start the container " +
+      "with an init process: docker run --init",
+  ],
+  "etask:worker:lease-lost": ["error", "the worker lost its lease, registering again"],
+  "etask:worker:refused": ["error", "the worker stopped because its store is no longer usable"],
+  "etask:worker:queue-left": ({ queue, queues }) => [
+    "warn",
+    `this worker knows tasks of queue "${queue}", but no worker serves that queue; add it: ` +
+      `--queue ${queues.join(" ")}, or createWorker({ queues: ${JSON.stringify(queues)} })`,
+  ],
+  // Whoever pressed Ctrl-C looks at the terminal and wants to know what keeps the process.
+  "etask:worker:stopping": ({ signal, running }) => [
+    signal === "SIGINT" && running > 0 ? "warn" : "info",
+    "stopping; send the signal again to exit immediately",
+  ],
+  "etask:worker:stopped": ["info", "worker stopped"],
+  // Changes often on a busy host, and matters to nobody without idle tasks.
+  "etask:worker:room": ["debug", "capacity for idle tasks changed"],
+  "etask:worker:resized": ["info", "the number of slots changed"],
+  "etask:task:enqueued": ["debug", "task enqueued"],
+  // Too frequent for a log; these events are for metrics.
+  "etask:store:called": undefined,
+  "etask:task:taken": ["debug", "task taken"],
+  "etask:task:finished": ({ state }) => FINISHED[state] ?? ["info", "attempt finished"],
+  "etask:task:unattended": ({ why }) => ["warn", `no worker has started the task yet: ${why}`],
+  "etask:task:stray": ({ tasks }) => {
+    const named = tasks.map(({ id, name }) => `${id} (${name})`);
+    const source = named.length === 1 ? "task" : "one of the tasks";
+    const where = `${source} ${firstFew(named, 10)}, or from code shared with other tasks`;
+    return ["error", `an unhandled error came from ${where}; is an await missing?`];
+  },
+  "etask:task:stale": ["warn", "rejected a write from an attempt that no longer holds its task"],
+  "etask:task:rescued": ["warn", "recovered a task from a lost worker"],
+  // Another worker may know it; "unattended" reports tasks that none knows.
+  "etask:task:kind-unknown": ["debug", "a waiting task has a type that this worker does not know"],
+  "etask:task:several-apps": [
+    "warn",
+    "the task is registered in open apps with different stores, and delay() uses the app " +
+      "opened last; call app.tasks.enqueue(name, input) to choose the app",
+  ],
+  // Where modules are loaded again after each change, this is what people want.
+  "etask:task:defined-again": [
+    process.env.NODE_ENV === "development" ? "info" : "warn",
+    "a task was defined twice in this process, and the open app uses the new definition; " +
+      "load its module only once, or rename one of the two",
+  ],
+  "etask:task:retry-after-invalid": [
+    "warn",
+    'retryAfterMs is not a duration and was ignored: set it to milliseconds or text such as "30s"',
+  ],
+  "etask:task:never-retried": [
+    "warn",
+    "a task has a retry policy without attempts, so it is never retried: set retry.attempts",
+  ],
+  "etask:beat:elected": ["info", "this process is now the Beat leader"],
+  "etask:beat:finding": ({ severity, finding, resolved }) =>
+    resolved
+      ? ["info", `resolved: ${finding}`]
+      : [severity === "error" ? "error" : "warn", finding],
+  "etask:beat:resigned": ["info", "this process is no longer the Beat leader"],
+  "etask:beat:clock-ahead": ({ aheadMs }) => [
+    "error",
+    `this host's clock seems to be ahead by ${ageText(aheadMs)}, so its Beat will not lead ` +
+      "for a minute; synchronize the clock with NTP",
+  ],
+  "etask:beat:compacted": ["debug", "old history was compacted"],
+  "etask:beat:compaction-denied": ({ overdue }) =>
+    overdue
+      ? [
+          "warn",
+          "the store is not being compacted and will fill up: enable etcd's auto-compaction, or " +
+            "give the Beat a user with the root role",
+        ]
+      : [
+          "info",
+          "the user in the store URL is not allowed to compact, so etcd needs auto-compaction " +
+            "(--auto-compaction-retention=5m)",
+        ],
+  "etask:store:space": [
+    "warn",
+    "the store started or stopped accepting new tasks because its free space changed",
+  ],
+  "etask:queue:changed": ["info", "a queue's settings changed"],
+  "etask:task:zombie": ["warn", "a handler is still running after its attempt ended"],
+  "etask:task:signals-unread": ["warn", "a workflow ended with unread signals"],
+  "etask:task:woken-late": [
+    "warn",
+    "a task was woken late: what it was waiting for had already happened",
+  ],
+  "etask:task:step-passed-by": ({ step, instead }) => [
+    "warn",
+    `the finished step ${step} is no longer requested, and ${instead} took its place: a ` +
+      "renamed step runs twice, so restore its old name",
+  ],
+  "etask:task:step-retry": ["warn", "a step failed and will be retried"],
+  "etask:task:undo": ({ step, result }) =>
+    result === "undone"
+      ? ["info", `the step ${step} was undone`]
+      : [
+          "warn",
+          `the step ${step} was stopped without a result and is not undone: check it manually`,
+        ],
+  "etask:task:undo-failed": ({ id, step }) => [
+    "error",
+    `the step ${step} could not be undone; fix the cause, then run: etask tasks retry ${id}`,
+  ],
+  "etask:task:retry-warning": ["warn", "task retried despite a warning"],
+  "etask:task:paused": [
+    "error",
+    "the workflow is paused, because its replay threw; roll back or fix the deploy",
+  ],
+  "etask:task:loser-continues": [
+    "warn",
+    "a losing branch of ctx.race([…]) continues until the handler ends; to stop it, name " +
+      "the branches: ctx.race({ one: () => …, other: () => … })",
+  ],
+  "etask:task:overdue": ["warn", "a task was ended because it missed a deadline"],
+  "etask:runner:started": ["debug", "a runner for isolated tasks started"],
+  "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],
+  "etask:schedule:ticked": ["debug", "a schedule enqueued a task"],
+  "etask:schedule:skipped": ["info", "a schedule skipped a run"],
+  "etask:limit:superseded": ({ limit, kind, declared, kindInForce }) => [
+    "warn",
+    `a limit's value in the code is overridden by a later change; to restore it: ${
+      kind === kindInForce
+        ? `etask limits set ${limit} --${kind} ${declared}`
+        : `etask limits remove ${limit}, then restart`
+    }`,
+  ],
+  "etask:limit:kind-changed": [
+    "warn",
+    "a limit changed its type; if this deploy did not change it, two apps share the " +
+      `limit's name: rename one with "across"`,
+  ],
+  "etask:schedule:dropped": ({ schedule }) => [
+    "warn",
+    "a schedule was removed from the code but is still running; if it was renamed or is " +
+      `obsolete, run: etask schedules remove ${schedule}`,
+  ],
+  "etask:schedule:not-stored": ({ retrying }) => [
+    "error",
+    `the app could not be opened to store its schedules; ${
+      retrying ? "retrying until it opens" : "fix the error and restart the program"
+    }`,
+  ],
+  "etask:schedule:superseded": [
+    "warn",
+    "a declared schedule was ignored because a higher version is stored; to apply it, " +
+      "raise its version",
+  ],
+  "etask:schedule:zone-unclear": [
+    "warn",
+    "a schedule's time zone is ambiguous: use its full IANA name",
+  ],
+  "etask:agent:registered": ["info", "agent registered"],
+  "etask:agent:lease-lost": ["warn", "the agent lost its lease, registering again"],
+  "etask:agent:replaced": ["error", "another agent took over this agent's name and its tasks"],
+  "etask:agent:stopped": ["info", "agent stopped"],
+  "etask:dashboard:acted": ({ user = "somebody", action, count }) => [
+    "info",
+    `${user} ran "${action}" on ${count} from the dashboard`,
+  ],
+  "etask:loop:failed": ["error", "a background loop failed and will continue"],
+};

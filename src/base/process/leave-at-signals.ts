@@ -1,0 +1,97 @@
+/**
+ * Handles SIGTERM, SIGINT and SIGHUP for programs that start a part of etask, such as a worker,
+ * without awaiting its `run()`. That part first stops cleanly. Then the signal ends the process, as
+ * it would have without etask.
+ *
+ * If the program has its own listener for the signal, nothing here runs. If it awaits one of
+ * etask's `run()` methods, it continues when that returns, so the process is not ended either. If
+ * the program's listener handled a signal and was then removed, as with `once`, a repeat of that
+ * signal counts as a second signal, which ends the process at once.
+ */
+import type { Clock } from "../time/clock.ts";
+import { isSystemClock, systemClock } from "../time/clock.ts";
+import {
+  createSignalListeners,
+  forgetOurs,
+  hasOtherListeners,
+  isAwaited,
+  isLeaving,
+  STOP_SIGNALS,
+  type StopSignalName,
+  TOGETHER_MS,
+} from "./stop-signals.ts";
+
+type Leave = (signal: StopSignalName) => Promise<void>;
+
+const leaving = new Set<Leave>();
+const lastActs = new Set<() => void>();
+const listen = createSignalListeners("leaving");
+let forgetSignals: (() => void) | undefined;
+/** The arrival time of the signal that the `leaving` callbacks are handling. */
+let heardAt: number | undefined;
+/** When each signal was last handled by the program's own listener. */
+const passedAt = new Map<StopSignalName, number>();
+
+/**
+ * Calls `leave` at the first stop signal, and ends the process once all such callbacks are done; a
+ * later signal ends it at once. Returns a function that unregisters `leave`. On a simulated clock
+ * nothing would ever finish, so signals keep their usual effect there.
+ */
+export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
+  if (!isSystemClock(clock)) return () => {};
+  forgetSignals ??= listen((name) => void onSignal(name));
+  leaving.add(leave);
+  return () => {
+    if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) forget();
+  };
+}
+
+/**
+ * Calls `act` when the process exits, and just before this module ends the process with a signal.
+ * Returns a function that unregisters `act`.
+ */
+export function beforeProcessEnds(act: () => void): () => void {
+  // Prepended, because the embedded store refuses writes once its own exit listener has run.
+  if (lastActs.size === 0) process.prependListener("exit", runLastActs);
+  lastActs.add(act);
+  return () => {
+    if (lastActs.delete(act) && lastActs.size === 0) process.off("exit", runLastActs);
+  };
+}
+
+function runLastActs(): void {
+  for (const act of lastActs) act();
+}
+
+async function onSignal(name: StopSignalName): Promise<void> {
+  const now = systemClock.monotonic();
+  if (hasOtherListeners(name)) return void passedAt.set(name, now);
+  const isSecond = now - (heardAt ?? passedAt.get(name) ?? now) > TOGETHER_MS;
+  // The CLI handles a second signal itself, so that it can exit with an exit code.
+  if (isSecond) return isAwaited(name) ? undefined : end(name);
+  if (heardAt !== undefined) return;
+  heardAt = now;
+  const awaited = isAwaited(name);
+  await Promise.allSettled([...leaving].map((leave) => leave(name)));
+  forget();
+  heardAt = undefined;
+  // Another copy of etask in this process may still be busy: the last one to finish ends it.
+  if (!awaited && !isLeaving(name)) end(name);
+}
+
+function forget(): void {
+  forgetSignals?.();
+  forgetSignals = undefined;
+  passedAt.clear();
+}
+
+/** Gives the signal its default effect. */
+function end(name: StopSignalName): void {
+  forgetOurs(name);
+  if (!hasOtherListeners(name)) runLastActs();
+  process.kill(process.pid, name);
+  // The kernel shields process 1 from signals without a listener.
+  if (process.pid === 1) process.exit(STOP_SIGNALS[name]);
+  // `exit` hooks run in a later turn, which a program with nothing left to do would never reach.
+  void systemClock.sleep(TOGETHER_MS);
+}

@@ -1,0 +1,39 @@
+import { InvalidOptionsError } from "../errors.ts";
+import { shown } from "../values/options.ts";
+
+/**
+ * For functions that go with an app, in entries that do not load one.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `app` is one; of another copy of the
+ *   package, too.
+ */
+export function requireApp(what: string, app: unknown): void {
+  if (typeof Object(app).registry?.find === "function") return;
+  if (isPromise(app)) {
+    throw new InvalidOptionsError(
+      `${what} needs an open app, not a promise: await createApp() first.`,
+    );
+  }
+  throw new InvalidOptionsError(
+    `${what} needs the app from createApp() as its first argument; got ${shown(app)}.`,
+  );
+}
+
+/**
+ * For functions that also take the promise of an app. Returns how to get the app, which opens it if
+ * need be; after a failure the next call tries again.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `app` is an app or a promise.
+ */
+export function appOnUse<App>(what: string, app: App | Promise<App>): () => Promise<App> {
+  if (!isPromise(app)) requireApp(what, app);
+  return async () => {
+    const open = await app;
+    requireApp(what, open);
+    return open;
+  };
+}
+
+function isPromise(value: unknown): boolean {
+  return typeof Object(value).then === "function";
+}

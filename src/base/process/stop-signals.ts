@@ -1,0 +1,137 @@
+/**
+ * The signals by which the operating system, or whoever started this process, asks it to end.
+ *
+ * The first one asks the program to stop, a later one ends the process at once. Signals within
+ * {@link TOGETHER_MS} count as one: a terminal sends SIGINT to the whole process group, and `npm`,
+ * `npx` and `timeout` forward what we have received already.
+ */
+import { onAbort } from "../async/aborted.ts";
+import type { Clock } from "../time/clock.ts";
+import { listenFirst } from "./listen-first.ts";
+
+/** With the exit codes that shells use. SIGHUP comes when the terminal is closed. */
+export const STOP_SIGNALS = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
+
+/** The name of a stop signal. */
+export type StopSignalName = keyof typeof STOP_SIGNALS;
+
+const NAMES = Object.keys(STOP_SIGNALS) as StopSignalName[];
+/** Signals that are closer together count as one. */
+export const TOGETHER_MS = 500;
+/** Marks our listeners, also across copies of etask. */
+const OURS = Symbol.for("etask.stopSignalListener");
+
+type Listener = (name: StopSignalName) => void;
+/** Why we listen: for a `run()` that the program waits for, or for `leaving`. */
+type Purpose = true | "leaving";
+
+/**
+ * Returns a function that adds a listener for all stop signals, and returns how to remove it. The
+ * listeners share one on the process, because Node warns of a leak at the eleventh.
+ */
+export function createSignalListeners(purpose: Purpose): (listener: Listener) => () => void {
+  const listeners = new Set<Listener>();
+  const all: Listener = (name) => {
+    for (const listener of [...listeners]) listener(name);
+  };
+  Object.defineProperty(all, OURS, { value: purpose });
+  let forgets: readonly (() => void)[] = [];
+  return (listener) => {
+    if (listeners.size === 0) forgets = NAMES.map((name) => listenFirst(name, all));
+    listeners.add(listener);
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) for (const each of forgets) each();
+    };
+  };
+}
+
+const listenForRun = createSignalListeners(true);
+
+/**
+ * Calls `stop` at the first signal and `again` at a later one; without `again`, a later one ends
+ * the process as if nobody listened. Returns a function that stops listening.
+ *
+ * Many programs reload their settings at SIGHUP: without `again`, a program with its own listener
+ * for SIGHUP is not stopped by it.
+ */
+export function onStopSignal(
+  clock: Clock,
+  stop: (name: StopSignalName) => void,
+  again?: (name: StopSignalName) => void,
+): () => void {
+  let heardAt: number | undefined;
+  const forgetSoon = () => void clock.after(TOGETHER_MS, forget);
+  const forget = listenForRun((name) => {
+    if (heardAt !== undefined) {
+      if (clock.monotonic() - heardAt > TOGETHER_MS) again?.(name);
+      return;
+    }
+    if (!again && name === "SIGHUP" && hasOtherListeners(name)) return;
+    heardAt = clock.monotonic();
+    stop(name);
+    if (!again) forgetSoon();
+  });
+  return () => {
+    // A repeat of the same signal may arrive after the program has stopped, and must be caught.
+    if (heardAt === undefined) forget();
+    else forgetSoon();
+  };
+}
+
+/** Calls `stop` at the first stop signal, and when `signal` aborts, while `act` is running. */
+export async function stoppedBySignals(
+  clock: Clock,
+  stop: () => void,
+  signal: AbortSignal | undefined,
+  act: () => Promise<void>,
+): Promise<void> {
+  const forget = onStopSignal(clock, stop);
+  const forgetAbort = signal && onAbort(signal, stop);
+  try {
+    await act();
+  } finally {
+    forget();
+    forgetAbort?.();
+  }
+}
+
+/** Whether the program itself listens to the signal. */
+export function hasOtherListeners(name: StopSignalName): boolean {
+  return purposesOf(name).filter((purpose) => purpose === undefined).length > exitHooks();
+}
+
+/** Whether the program waits for something of ours that ends at the signal. */
+export function isAwaited(name: StopSignalName): boolean {
+  return purposesOf(name).includes(true);
+}
+
+/** Whether something of ours is still stopping because of the signal. */
+export function isLeaving(name: StopSignalName): boolean {
+  return purposesOf(name).includes("leaving");
+}
+
+/** Removes all our listeners for the signal. */
+export function forgetOurs(name: StopSignalName): void {
+  for (const listener of process.listeners(name)) if (OURS in listener) process.off(name, listener);
+}
+
+function purposesOf(name: StopSignalName): readonly (Purpose | undefined)[] {
+  return process.listeners(name).map((listener) => (listener as { [OURS]?: Purpose })[OURS]);
+}
+
+/**
+ * Number of listeners that belong to the package `signal-exit`, a dependency of many others. They
+ * do not keep a process alive: if nobody else listens, they send the signal again. Each version
+ * keeps its own counter where the other versions can see it.
+ */
+function exitHooks(): number {
+  const { __signal_exit_emitter__: third } = process as { __signal_exit_emitter__?: Counted };
+  const fourth = (globalThis as Record<symbol, Counted | undefined>)[EXIT_HOOKS];
+  return (third?.count ?? 0) + (fourth?.count ?? 0);
+}
+
+interface Counted {
+  readonly count?: number;
+}
+
+const EXIT_HOOKS = Symbol.for("signal-exit emitter");

@@ -1,0 +1,103 @@
+/** The certificates and keys that somebody names by their files, for etcd and for agents. */
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { createSecureContext } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
+import { InvalidOptionsError, messageOf } from "../errors.ts";
+import { systemClock } from "../time/clock.ts";
+import { requireKnownKeys } from "../values/options.ts";
+
+/** The files for TLS, all of them PEM. */
+export interface TlsOptions {
+  /** The file of authorities to trust; by default those of Node.js. */
+  readonly ca?: string | undefined;
+  /** The file of the client's certificate, when the server asks for one. Needs `key`. */
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  /** The name that the server's certificate must have, when it is not the host's. */
+  readonly serverName?: string | undefined;
+}
+
+/** The files of {@link TlsOptions}, read. */
+export interface TlsMaterial {
+  readonly ca?: Buffer;
+  readonly cert?: Buffer;
+  readonly key?: Buffer;
+  readonly serverName?: string;
+}
+
+/**
+ * The files as they are now, for a new connection: certificates are renewed while a process runs.
+ * While they cannot be used, being half renewed perhaps, those that were there before go on. Who
+ * asks very often says how long ago they may have been read, in milliseconds.
+ */
+export type TlsFiles = (ageMs?: number) => TlsMaterial;
+
+/**
+ * Reads the files of `tls`, and again whenever they are asked for and may have changed.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the one that cannot be used.
+ */
+export function readTls(given: TlsOptions): TlsFiles {
+  requireKnownKeys("tls", given, ["ca", "cert", "key", "serverName"]);
+  if ((given.cert === undefined) !== (given.key === undefined)) {
+    throw new InvalidOptionsError("tls.cert and tls.key must be given together.");
+  }
+  let material = readMaterial(given);
+  let readAt = systemClock.monotonic();
+  return (ageMs = 0) => {
+    if (systemClock.monotonic() - readAt < ageMs) return material;
+    readAt = systemClock.monotonic();
+    try {
+      material = readMaterial(given, material);
+    } catch {
+      // The next connection looks again.
+    }
+    return material;
+  };
+}
+
+/** What the files hold; `before` itself when that is still the same. */
+function readMaterial(
+  { ca, cert, key, serverName }: TlsOptions,
+  before?: TlsMaterial,
+): TlsMaterial {
+  const material: TlsMaterial = {
+    ...(ca !== undefined && { ca: readAuthorities("tls.ca", ca) }),
+    ...(cert !== undefined && { cert: readPem("tls.cert", cert) }),
+    ...(key !== undefined && { key: readPem("tls.key", key) }),
+    ...(serverName !== undefined && { serverName }),
+  };
+  if (before && isDeepStrictEqual(before, material)) return before;
+  try {
+    createSecureContext(material);
+  } catch (error) {
+    throw new InvalidOptionsError(`The tls files do not match: ${messageOf(error)}.`, {
+      cause: error,
+    });
+  }
+  return material;
+}
+
+/** OpenSSL takes any text for a list of authorities, and trusts nobody then. */
+function readAuthorities(option: string, file: string): Buffer {
+  const pem = readPem(option, file);
+  try {
+    new X509Certificate(pem);
+    return pem;
+  } catch (error) {
+    throw new InvalidOptionsError(`${option} contains no PEM certificate: ${file}.`, {
+      cause: error,
+    });
+  }
+}
+
+function readPem(option: string, file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new InvalidOptionsError(`${option} cannot be read: ${messageOf(error)}.`, {
+      cause: error,
+    });
+  }
+}

@@ -1,0 +1,99 @@
+import { InvalidOptionsError } from "../errors.ts";
+import { shown } from "../values/options.ts";
+
+/**
+ * Milliseconds, or text with units: `"250ms"`, `"30s"`, `"5min"`, `"1h30m"`, `"3 days"`,
+ * `"2 weeks"`.
+ */
+export type Duration = number | string;
+
+/** The units that etask prints, largest first. */
+const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const;
+
+/** The units that etask parses. `M` is rejected, because it could mean months or minutes. */
+const SPELLINGS: readonly (readonly [RegExp, number])[] = [
+  [/^(ms|msecs?|millis|milliseconds?)$/i, UNIT_MS.ms],
+  [/^(s|secs?|seconds?)$/i, UNIT_MS.s],
+  [/^m$/, UNIT_MS.m],
+  [/^(mins?|minutes?)$/i, UNIT_MS.m],
+  [/^(h|hrs?|hours?)$/i, UNIT_MS.h],
+  [/^(d|days?)$/i, UNIT_MS.d],
+  [/^(w|wks?|weeks?)$/i, 7 * UNIT_MS.d],
+];
+/** A number and its unit, with what separates them from the next number. */
+const TERM = /(\d+(?:\.\d+)?)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=\d)|$)/giy;
+
+/**
+ * Parses a duration into whole milliseconds.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option` when it is not a duration or not
+ *   in [min, max].
+ */
+export function durationMs(option: string, given: Duration, min: number, max: number): number {
+  const ms = typeof given === "string" ? parseDuration(given.trim()) : given;
+  if (typeof ms === "number" && ms >= min && ms <= max) return Math.round(ms);
+  throw new InvalidOptionsError(
+    `${option} must be a duration from ${durationText(min)} to ${durationText(max)}, as a number of ` +
+      `milliseconds or text such as ${examplesWithin(min, max)}; got ${shown(given)}.` +
+      (typeof given === "string" ? adviceFor(given) : ""),
+  );
+}
+
+/** Parses text such as `1h30m`, with units in descending order. Returns `undefined` if invalid. */
+export function parseDuration(text: string): number | undefined {
+  let ms = 0;
+  let unitBefore = Number.POSITIVE_INFINITY;
+  TERM.lastIndex = 0;
+  do {
+    const [, number, name = ""] = TERM.exec(text) ?? [];
+    const unit = SPELLINGS.find(([spelling]) => spelling.test(name))?.[1];
+    if (unit === undefined || unit >= unitBefore) return undefined;
+    ms += Number(number) * unit;
+    unitBefore = unit;
+  } while (TERM.lastIndex < text.length);
+  return ms;
+}
+
+function examplesWithin(min: number, max: number): string {
+  const valid = ["250ms", "30s", "5m", "1h30m", "7d"].filter((text) => {
+    const ms = parseDuration(text) as number;
+    return ms >= min && ms <= max;
+  });
+  return (valid.length > 0 ? valid : [durationText(min)]).map((text) => `"${text}"`).join(", ");
+}
+
+function adviceFor(text: string): string {
+  if (/\d\s*M(?![a-zA-Z])/.test(text)) return ' "M" is ambiguous: write "min" for minutes.';
+  if (/\d\s*(mo|months?|y|yrs?|years?)(?![a-z])/i.test(text)) {
+    return " Months and years vary in length: use days or weeks.";
+  }
+  if (/\d,\d/.test(text)) return " A comma is ambiguous: omit it, or use a dot for a fraction.";
+  return "";
+}
+
+/**
+ * A duration from a command line or a form, where numbers arrive as text, too: plain digits are
+ * milliseconds. {@link durationMs} checks the result.
+ */
+export function typedDuration(text: string): Duration {
+  return /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : text;
+}
+
+/** A duration in the largest unit that divides it: `90s`, `1h`, `1500ms`. */
+export function durationText(ms: number): string {
+  const units = Object.entries(UNIT_MS);
+  const [unit, unitMs] = units.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
+  return `${ms / unitMs}${unit}`;
+}
+
+/** How long ago something was, in one unit: `42s`, `5m`, `3h`, `2d`. */
+export function ageText(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1_000));
+  if (seconds < 120) return `${seconds}s`;
+  if (seconds < 7_200) return `${Math.floor(seconds / 60)}m`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)}h`;
+  return `${Math.floor(seconds / 86_400)}d`;
+}
+
+/** Longest time for which anything is kept, delayed or awaited. */
+export const TEN_YEARS_MS: number = 3_650 * 86_400_000;

@@ -1,0 +1,81 @@
+import { isUtf8 } from "node:buffer";
+import { RecordMalformedError } from "../errors.ts";
+import { replaceLargeNumbers } from "./large-numbers.ts";
+
+/**
+ * UTF-8 bytes of `value` as JSON. The value must be a payload (`base/values/payload.ts`) or our
+ * own.
+ */
+export function encodeJson(value: unknown): Buffer {
+  return Buffer.from(JSON.stringify(value), "utf8");
+}
+
+/** A deep copy of parsed JSON, for a caller that may change it. */
+export function copyJson<T>(value: T): T {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(copyJson) as T;
+  const copy: Record<string, unknown> = {};
+  for (const key of Object.keys(value)) copy[key] = copyJson((value as typeof copy)[key]);
+  return copy as T;
+}
+
+/**
+ * Parses JSON from an untrusted source.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) for bad UTF-8, bad JSON, or a `__proto__`
+ *   field.
+ */
+export function decodeJson(bytes: Uint8Array): unknown {
+  return parseJson(textOf(bytes));
+}
+
+/**
+ * Parses the answer of a server or a program that has already done its work: a number that
+ * JavaScript cannot hold is kept as text, digit by digit, instead of being rounded.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) likewise.
+ */
+export function decodeAnswer(bytes: Uint8Array): unknown {
+  const text = textOf(bytes);
+  const value = parseJson(text);
+  const exact = replaceLargeNumbers(text, (digits) => `"${digits}"`);
+  return exact === text ? value : parseJson(exact);
+}
+
+function textOf(bytes: Uint8Array): string {
+  if (!isUtf8(bytes)) throw new RecordMalformedError("The record is not valid UTF-8.");
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8");
+}
+
+function parseJson(text: string): unknown {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    throw new RecordMalformedError("The record is not valid JSON.", { cause: error });
+  }
+  // Field names may also be escaped, so both spellings are looked for before the costly walk.
+  if (text.includes("__proto__") || text.includes("\\u005f")) rejectProto(value);
+  return value;
+}
+
+/** Not recursive: a foreign record may be nested too deeply for the stack. */
+function rejectProto(record: unknown): void {
+  const left = [record];
+  for (let value = left.pop(); value !== undefined; value = left.pop()) {
+    if (value === null || typeof value !== "object") continue;
+    if (Object.hasOwn(value, "__proto__")) {
+      throw new RecordMalformedError('The record has a field named "__proto__".');
+    }
+    for (const member of Object.values(value)) left.push(member);
+  }
+}
+
+/** The fields of a record that is read without a check; none if it is missing or damaged. */
+export function fieldsIn(bytes: Uint8Array | undefined): Readonly<Record<string, unknown>> {
+  try {
+    return Object(bytes && decodeJson(bytes));
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,108 @@
+import { InvalidOptionsError } from "../errors.ts";
+
+/** A value as shown in error messages: on one line of at most 80 characters. */
+export function shown(value: unknown): string {
+  const text = typeof value === "string" ? JSON.stringify(value) : describe(value);
+  return text.length > 80 ? `${text.slice(0, 77)}...` : text;
+}
+
+function describe(value: unknown): string {
+  if (value !== null && typeof value === "object")
+    return `a value of type ${value.constructor?.name ?? "object"}`;
+  return String(value);
+}
+
+/**
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is a whole number in [min, max].
+ */
+export function requireInteger(option: string, value: unknown, min: number, max: number): number {
+  if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max)
+    return value as number;
+  throw new InvalidOptionsError(
+    `${option} must be a whole number from ${min} to ${max}; got ${shown(value)}.`,
+  );
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is a boolean. */
+export function requireBoolean(option: string, value: unknown): boolean {
+  if (typeof value === "boolean") return value;
+  throw new InvalidOptionsError(`${option} must be true or false; got ${shown(value)}.`);
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is one of `allowed`. */
+export function requireOneOf<T extends string>(
+  option: string,
+  value: unknown,
+  allowed: readonly T[],
+): T {
+  const found = allowed.find((each) => each === value);
+  if (found !== undefined) return found;
+  throw new InvalidOptionsError(
+    `${option} must be one of ${allowed.join(", ")}; got ${shown(value)}.`,
+  );
+}
+
+/**
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `value` is a string of 1 to `lengthMax`
+ *   characters.
+ */
+export function requireText(option: string, value: unknown, lengthMax: number): string {
+  if (typeof value === "string" && value.length >= 1 && value.length <= lengthMax) return value;
+  const got = typeof value === "string" ? `${value.length} characters` : shown(value);
+  throw new InvalidOptionsError(
+    `${option} must be a string of 1 to ${lengthMax} characters; got ${got}.`,
+  );
+}
+
+/**
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `given` is not an object, or has a field
+ *   that is not in `known`.
+ */
+export function requireKnownKeys(what: string, given: object, known: readonly string[]): void {
+  if (given === null || typeof given !== "object" || Array.isArray(given)) {
+    throw new InvalidOptionsError(`${what} must be an object of options; got ${shown(given)}.`);
+  }
+  for (const key of Object.keys(given)) {
+    if (known.includes(key)) continue;
+    const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
+    const advice = FOREIGN.find(([foreign, needed]) => foreign === key && fits(needed))?.[2];
+    const hint = advice === undefined ? "" : ` ${advice}`;
+    throw new InvalidOptionsError(
+      `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
+    );
+  }
+}
+
+/**
+ * For a method without options; `extra` holds the arguments after its last parameter. Only a plain
+ * object counts as options, because a method that is used as a callback gets an index or an event.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the first option.
+ */
+export function requireNoOptions(what: string, [given]: readonly unknown[]): void {
+  if (!given || ![Object.prototype, null].includes(Object.getPrototypeOf(given))) return;
+  const [key] = Object.keys(given);
+  if (key === undefined) return;
+  throw new InvalidOptionsError(`${what} has no option ${shown(key)}. Remove its last argument.`);
+}
+
+/** Options of other queues. The first advice applies whose `needed` options the call has. */
+const FOREIGN: readonly (readonly [foreign: string, needed: string[], advice: string])[] = [
+  ["delay", ["in"], 'To start later, write in: "5s".'],
+  ["jobId", ["id"], "Use id."],
+  ["handler", ["run"], "Use run."],
+  ["connection", ["store"], "Use store."],
+  ["attempts", ["retry"], "Write retry: { attempts: 5 }."],
+  ["retries", ["retry"], "Write retry: { attempts: 5 }."],
+  ["backoff", ["retry"], 'Write retry: { attempts: 5, backoff: "exponential", delay: "1s" }.'],
+  ["removeOnComplete", ["retention"], "Use retention."],
+  ["removeOnFail", ["retention"], "Use retention."],
+  ["repeat", ["every", "cron"], "Use every or cron."],
+  ["repeat", ["idPrefix"], "For a recurring task, use defineSchedule."],
+  ["concurrency", ["open"], "Write open: 5."],
+  ["concurrency", ["running"], "Write running: 5."],
+  ["concurrency", ["retry", "limit"], "Write limit: { running: 5 }."],
+  ["concurrency", ["queue", "retry"], "Add limit: { running: 5 } to the task's definition."],
+  ["limiter", ["concurrency", "queues"], 'Give the task limit: { starts: "100/1m" }.'],
+  ["max", ["starts"], 'Write starts: "100/1m".'],
+];

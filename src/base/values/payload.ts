@@ -1,0 +1,243 @@
+/**
+ * Prepares a value for storage: an input, a result, the detail of a progress report.
+ *
+ * It is copied immediately, as `JSON.stringify` would write it: fields that are `undefined` are
+ * left out, in a list they become null, and `toJSON` is called. Anything else that JSON would
+ * change or lose is refused with its path. So later changes by the caller have no effect, and
+ * writing the copy cannot fail.
+ *
+ * A value that is far too large is refused as soon as that is known, before all of it was read.
+ */
+import { types } from "node:util";
+import { EtaskError } from "../errors.ts";
+import { encodeJson } from "./json.ts";
+import { shown } from "./options.ts";
+
+/** No app may allow more than 1 MiB. */
+export const PAYLOAD_BYTES_MAX = 1_048_576;
+
+/** Deepest nesting of a payload. */
+export const JSON_DEPTH_MAX = 100;
+
+/** A value cannot be written as JSON without loss. The message names the field by its path. */
+export class NotJsonError extends EtaskError {
+  readonly code = "NOT_JSON";
+}
+
+/** A payload is larger than the limit. Store it elsewhere and pass a reference. */
+export class PayloadTooLargeError extends EtaskError {
+  readonly code = "PAYLOAD_TOO_LARGE";
+}
+
+/**
+ * The largest size of a payload, and its name in errors, as in `input[3].disks[2].size` and `The
+ * input[3] of disk.format`.
+ */
+export interface PayloadRules {
+  /** Such as `input` or `result`. */
+  readonly what: string;
+  /** Its place in a list of payloads. */
+  readonly at?: string;
+  readonly of?: string | undefined;
+  /** Size as JSON in UTF-8. */
+  readonly bytesMax: number;
+  /** The setting that raises the limit, for the message. */
+  readonly setting?: string;
+}
+
+/**
+ * A copy of the value, ready to be stored; `undefined` stays `undefined`.
+ *
+ * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
+ */
+export function payloadOf(value: unknown, rules: PayloadRules): unknown {
+  if (value === undefined) return undefined;
+  const copier = new Copier(rules);
+  const copy = copier.copy(value);
+  if (copy === undefined) throw copier.notJson("undefined", "use null");
+  if (copier.bytesAtMost > rules.bytesMax) {
+    const { byteLength } = encodeJson(copy);
+    if (byteLength > rules.bytesMax) throw tooLarge(rules, String(byteLength));
+  }
+  return copy;
+}
+
+/**
+ * The same as bytes and without a limit, for a server or a program instead of the store.
+ *
+ * @throws NotJsonError (`NOT_JSON`) naming the field by its path.
+ */
+export function encodePayload(what: string, value: unknown): Buffer {
+  return encodeJson(payloadOf(value, { what, bytesMax: Number.POSITIVE_INFINITY }));
+}
+
+function tooLarge(rules: PayloadRules, bytes: string): PayloadTooLargeError {
+  const { what, at = "", of, bytesMax, setting } = rules;
+  const whose = of === undefined ? "" : ` of ${of}`;
+  const or = setting === undefined ? "" : `, or raise ${setting}`;
+  return new PayloadTooLargeError(
+    `The ${what}${at}${whose} is ${bytes} bytes as JSON; at most ${bytesMax} are allowed. ` +
+      `Store it elsewhere and pass a reference${or}.`,
+  );
+}
+
+/**
+ * Up to this many times the limit, a payload is read completely so that the error can say its size.
+ */
+const MEASURED_FACTOR = 4;
+/** A character takes 1 to 6 bytes (`\u0000`), a number up to 25. */
+const CHARACTER_BYTES_MAX = 6;
+const NUMBER_BYTES_MAX = 25;
+
+class Copier {
+  readonly #rules: PayloadRules;
+  /** The objects being copied, from the outermost to the innermost. */
+  readonly #above: object[] = [];
+  /** Path of the current value. */
+  readonly #members: (string | number)[] = [];
+  #bytesAtLeast = 0;
+  bytesAtMost = 0;
+
+  constructor(rules: PayloadRules) {
+    this.#rules = rules;
+  }
+
+  /** Returns `undefined` when the value is left out. */
+  copy(value: unknown): unknown {
+    switch (typeof value) {
+      case "string":
+        this.#count(value.length + 2, value.length * CHARACTER_BYTES_MAX + 2);
+        return value;
+      case "number":
+        this.#count(1, NUMBER_BYTES_MAX);
+        if (Number.isFinite(value)) return value;
+        throw this.notJson(String(value), "JSON has no such number");
+      case "boolean":
+        this.#count(4, 5);
+        return value;
+      case "undefined":
+        return undefined;
+      case "object": {
+        const own = value !== null && hasToJson(value) ? this.#asked(value) : value;
+        if (own !== null) return typeof own === "object" ? this.#copyObject(own) : this.copy(own);
+        this.#count(4, 4);
+        return null;
+      }
+      case "bigint":
+        throw this.notJson("a BigInt", "pass it as a string");
+      default:
+        throw this.notJson(`a ${typeof value}`, "pass data only");
+    }
+  }
+
+  notJson(got: string, advice: string): NotJsonError {
+    const { what, at = "" } = this.#rules;
+    const path = `${what}${at}${this.#members.map(memberPath).join("")}`;
+    return new NotJsonError(`${path} cannot be stored as JSON: it is ${got}; ${advice}.`);
+  }
+
+  #copyObject(value: object): object {
+    if (this.#above.length >= JSON_DEPTH_MAX) throw this.#tooDeep(value);
+    this.#above.push(value);
+    this.#count(2, 2);
+    const copy = Array.isArray(value)
+      ? this.#copyList(value)
+      : this.#copyMembers(value as Record<string, unknown>);
+    this.#above.pop();
+    return copy;
+  }
+
+  #copyList(list: readonly unknown[]): unknown[] {
+    // Counts commas and the nulls of holes, so that a very long list is refused before it is read.
+    this.#count(Math.max(0, list.length - 1), 5 * list.length);
+    const copy: unknown[] = [];
+    for (let index = 0; index < list.length; index += 1) {
+      this.#members.push(index);
+      copy.push(this.copy(list[index]) ?? null);
+      this.#members.pop();
+    }
+    return copy;
+  }
+
+  #copyMembers(value: Record<string, unknown>): object {
+    if (!isPlain(value)) {
+      if (!types.isGeneratorObject(value)) throw this.notJson(shown(value), adviceFor(value));
+      throw this.notJson("a generator", "use a function without * that returns an array");
+    }
+    const copy: Record<string, unknown> = {};
+    for (const key of Object.keys(value)) {
+      this.#members.push(key);
+      if (key === "__proto__") throw this.notJson("a field with a reserved name", "rename it");
+      const member = this.copy(value[key]);
+      if (member !== undefined) {
+        this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);
+        copy[key] = member;
+      }
+      this.#members.pop();
+    }
+    return copy;
+  }
+
+  #asked(value: ToJson): unknown {
+    if (value instanceof Date && Number.isNaN(value.getTime())) {
+      throw this.notJson("an invalid Date", "pass a valid one, or null");
+    }
+    // A Buffer is written as one number per byte, so it is refused before that happens.
+    if (ArrayBuffer.isView(value)) this.#requireRoom(2 * value.byteLength);
+    return value.toJSON(String(this.#members.at(-1) ?? ""));
+  }
+
+  #tooDeep(value: object): NotJsonError {
+    // Cycles are looked for only here: comparing each object with all its ancestors on the way
+    // would be slow.
+    const all = [...this.#above, value];
+    const again = all.findIndex((each, depth) => all.indexOf(each) < depth);
+    if (again < 0) {
+      return this.notJson("too deeply nested", `at most ${JSON_DEPTH_MAX} levels are allowed`);
+    }
+    this.#members.length = again;
+    return this.notJson("a circular reference", "an object must not contain itself");
+  }
+
+  #count(atLeast: number, atMost: number): void {
+    this.#bytesAtLeast += atLeast;
+    this.bytesAtMost += atMost;
+    this.#requireRoom(0);
+  }
+
+  #requireRoom(bytes: number): void {
+    const enough = MEASURED_FACTOR * this.#rules.bytesMax;
+    if (this.#bytesAtLeast + bytes > enough) throw tooLarge(this.#rules, `more than ${enough}`);
+  }
+}
+
+interface ToJson {
+  toJSON(key: string): unknown;
+}
+
+function hasToJson(value: object): value is ToJson {
+  return typeof (value as Partial<ToJson>).toJSON === "function";
+}
+
+/**
+ * Accepts plain objects of other realms, which have their own `Object`: Jest and `node:vm` create
+ * some.
+ */
+export function isPlain(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) return true;
+  return Object.getPrototypeOf(prototype) === null;
+}
+
+function adviceFor(value: object): string {
+  if (value instanceof Map) return "convert it with Object.fromEntries(…)";
+  if (types.isPromise(value)) return "await it first";
+  if (value instanceof Set) return "pass an array";
+  if ("toArray" in value) return "pass the array that its toArray() resolves to";
+  return ArrayBuffer.isView(value) ? "pass it as a base64 string" : "pass a plain object";
+}
+
+function memberPath(member: string | number): string {
+  if (typeof member === "number") return `[${member}]`;
+  return /^[A-Za-z_$][\w$]*$/.test(member) ? `.${member}` : `[${JSON.stringify(member)}]`;
+}

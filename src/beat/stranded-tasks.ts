@@ -1,0 +1,129 @@
+/**
+ * Finds and repairs stranded tasks: delayed tasks without an entry under `due/`. Beats before 0.4.0
+ * deleted that entry when they could not read the task, which then never ran.
+ *
+ * No index lists such tasks, so the search reads all tasks, page by page. Each repair is guarded by
+ * the task as it was read, and is safe beside running workers.
+ */
+
+import { inLanes } from "../base/async/lanes.ts";
+import { INSTANT_MS_MAX } from "../base/time/date.ts";
+import { failDuePart } from "../broker/moves/promote.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { keyAbsent, type Part, put } from "../store/part.ts";
+import { type KeyRange, pagesOf } from "../store/range.ts";
+import { getSince, readingSince } from "../store/read-since.ts";
+import type { Store } from "../store/store.ts";
+import { taskAsRead } from "../task/change.ts";
+import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
+import { dueKey, dueRange, idOfDueKey, tasksRange } from "../task/keys/keyspace.ts";
+import { readyRange } from "../task/keys/ready-keys.ts";
+import { readTasks, type TasksRead } from "../task/read/read-tasks.ts";
+import { joinRecords, readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
+import { currentState } from "../task/records/current.ts";
+import { decodeReady } from "../task/records/decode.ts";
+import { formOf } from "../task/records/form.ts";
+import { entriesOf } from "../task/records/index-entries.ts";
+
+const PAGE_KEYS = 200;
+/** A search ends after the page on which it has this many candidates. */
+const CANDIDATES_MAX = 10_000;
+
+/** A stranded task, and the commit that repairs it. */
+export interface StrandedTask {
+  readonly id: string;
+  /** Its state after the repair. It fails if its spec is damaged. */
+  readonly state: "scheduled" | "failed";
+  readonly repair: Part;
+}
+
+/** The result of a search. */
+export interface StrandedSearch {
+  readonly tasks: readonly StrandedTask[];
+  /** False if the search ended at one of its bounds. */
+  readonly complete: boolean;
+}
+
+/** Searches for stranded tasks. Reads about `keysMax` keys of tasks, and as many index entries. */
+export async function findStrandedTasks(
+  store: Store,
+  now: number,
+  keysMax: number = Number.POSITIVE_INFINITY,
+): Promise<StrandedSearch> {
+  const reader = new PageReader(store);
+  const tasks: StrandedTask[] = [];
+  const damaged: TaskRecords[] = [];
+  let rest: KeyRange | undefined = tasksRange("");
+  for (let keys = 0; rest && keys < keysMax && tasks.length + damaged.length < CANDIDATES_MAX; ) {
+    const page: TasksRead = await readTasks(reader, rest, PAGE_KEYS);
+    const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));
+    tasks.push(...(await inLanes(reads, (read) => checkReadable(store, read, now))).flat());
+    damaged.push(
+      ...reads.filter(({ unreadable, state }) => unreadable === "damaged-spec" && !state),
+    );
+    keys += page.keys;
+    rest = page.rest;
+  }
+  const unlisted = await withoutIndexEntry(store, damaged, keysMax);
+  tasks.push(...(await inLanes(unlisted ?? [], (read) => checkDamaged(store, read, now))).flat());
+  return { tasks, complete: !rest && unlisted !== undefined };
+}
+
+/** A readable task is stranded if it is due and has no entry. The repair restores its entries. */
+async function checkReadable(
+  store: Store,
+  read: TaskRecords,
+  now: number,
+): Promise<StrandedTask[]> {
+  const { id, task } = read;
+  if (!task) return [];
+  const state = currentState(task.spec, task.state);
+  if (state.state !== "scheduled" || state.dueAt === undefined || state.dueAt > now) return [];
+  const due = formOf(task.spec, state).dueKey(state.dueAt, id);
+  if ((await getSince(store, due, read.readRevision)) || (await hasChanged(store, read))) return [];
+  // Claims and permits are left out, because another task may have them by now.
+  const entries = entriesOf(task.spec, state).filter(({ stays }) => !stays);
+  const writes = entries.map(({ key, value }) => put(key, value()));
+  const repair = { guards: [...taskAsRead(read), keyAbsent(due)], writes };
+  return [{ id, state: "scheduled", repair }];
+}
+
+/** An unlisted task with a damaged spec is stranded unless it has moved. The repair fails it. */
+async function checkDamaged(store: Store, read: TaskRecords, now: number): Promise<StrandedTask[]> {
+  if (await hasChanged(store, read)) return [];
+  const missing = { key: dueKey(now, read.id), modRevision: 0 };
+  const state = { state: "scheduled", attempt: 0, at: now, dueAt: now } as const;
+  const facts = { at: now, failedMs: DEFAULT_RETENTION.failedMs };
+  return [{ id: read.id, state: "failed", repair: failDuePart(missing, read, state, facts) }];
+}
+
+async function hasChanged(store: Store, before: TaskRecords): Promise<boolean> {
+  const { specRevision, stateRevision } = await readRecords(store, before.id);
+  return specRevision !== before.specRevision || stateRevision !== before.stateRevision;
+}
+
+/**
+ * The tasks that neither `due/` nor `ready/` lists; `undefined` if these have too many entries.
+ * Both are read in full, because the key of a task's entry follows from its spec.
+ */
+async function withoutIndexEntry(
+  store: Store,
+  reads: readonly TaskRecords[],
+  keysMax: number,
+): Promise<TaskRecords[] | undefined> {
+  if (reads.length === 0) return [];
+  const unlisted = new Map(reads.map((read) => [read.id, read]));
+  const since = Math.max(...reads.map(({ specRevision }) => specRevision));
+  let keys = 0;
+  for (const index of [dueRange(INSTANT_MS_MAX), readyRange()]) {
+    for await (const { entries } of pagesOf(readingSince(new PageReader(store), since), index)) {
+      for (const entry of entries) {
+        const isDue = entry.key.startsWith("due/");
+        unlisted.delete((isDue ? idOfDueKey(entry.key) : readOr(entry, decodeReady)?.id) ?? "");
+      }
+      keys += entries.length;
+      if (keys > keysMax) return undefined;
+    }
+  }
+  return [...unlisted.values()];
+}

@@ -1,0 +1,63 @@
+/**
+ * Checks a task for as long as it has unread signals from `signalOrStart`. One that has succeeded
+ * over them without seeing them is started again. Any other end is recorded for diagnosis.
+ */
+import { createIdSource } from "../base/time/ids.ts";
+import { restartPart } from "../broker/moves/restart.ts";
+import { nextRoundSpec } from "../broker/moves/wait-again.ts";
+import { del, keyUnchanged, put } from "../store/part.ts";
+import { requireSince } from "../store/read-since.ts";
+import type { Entry } from "../store/store.ts";
+import { TaskNotUniqueError } from "../task/failure.ts";
+import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
+import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
+import { readStartSignals, type StartSignals, startsAgain } from "../task/read/unread-signals.ts";
+import { currentState } from "../task/records/current.ts";
+import { isFinal } from "../task/records/state.ts";
+import type { BeatDeps } from "./leadership.ts";
+
+/** The interval of checks while the task runs or has just changed, and otherwise. */
+const ACTIVE_MS = 2_000;
+const QUIET_MS = 60_000;
+const NOTHING = new Uint8Array();
+
+/** Handles the entry that asks for a check. Returns false if that has just been written again. */
+export async function checkSignals(beat: BeatDeps, entry: Entry, id: string): Promise<boolean> {
+  const { store, clock } = beat;
+  const read = await readRecords(store, id);
+  if (mustKeepEntries(read)) return true;
+  const { task, readRevision } = read;
+  requireSince(entry.modRevision, readRevision);
+  const signals = task && (await readStartSignals(store, id, readRevision));
+  const writes = [del(entry.key)];
+  if (task && signals && signals.unread > 0) {
+    const { state, at } = currentState(task.spec, task.state);
+    const restarted = state === "succeeded" && (await restart(beat, task, signals));
+    const isActive = state === "running" || clock.now() - at < QUIET_MS;
+    const next = signalCheckKey(id, clock.now(), isActive ? ACTIVE_MS : QUIET_MS);
+    // The clock was set back.
+    if (next === entry.key) return false;
+    writes.push(put(next, NOTHING));
+    if (isFinal(state) && !restarted) writes.push(put(unreadKey(id), NOTHING));
+  } else writes.push(del(unreadKey(id)));
+  const guards = [keyUnchanged(entry.key, entry.modRevision)];
+  const [result] = await store.commit([{ guards, writes }]);
+  return result?.applied === true;
+}
+
+/** Starts a succeeded task again if its signals ask for that, and returns whether it did. */
+async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals): Promise<boolean> {
+  if (!startsAgain(task.spec, signals)) return false;
+  const { store, clock, random } = beat;
+  const again = { input: signals.input, signalsRead: signals.read };
+  const { dueAt: _past, ...spec } = nextRoundSpec(task.spec, again, clock.now());
+  const sequence = createIdSource(clock, random)();
+  try {
+    const part = await restartPart(store, beat, task, { ...spec, sequence });
+    return part !== undefined && (await store.commit([part]))[0]?.applied === true;
+  } catch (error) {
+    // A later check starts it, when the other task has released the key.
+    if (error instanceof TaskNotUniqueError) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * `signalOrStart`: one part stores the signal, and creates or restarts a task that is not active.
+ *
+ * The part also writes the task's start key. A run that uses signals ends only if that key is as it
+ * read it, so it sees every accepted signal and starts again (`worker/run/end-with-signals.ts`).
+ * Other runs, and workers of older versions, end without that guard. For them the part leaves an
+ * entry by which the Beat restarts the task (`beat/unread-signals.ts`).
+ *
+ * Every such signal has an id, so a repetition after a lost answer sends nothing.
+ */
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { PayloadTooLargeError } from "../../base/values/payload.ts";
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
+import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
+import { requireNotCancelling } from "../../task/cancelling.ts";
+import { removePart, taskAsRead } from "../../task/change.ts";
+import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { TaskEndedError, TaskHasParentError } from "../../task/failure.ts";
+import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
+import { LoopHold } from "../../task/loop-hold.ts";
+import { readRecords, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
+import { readStartSignals } from "../../task/read/unread-signals.ts";
+import { currentState } from "../../task/records/current.ts";
+import { formOf, WITH_STEPS } from "../../task/records/form.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { removeSteps } from "../../task/remove-steps.ts";
+import { idTakenError } from "../../task/same-name.ts";
+import { requireFree } from "../moves/claim-holder.ts";
+import { restartPart } from "../moves/restart.ts";
+import { keyOfSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
+import { type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+
+const FIRST_CHECK_MS = 1_000;
+
+type Deps = Pick<Runtime, "clock">;
+
+/**
+ * Validates the signal of a request, if it has one. `fresh` is its id unless it has another.
+ *
+ * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError.
+ */
+export function signalIn(
+  { name, signal, claim }: EnqueueRequest,
+  fresh: string,
+  bytesMax: number,
+): SentSignal | undefined {
+  if (!signal) return undefined;
+  if (claim && claim.kind !== "unique") {
+    throw new InvalidOptionsError(
+      `signalOrStart cannot be used with ${claim.kind} (task ${name}), because it must be able ` +
+        `to start the task at any time. Remove ${claim.kind}.`,
+    );
+  }
+  const { signal: which, value, id = fresh } = signal;
+  return { ...signalOf(which, value, { id }, bytesMax), starts: true };
+}
+
+/** Sends a signal to the task with the id of `spec`; see `BaseTask.signalOrStart`. */
+export async function signalOrStart(
+  store: Store,
+  deps: Deps,
+  spec: SpecRecord,
+  signal: SentSignal,
+): Promise<EnqueueReceipt> {
+  const { id } = spec;
+  const sent = keyOfSent(id, signal);
+  await using hold = new LoopHold(store, id);
+  const send = async () => {
+    const read = await readRecords(store, id);
+    const { task, readRevision } = read;
+    if (task) requireAddressee(spec, task);
+    const before = await getSince(store, sent, readRevision);
+    if (task && before && before.modRevision >= task.createRevision) {
+      return { id, revision: before.modRevision, created: false };
+    }
+    if (task) requireNotCancelling(task, "Send the signal again when it has ended.");
+    const state = currentState(task?.spec ?? spec, task?.state);
+    const created = !task || isFinal(state.state);
+    const base = created
+      ? await startPart(store, deps, spec, read)
+      : { guards: taskAsRead(read), writes: [] };
+    if (!base) return AGAIN;
+    const at = deps.clock.now();
+    const sequence = spec.sequence as string;
+    const part: Part = {
+      guards: [...base.guards, keyUnchanged(sent, before?.modRevision ?? 0)],
+      writes: [
+        ...base.writes,
+        ...signalWrites(read, state, signal, { at, sequence }).writes,
+        put(startKey(id), WITH_STEPS.encode({ value: spec.input, at })),
+        put(signalCheckKey(id, at, FIRST_CHECK_MS), new Uint8Array()),
+      ],
+      witness: sent,
+    };
+    requireFits(id, part);
+    const [result] = await store.commit([part]);
+    if (result?.applied) return { id, revision: result.revision, created };
+    if (task) await hold.lost(task.spec);
+    return AGAIN;
+  };
+  const busy = `Task ${id} kept changing, so signal ${signal.name} was not sent. Try again later.`;
+  return await untilHeld(send, () => new StoreBusyError(busy));
+}
+
+function requireAddressee(spec: SpecRecord, { spec: there }: StoredTask): void {
+  if (there.name !== spec.name) throw idTakenError(spec, there.name);
+  if (there.parent) throw new TaskHasParentError(there.id, there.parent.id);
+}
+
+/** Creates or restarts the task; `undefined` if it has to be read again. */
+async function startPart(
+  store: Store,
+  deps: Deps,
+  given: SpecRecord,
+  read: TaskRecords,
+): Promise<Part | undefined> {
+  const { id, task, readRevision } = read;
+  if (task?.state?.state === "failed") {
+    throw new TaskEndedError(
+      `Task ${id} has failed, and signalOrStart does not replace a failed task. The signal was ` +
+        `not sent. Run etask tasks why ${id}, then retry or remove the task.`,
+    );
+  }
+  if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
+  const signals = await readStartSignals(store, id, readRevision);
+  if (task) {
+    const part = await restartPart(store, deps, task, { ...given, signalsRead: signals.read });
+    // The removal has taken some of its signals and their ids already, so it must be completed.
+    if (!part) await finishRemoval(store, task);
+    return part;
+  }
+  // No signal that a removed task has left is unread for the new one.
+  const spec = { ...given, signalsRead: signals.read + signals.unread };
+  const free = await requireFree(store, spec, deps.clock.now());
+  const counted = keyUnchanged(startKey(id), signals.revision);
+  return {
+    guards: [keyAbsent(taskKey(id, "spec")), keyAbsent(ADMISSION_KEY), counted, ...free],
+    writes: enqueuePart(spec, formOf(spec).encode(spec)).writes,
+  };
+}
+
+async function finishRemoval(store: Store, task: StoredTask): Promise<void> {
+  const ended = { id: task.id, since: task.stateRevision, guards: taskAsRead(task) };
+  if (await removeSteps(store, ended)) await store.commit([removePart(task)]);
+}
+
+function requireFits(id: string, part: Part): void {
+  const bytes = partBytes(part);
+  if (bytes <= VALUE_BYTES_MAX) return;
+  throw new PayloadTooLargeError(
+    `signalOrStart for task ${id} would write ${bytes} bytes; the limit is ${VALUE_BYTES_MAX}. A ` +
+      "start stores the signal, and the input twice. Pass a reference to large data instead.",
+  );
+}

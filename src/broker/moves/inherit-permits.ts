@@ -1,0 +1,58 @@
+/**
+ * Lets a manual retry use the permits that are held for its task (`limits/held-permits.ts`).
+ *
+ * The permits stay held until the new run has ended. The run does not need others, so those limits
+ * move from `limits` in its spec to `inherited`, and every version starts it without them.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { keyUnchanged, type Part, put } from "../../store/part.ts";
+import type { Store } from "../../store/store.ts";
+import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import { listHolds, type PermitHold } from "../../task/read/node-permits.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+
+/** The spec of a task that takes all its permits itself again. */
+export function withOwnLimits(spec: SpecRecord): SpecRecord {
+  const { inherited, ...own } = spec;
+  return inherited ? { ...own, limits: inherited } : spec;
+}
+
+/** Records in the next spec of a task that its input has changed since it last ran. */
+export function withInputSince(task: StoredTask, next: SpecRecord): SpecRecord {
+  const mayHold = task.state !== undefined && withOwnLimits(task.spec).limits !== undefined;
+  if (!mayHold || isDeepStrictEqual(next.input, task.spec.input)) return next;
+  return { ...next, inputSince: task.stateRevision + 1 };
+}
+
+/**
+ * The spec of the next run, and what its commit needs. It inherits no permit that was taken for
+ * another input, or by an earlier task of this id, because it may take down another node.
+ */
+export async function inheritPermits(
+  store: Store,
+  task: StoredTask,
+  next: SpecRecord,
+  isSameInput: boolean,
+): Promise<Part & { readonly spec: SpecRecord }> {
+  const { limits = [], ...unlimited } = next;
+  const holds = limits.length > 0 ? await listHolds(store, `${task.id}#`, task.stateRevision) : [];
+  const inputSince = next.inputSince ?? task.createRevision;
+  const covers = ({ record, revision }: PermitHold, limit: LimitRecord) =>
+    isSameInput &&
+    (record.since || revision) >= inputSince &&
+    parsePermitKey(record.permit)?.pool === poolOf(limit);
+  const isUsed = (hold: PermitHold) => limits.some((limit) => covers(hold, limit));
+  const open = limits.filter((limit) => !holds.some((hold) => covers(hold, limit)));
+  const changed = holds.filter((hold) => isUsed(hold) || hold.record.inherited);
+  const heir = { ...unlimited, ...(open.length > 0 && { limits: open }), inherited: limits };
+  return {
+    spec: open.length < limits.length ? heir : next,
+    guards: changed.map(({ record, revision }) => keyUnchanged(heldKey(record), revision)),
+    writes: changed.map((hold) => {
+      const record = { ...hold.record, inherited: isUsed(hold) ? 1 : undefined };
+      return put(heldKey(record), encodeRecord(record));
+    }),
+  };
+}

@@ -1,0 +1,95 @@
+/**
+ * Gives a manual retry the calls that have outlasted its task (`docs/reference/agent-rules.md`).
+ *
+ * The commit of the retry writes the new edition into each call's record, as `retriedAs`. If the
+ * Beat has moved the result to the task already, the record is restored. So a worker reads only the
+ * record, and deletes it with the outcome that has used it.
+ */
+
+import { inLanes } from "../../base/async/lanes.ts";
+import { listAll } from "../../coordination/follower.ts";
+import { keyUnchanged, type Part, put } from "../../store/part.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import {
+  type Acceptance,
+  acceptanceAsRead,
+  acceptanceIn,
+  isDown,
+  isOfEdition,
+  isUnderWay,
+} from "../../task/acceptances.ts";
+import type { RetryPlan } from "../../task/define/control.ts";
+import { acceptanceKey, acceptancesRange } from "../../task/keys/call-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { progressWrite } from "../../task/progress.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { editionOf } from "../../task/records/current.ts";
+import { decodeProgress } from "../../task/records/decode.ts";
+import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+
+const NOTHING: Part = { guards: [], writes: [] };
+
+/** The calls whose results a retry would take, and what removes the late result from the task. */
+async function readLateCalls(
+  store: Store,
+  { id, spec, state, stateRevision, readRevision }: StoredTask,
+): Promise<{ readonly calls: readonly Acceptance[]; readonly clear: Part }> {
+  if (!state || !mayHaveCalls(state)) return { calls: [], clear: NOTHING };
+  const { entries, revision } = await listAll(store, acceptancesRange());
+  // The plan of a resolve shows states that are not written yet.
+  requireSince(Math.min(stateRevision, readRevision), revision);
+  const all = entries.flatMap((entry) => acceptanceIn(entry) ?? []).filter((it) => it.id === id);
+  // Read second, because the Beat moves a result in this direction.
+  const entry = await getSince(store, taskKey(id, "progress"), revision);
+  const stored = entry && readOr(entry, decodeProgress);
+  let clear = NOTHING;
+  if (entry && stored) {
+    const { late: { agent, result } = {}, lateCall, ...progress } = stored;
+    if (lateCall && agent !== undefined && !all.some((call) => call.agent === agent)) {
+      all.push({ agent, id, record: { ...lateCall, end: { is: "result", result } }, revision: 0 });
+      const guards = [keyUnchanged(entry.key, entry.modRevision)];
+      clear = { guards, writes: [progressWrite(id, progress)] };
+    }
+  }
+  // Whoever retries a task that has succeeded or was undone wants its work done again.
+  if (state.state === "succeeded" || state.undo) return { calls: [], clear };
+  return { calls: all.filter(({ record }) => isOfEdition(record, editionOf(spec, state))), clear };
+}
+
+/** Those of these tasks whose retry would take a late result, for its plan. */
+export async function lateResultsOf(
+  store: Store,
+  tasks: readonly StoredTask[],
+): Promise<NonNullable<RetryPlan["lateResults"]>> {
+  const found = await inLanes(tasks, async (task) => {
+    const { calls } = await readLateCalls(store, task);
+    const pending = calls.some((call) => isUnderWay(call) || isDown(call));
+    const hasResult = calls.some(({ record }) => record.end?.is === "result");
+    return pending || hasResult ? [{ task: task.id, pending }] : [];
+  });
+  return found.flat();
+}
+
+/** What a retry adds to its commit. Without `retriedAs`, it takes no late result. */
+export async function lateCallsPart(
+  store: Store,
+  task: StoredTask,
+  retriedAs: string | undefined,
+): Promise<Part> {
+  const { calls, clear } = await readLateCalls(store, task);
+  if (retriedAs === undefined) return clear;
+  const writes = calls.map(({ agent, id, record }) =>
+    put(acceptanceKey(agent, id), encodeRecord({ ...record, retriedAs })),
+  );
+  return {
+    guards: [...clear.guards, ...calls.map(acceptanceAsRead)],
+    writes: [...clear.writes, ...writes],
+  };
+}
+
+/** The state counts the calls, unless an attempt was ended by another process than its worker. */
+function mayHaveCalls({ accepted, agent, by, lost, spent, cancel, reason }: StateRecord): boolean {
+  const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
+  return Boolean(accepted || agent || wasTakenAway);
+}

@@ -1,0 +1,53 @@
+/** What follows from the new input of an edit or a retry: the keys of limits, and the agent. */
+import { isDeepStrictEqual } from "node:util";
+import type { Store } from "../../store/store.ts";
+import { LATE } from "../../task/define/enqueue-options.ts";
+import { parseWith } from "../../task/define/input.ts";
+import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { kindOf } from "../../task/keys/canvas-names.ts";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { readLimit } from "../limits/limit-settings.ts";
+import type { NewInput } from "./edit.ts";
+import { withOwnLimits } from "./inherit-permits.ts";
+
+/**
+ * Checks a new input, and computes what depends on it. Limits that were given with the call stay.
+ *
+ * @throws InvalidInputError, or InvalidOptionsError if the function of a key throws.
+ */
+export async function resolveNewInput(
+  store: Store,
+  spec: SpecRecord,
+  definition: RegisteredTask | undefined,
+  value: unknown,
+): Promise<NewInput> {
+  const { name, limits = [] } = withOwnLimits(spec);
+  const checked = await parseWith(definition?.input, `input of ${name}`, value);
+  // A canvas leaves the limits to the tasks that it starts.
+  if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
+  const agent = definition?.agentOf?.(checked as never);
+  if (spec.limitsGiven || spec.byName?.includes("limit")) return { value, agent };
+  if (!definition) {
+    // The worker adds the missing limits, as for a task that was enqueued by name.
+    const byName = spec.byName ?? LATE.filter((option) => option !== "limit");
+    return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
+  }
+  const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);
+  const others = limits.filter((limit) => !declared.includes(limit.name));
+  const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
+  return { value, agent, limits: [...others, ...computed] };
+}
+
+/** A limit that no definition declares stays, because no worker could add it again. */
+async function withoutDeclaredKeys(store: Store, task: string, limits: readonly LimitRecord[]) {
+  const kept: LimitRecord[] = [];
+  for (const limit of limits) {
+    const { settings } = await readLimit(store, limit.name);
+    // The limit of `unique` with `again` is stored as declared, but its key is that of `unique`.
+    const isDeclared = settings?.declared && limit.name !== onceMoreName(task);
+    if (limit.key === undefined || !isDeclared) kept.push(limit);
+  }
+  return kept;
+}

@@ -1,0 +1,76 @@
+/** Ends the calls of a node that is forgotten, and frees its permits. */
+import { inLanes } from "../../base/async/lanes.ts";
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { del, keyAbsent } from "../../store/part.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
+import {
+  type Acceptance,
+  acceptanceAsRead,
+  callEndPart,
+  isDown,
+  isUnderWay,
+  listAcceptances,
+  readAcceptance,
+} from "../../task/acceptances.ts";
+import { restartKey } from "../../task/keys/call-keys.ts";
+import { agentKey } from "../../task/keys/keyspace.ts";
+import { listRestarts } from "../../task/read/live-agents.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { editionOf } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { releaseHolds } from "../limits/held-permits.ts";
+import { withOwnLimits } from "./inherit-permits.ts";
+import { move } from "./move.ts";
+
+/** Its code fails a running task without another attempt, also on a worker of 0.3.0. */
+const FORGOTTEN = { is: "lost", code: "AGENT_NOT_BACK", forgotten: true } as const;
+
+/** Does nothing once the node has a live agent. Safe to repeat. */
+export async function releaseNode(store: Store, agent: string): Promise<void> {
+  let since: Revision = 0;
+  const end = async (call: Acceptance) => {
+    const part = callEndPart(call, FORGOTTEN, [keyAbsent(agentKey(agent))]);
+    const writes = [...part.writes, del(restartKey(agent, call.id))];
+    const [result] = await store.commit([{ ...part, writes }]);
+    since = Math.max(since, result?.revision ?? 0);
+    if (result?.applied) await disinherit(store, call.id);
+  };
+  const endAll = async () => {
+    const calls = await listAcceptances(store, { agent, since });
+    const open = calls.filter((call) => isUnderWay(call) || isDown(call));
+    if (open.length === 0 || (await store.get(agentKey(agent)))) return true;
+    await inLanes(open, end);
+    return AGAIN;
+  };
+  await untilHeld(endAll, () => new StoreBusyError(`The calls of node ${agent} kept changing.`));
+  await releaseHolds(store, "", since);
+  await deleteRestarts(store, agent);
+}
+
+/** Deletes the entries of earlier reboots, which the agent would have deleted later. */
+async function deleteRestarts(store: Store, agent: string): Promise<void> {
+  for (const [id, restart] of await listRestarts(store, agent, 0)) {
+    const call = await readAcceptance(store, { agent, id }, 0);
+    const { spec, state } = (await readTask(store, id)) ?? {};
+    // A call without a record needs the entry until that run of its task has ended.
+    const isNeeded = call
+      ? isUnderWay(call)
+      : state && !isFinal(state.state) && editionOf(spec, state) === restart?.edition;
+    if (isNeeded) continue;
+    const guards = [
+      keyAbsent(agentKey(agent)),
+      acceptanceAsRead(call ?? { agent, id, revision: 0 }),
+    ];
+    await store.commit([{ guards, writes: [del(restartKey(agent, id))] }]);
+  }
+}
+
+/** A retry that goes on waiting for a node of this name must not keep the permits. */
+async function disinherit(store: Store, id: string): Promise<void> {
+  const task = await readTask(store, id);
+  const state = task?.state;
+  const waits = state?.state === "pending" || state?.state === "scheduled";
+  if (!task?.spec.inherited || !waits || state.steps || state.kept) return;
+  await store.commit([move(task, state, { spec: withOwnLimits(task.spec) })]);
+}

@@ -1,0 +1,65 @@
+/** The calls that occupy a node. */
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Store } from "../../store/store.ts";
+import { type Acceptance, isUnderWay, listAcceptances } from "../../task/acceptances.ts";
+import { readRestart } from "../../task/read/live-agents.ts";
+import { listHeld } from "../../task/read/running-view.ts";
+import { agentRunning } from "../../task/read/task-agent.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import type { TaskState } from "../../task/records/state.ts";
+
+/** A method that has started on a node, and has not ended as far as the store knows. */
+export interface NodeCall {
+  /** The id of its task. */
+  readonly id: string;
+  /** The name and the state of its task; `undefined` if that has been removed. */
+  readonly name: string | undefined;
+  readonly state: TaskState | undefined;
+  /**
+   * `rebooting`: the method has announced that it ends the agent. `abandoned`: its attempt has
+   * timed out or was cancelled, but the method has not stopped.
+   */
+  readonly status: "running" | "rebooting" | "abandoned";
+  readonly startedAt: Date;
+}
+
+/** The calls that an agent has recorded, the oldest first. */
+export async function readRecordedCalls(store: Store, agent: string): Promise<NodeCall[]> {
+  const accepted = (await listAcceptances(store, { agent })).filter(isUnderWay);
+  accepted.sort((a, b) => a.revision - b.revision);
+  return inLanes(accepted, async (each) =>
+    recordedCall(store, each, await readTask(store, each.id)),
+  );
+}
+
+/** Describes the record of a call that is under way. */
+export async function recordedCall(
+  store: Store,
+  { agent, id, record }: Acceptance,
+  task: StoredTask | undefined,
+): Promise<NodeCall> {
+  const state = task && currentState(task.spec, task.state).state;
+  const call = { id, name: task?.spec.name, state, startedAt: new Date(record.at) };
+  const restart = await readRestart(store, agent, id);
+  if (restart?.edition === record.edition) return { ...call, status: "rebooting" };
+  return { ...call, status: state === "running" ? "running" : "abandoned" };
+}
+
+/**
+ * All calls of a node. Calls by labels, and those of agents that record nothing, are only known
+ * from their tasks, so this reads all running tasks.
+ */
+export async function readNodeCalls(store: Store, agent: string): Promise<NodeCall[]> {
+  const recorded = await readRecordedCalls(store, agent);
+  const running = new Set(await listHeld(store));
+  for (const { id } of await listAcceptances(store)) running.delete(id);
+  for (const { id } of recorded) running.delete(id);
+  const others = await inLanes([...running], async (id): Promise<NodeCall[]> => {
+    const task = await readTask(store, id);
+    if (!task?.state || agentRunning(task) !== agent) return [];
+    const startedAt = new Date(task.state.takenAt ?? task.state.at);
+    return [{ id, name: task.spec.name, state: "running", status: "running", startedAt }];
+  });
+  return [...recorded, ...others.flat()];
+}

@@ -1,0 +1,67 @@
+/** All that one node has: its calls, its waiting tasks and its permits. */
+import { inLanes } from "../../base/async/lanes.ts";
+import { listAll } from "../../coordination/follower.ts";
+import type { Store } from "../../store/store.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { permitRange } from "../../task/keys/limit-keys.ts";
+import { listNodePermits } from "../../task/read/node-permits.ts";
+import { readOr, readTask } from "../../task/read/task-reader.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import { type NodeCall, readNodeCalls } from "./calls.ts";
+import { type NodeView, requireNode } from "./list.ts";
+import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";
+
+/** A permit of a limit that is taken because of a node. */
+export interface NodePermitView {
+  readonly limit: string;
+  /** Set if the limit counts for each key. */
+  readonly key: string | undefined;
+  /** The id of the task that took it. */
+  readonly task: string;
+  /** `call`: it is held while the method runs. `node`: until the node is back or forgotten. */
+  readonly heldBy: "call" | "node";
+}
+
+/** The result of `app.agents.get`. */
+export interface NodeDetails extends NodeView, NodeWaiters {
+  readonly calls: readonly NodeCall[];
+  readonly permits: readonly NodePermitView[];
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
+export async function readNodeDetails(store: Store, name: string): Promise<NodeDetails> {
+  const node = await requireNode(store, name);
+  const waiters = await readNodeWaiters(store, name);
+  const calls = await readNodeCalls(store, name);
+  const ofCalls = await inLanes(calls, (call) => permitsOfCall(store, call));
+  const held = (await listNodePermits(store, name)).map(
+    ({ limit, key, task, overdue }): NodePermitView => ({
+      limit,
+      key,
+      task,
+      heldBy: overdue ? "node" : "call",
+    }),
+  );
+  // A call that outlives its task is in both lists.
+  const permits = new Map(
+    [...ofCalls.flat(), ...held].map((each) => [`${each.limit} ${each.task}`, each]),
+  );
+  return { ...node, calls, ...waiters, permits: [...permits.values()] };
+}
+
+async function permitsOfCall(store: Store, { id, state }: NodeCall): Promise<NodePermitView[]> {
+  const permits: NodePermitView[] = [];
+  for (const { name, key, kind } of (await readTask(store, id))?.spec.limits ?? []) {
+    // A running task may use a permit that is in its worker's name.
+    const isHeld =
+      kind === "running" ||
+      (kind === "unfinished" && (state === "running" || (await holds(store, id, name, key))));
+    if (isHeld) permits.push({ limit: name, key: key && keyText(key), task: id, heldBy: "call" });
+  }
+  return permits;
+}
+
+async function holds(store: Store, id: string, name: string, key = ""): Promise<boolean> {
+  const { entries } = await listAll(store, permitRange({ name, key }));
+  return entries.some((entry) => readOr(entry, decodePermit)?.id === id);
+}

@@ -1,0 +1,146 @@
+/**
+ * Forgets a node, so that the next machine of its name gets none of its work.
+ *
+ * First `forgotten/{name}` is written, then the node's tasks are cancelled, and last the node is
+ * deleted with its drain. So if the caller dies, the same call does the rest.
+ *
+ * The records of some tasks do not name their agent, for example if they were enqueued without
+ * their definition. The worker that computes the agent of such a task cancels it, if it is older
+ * than `forgotten/{name}`.
+ */
+
+import { InvalidOptionsError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
+import { del, keyAbsent, put, type Write } from "../../store/part.ts";
+import { StoreSince } from "../../store/read-since.ts";
+import type { PartResult, Store } from "../../store/store.ts";
+import { isOfEdition, listAcceptances } from "../../task/acceptances.ts";
+import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
+import { drainKey, forgottenNodeKey, nodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
+import { actOnMany, type ManyReport } from "../../task/query/act-on-many.ts";
+import { selectionOf } from "../../task/query/filter.ts";
+import { listRestarts } from "../../task/read/live-agents.ts";
+import { agentOfTask } from "../../task/read/task-agent.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { editionOf } from "../../task/records/current.ts";
+import { encodeRecord } from "../../task/records/records.ts";
+import { cancelTask, whoAndWhy } from "../moves/cancel.ts";
+import { releaseNode } from "../moves/release-node.ts";
+import { requireNode } from "./list.ts";
+
+/** Options of `app.agents.forget`. */
+export interface ForgetNodeOptions {
+  /** Leave its tasks waiting for the next node of this name. Default false: cancel them. */
+  readonly keepTasks?: boolean;
+  /** Recorded as the author of the cancellations. */
+  readonly by?: string;
+}
+
+/** What `app.agents.forget` has done with the node's unfinished tasks. */
+export interface ForgetNodeReport {
+  readonly cancelled: number;
+  /** How many are left for the next node of this name. */
+  readonly kept: number;
+  /** The first 1,000 that were cancelled, or with `keepTasks` kept. */
+  readonly ids: readonly string[];
+}
+
+/** Removes a node that is off from the list, with its drain, and cancels its tasks. */
+export async function forgetNode(
+  store: Store,
+  clock: Clock,
+  name: string,
+  options: ForgetNodeOptions = {},
+): Promise<ForgetNodeReport> {
+  requireKnownKeys("agents.forget", options, ["keepTasks", "by"]);
+  const keepTasks = requireBoolean("keepTasks", options.keepTasks ?? false);
+  const author = whoAndWhy(options);
+  await requireNode(store, name);
+  const marks = keepTasks ? [] : [put(forgottenNodeKey(name), encodeRecord({ at: clock.now() }))];
+  const begin = await writeIfOff(store, name, [del(unreachableKey(name)), ...marks]);
+  if (!begin.applied) {
+    throw new InvalidOptionsError(`Node ${name} has a live agent. Stop the agent first.`);
+  }
+  // No guard covers a task or a call that a stale read omits.
+  const fresh = new StoreSince(store, begin.revision);
+  const { done, skipped, ids } = await cancelTasksOf(fresh, clock, name, { keepTasks, ...author });
+  await releaseNode(fresh, name);
+  const keys = [nodeKey(name), awayKey(name), drainKey(name)];
+  if (!(await writeIfOff(store, name, keys.map(del))).applied) {
+    throw new InvalidOptionsError(
+      `Node ${name} came back while it was being forgotten. It stays registered, but its tasks ` +
+        `may have been cancelled or failed. To see them, run: etask tasks list --agent ${name}`,
+    );
+  }
+  return keepTasks ? { cancelled: 0, kept: done, ids } : { cancelled: done, kept: skipped, ids };
+}
+
+async function writeIfOff(
+  store: Store,
+  name: string,
+  writes: readonly Write[],
+): Promise<PartResult> {
+  const [result] = await store.commit([{ guards: [keyAbsent(agentKey(name))], writes }]);
+  return result as PartResult;
+}
+
+/** Reads all tasks by id, because one that moves between two indexes could be missed in both. */
+async function cancelTasksOf(
+  store: Store,
+  clock: Clock,
+  agent: string,
+  { keepTasks = false, ...author }: ForgetNodeOptions,
+): Promise<ManyReport> {
+  const accepted = await listAcceptances(store, { agent });
+  const calls = new Map(accepted.map(({ id, record }) => [id, record]));
+  const restarts = await listRestarts(store, agent, 0);
+  const needsNode = (task: StoredTask) => {
+    const { id, spec, state } = task;
+    if (state?.state !== "running") return agentOfTask(task) === agent;
+    const call = calls.get(id);
+    // A call by labels has no record, and its next attempt goes to another node.
+    if (!call || !isOfEdition(call, editionOf(spec, state))) return spec.agent === agent;
+    // A result, or a reboot, ends the task without another attempt.
+    const reboots = !call.retriedAs && restarts.get(id)?.edition === call.edition;
+    return call.end?.is !== "result" && !reboots;
+  };
+  const state = ["scheduled", "pending", "running"] as const;
+  return actOnMany(
+    {
+      ...{ store, clock, order: "id", ...selectionOf({ state }, clock.now(), needsNode) },
+      can: () => true,
+      act: async (id, seen) => {
+        await cancelTask(store, { clock }, id, { ...seen, ...author, reason: reasonFor(agent) });
+        return true;
+      },
+    },
+    { dryRun: keepTasks },
+  );
+}
+
+/** Whether a task got its input, or was last retried, before a node of this name was forgotten. */
+async function isForForgottenNode(store: Store, id: string, agent: string): Promise<boolean> {
+  const forgotten = await store.get(forgottenNodeKey(agent));
+  if (!forgotten) return false;
+  const task = await readTask(store, id);
+  if (!task) return false;
+  const requestedAt = task.spec.requestRevision ?? task.specRevision;
+  return requestedAt < forgotten.modRevision;
+}
+
+/** Cancels a task if it was meant for a forgotten node. Returns whether it was. */
+export async function cancelForForgottenNode(
+  store: Store,
+  clock: Clock,
+  id: string,
+  agent: string,
+): Promise<boolean> {
+  if (!(await isForForgottenNode(store, id, agent))) return false;
+  await cancelTask(store, { clock }, id, { reason: reasonFor(agent) });
+  return true;
+}
+
+function reasonFor(agent: string): string {
+  return `Node ${agent} was forgotten`;
+}

@@ -1,0 +1,105 @@
+/** Nodes as operators see them: whether their agents are there or not, and which are drained. */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import type { Store } from "../../store/store.ts";
+import { AWAY_RANGE } from "../../task/keys/keyspace.ts";
+import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
+import { DRAINS_RANGE, NODES_RANGE, UNREACHABLE_RANGE } from "../../task/keys/node-keys.ts";
+import { type AgentRecord, listLiveAgents } from "../../task/read/live-agents.ts";
+import { readNamed } from "../../task/read/task-reader.ts";
+import {
+  decodeAway,
+  decodeDrain,
+  decodeNode,
+  decodeUnreachable,
+} from "../../task/records/decode-members.ts";
+
+/**
+ * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`:
+ * its agent is registered, but a worker cannot reach it. `off`: it has no live agent.
+ */
+export type NodeState = "open" | "draining" | "drained" | "leaving" | "unreachable" | "off";
+
+/** A node on which an agent runs, or has run. */
+export interface NodeView {
+  readonly name: string;
+  readonly state: NodeState;
+  /** As of its agent's last start. */
+  readonly labels: Readonly<Record<string, string>>;
+  readonly host: string;
+  /** Since when it is off, if a Beat saw it go. */
+  readonly offSince: Date | undefined;
+  /** Set while it is drained, also if it is off. */
+  readonly drain: NodeDrain | undefined;
+  /** Why a worker cannot reach it. */
+  readonly unreachable: string | undefined;
+  /** False for an agent that does not record its calls, and so cannot be drained. */
+  readonly recordsCalls: boolean;
+}
+
+/** Who has drained a node, when and why. */
+export interface NodeDrain {
+  readonly at: Date;
+  readonly by: string | undefined;
+  readonly reason: string | undefined;
+}
+
+/** Options of `app.agents.nodes`. */
+export interface ListNodesOptions {
+  /** Only nodes that have all of these. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** All known nodes, sorted by name. */
+export async function listNodes(store: Store, options: ListNodesOptions = {}): Promise<NodeView[]> {
+  requireKnownKeys("agents.nodes", options, ["labels"]);
+  const wanted = Object.entries(requireLabels("labels", options.labels ?? {}));
+  // Live agents first: one that goes meanwhile is then in both lists, not in neither.
+  const live = await listLiveAgents(store);
+  const [away, known, drains, reports] = await Promise.all([
+    readNamed(store, AWAY_RANGE, decodeAway),
+    readNamed(store, NODES_RANGE, decodeNode),
+    readNamed(store, DRAINS_RANGE, decodeDrain),
+    readNamed(store, UNREACHABLE_RANGE, decodeUnreachable),
+  ]);
+  const names = [...new Set([...live.keys(), ...away.keys(), ...known.keys()])].sort();
+  const nodes = names.map((name): NodeView => {
+    const [agent, gone, drain, report] = [
+      live.get(name),
+      away.get(name),
+      drains.get(name),
+      reports.get(name),
+    ];
+    const { labels = {}, host = "" } = agent ?? known.get(name) ?? gone ?? {};
+    const isCut = report !== undefined && report.incarnation === agent?.incarnation;
+    return {
+      ...{ name, state: stateOf(agent, drain !== undefined, isCut), labels, host },
+      offSince: !agent && gone ? new Date(gone.since) : undefined,
+      drain: drain && { at: new Date(drain.at), by: drain.by, reason: drain.reason },
+      unreachable: isCut ? `From ${report.from}: ${report.error}` : undefined,
+      recordsCalls: agent ? agent.records === true : known.has(name),
+    };
+  });
+  return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
+}
+
+function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCut: boolean): NodeState {
+  if (!agent) return "off";
+  if (agent.leaving) return "leaving";
+  if (isDrained && agent.records) return agent.drained ? "drained" : "draining";
+  return isCut ? "unreachable" : "open";
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */
+export async function requireNode(store: Store, name: string): Promise<NodeView> {
+  requireTaskName(name, "the node's name");
+  const nodes = await listNodes(store);
+  const node = nodes.find((each) => each.name === name);
+  if (node) return node;
+  const known =
+    nodes.length === 0
+      ? "there are no agents"
+      : `known agents: ${firstFew(nodes.map((each) => each.name))}`;
+  throw new InvalidOptionsError(`No agent named ${name} has registered; ${known}.`);
+}

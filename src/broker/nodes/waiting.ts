@@ -1,0 +1,94 @@
+/** The tasks that wait for a node: in its line, in a queue, for a limit, or for a time. */
+
+import { inLanes } from "../../base/async/lanes.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { type KeyRange, pagesOf } from "../../store/range.ts";
+import type { Store } from "../../store/store.ts";
+import { callOrder } from "../../task/keys/call-keys.ts";
+import { dueRange } from "../../task/keys/keyspace.ts";
+import { readyRange } from "../../task/keys/ready-keys.ts";
+import { readExpected, readLine } from "../../task/read/live-agents.ts";
+import { agentOfTask } from "../../task/read/task-agent.ts";
+import { readOr, readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { decodeDue, decodeReady } from "../../task/records/decode.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { DueRecord } from "../../task/records/records.ts";
+
+const SHOWN_MAX = 100;
+/** Most entries of an index that are searched, and most of its tasks that are read. */
+const ENTRIES_MAX = 10_000;
+const READS_MAX = 500;
+
+/** A task that is meant for a node, and is not running. */
+export interface NodeWaiter {
+  readonly id: string;
+  readonly name: string;
+  readonly queue: string;
+  readonly priority: number;
+  /** `queue`: it is ready, but waits for a worker, a limit, or the end of a pause. */
+  readonly waitsFor: "node" | "queue" | "time";
+  /** Set if it waits for a time. */
+  readonly dueAt: Date | undefined;
+}
+
+/** The waiting tasks of a node. */
+export interface NodeWaiters {
+  /** At most 100, by priority and age. */
+  readonly waiting: readonly NodeWaiter[];
+  /** There may be more, which `app.tasks.list({ agent })` finds. */
+  readonly moreWaiting: boolean;
+}
+
+/** Reads the first waiting tasks of a node, at a bounded cost. */
+export async function readNodeWaiters(store: Store, agent: string): Promise<NodeWaiters> {
+  const [line, expected, ready, due] = await Promise.all([
+    readLine(store, agent, SHOWN_MAX + 1),
+    readExpected(store, agent, SHOWN_MAX + 1),
+    candidatesIn(store, readyRange(), decodeReady, agent),
+    candidatesIn(store, dueRange(INSTANT_MS_MAX), decodeDue, agent),
+  ]);
+  const ids = new Set([...[...line, ...expected].map(({ id }) => id), ...ready.ids, ...due.ids]);
+  const found = (await inLanes([...ids], (id) => readWaiter(store, agent, id)))
+    .filter((each) => each !== undefined)
+    .sort((a, b) => (a.order < b.order ? -1 : 1));
+  return {
+    waiting: found.slice(0, SHOWN_MAX).map(({ waiter }) => waiter),
+    moreWaiting: found.length > SHOWN_MAX || ready.more || due.more,
+  };
+}
+
+async function readWaiter(store: Store, agent: string, id: string) {
+  const task = await readTask(store, id);
+  if (!task || agentOfTask(task) !== agent) return undefined;
+  const { name, queue, priority, state, dueAt } = viewOf(task);
+  if (state !== "pending" && state !== "scheduled") return undefined;
+  const waitsFor = state === "pending" ? "queue" : task.state?.calls ? "node" : "time";
+  const waiter: NodeWaiter = {
+    ...{ id, name, queue, priority, waitsFor },
+    dueAt: waitsFor === "time" ? dueAt : undefined,
+  };
+  return { waiter, order: callOrder(positionOf(task.spec, task.state)) };
+}
+
+/** The tasks in an index that may be meant for an agent. Most entries have a copy of the spec. */
+async function candidatesIn(
+  store: Store,
+  index: KeyRange,
+  decode: (bytes: Uint8Array) => Pick<DueRecord, "id" | "spec">,
+  agent: string,
+): Promise<{ readonly ids: readonly string[]; readonly more: boolean }> {
+  const ids: string[] = [];
+  let searched = 0;
+  for await (const { entries, more } of pagesOf(new PageReader(store), index)) {
+    for (const { id, spec } of entries.flatMap((entry) => readOr(entry, decode) ?? [])) {
+      if (spec && spec.agent !== agent) continue;
+      if (ids.length === READS_MAX) return { ids, more: true };
+      ids.push(id);
+    }
+    searched += entries.length;
+    if (searched >= ENTRIES_MAX) return { ids, more };
+  }
+  return { ids, more: false };
+}

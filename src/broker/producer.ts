@@ -1,0 +1,247 @@
+import { Breather } from "../base/async/breather.ts";
+import type { Runtime } from "../base/async/loop.ts";
+import { TurnByKey } from "../base/async/turn-by-key.ts";
+import type { IdSource } from "../base/time/ids.ts";
+import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
+import type { Part } from "../store/part.ts";
+import type { PartResult, Store } from "../store/store.ts";
+import { claimOf } from "../task/claim.ts";
+import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
+import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
+import { refuseTransaction } from "../task/define/inputs.ts";
+import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/define/middleware.ts";
+import {
+  type BeginNew,
+  EnqueuedTally,
+  type EnqueueReceipt,
+  enqueuePart,
+  joinById,
+  receiptOf,
+  unconfirmed,
+} from "./enqueue/enqueue.ts";
+import type { Sending } from "./enqueue/enqueue-batch.ts";
+import { enqueueClaimed } from "./enqueue/enqueue-claimed.ts";
+import { enqueueEach } from "./enqueue/enqueue-each.ts";
+import { depositTasks, inboxFor } from "./enqueue/enqueue-in-transaction.ts";
+import { enqueueMany, type HandleMaker } from "./enqueue/enqueue-many.ts";
+import { signalIn, signalOrStart } from "./enqueue/signal-or-start.ts";
+import {
+  type EncodedSpec,
+  encodeSpec,
+  idOf,
+  requireSource,
+  requireTimes,
+  takenRequest,
+  withHeaders,
+} from "./enqueue/spec.ts";
+import { UsedLimits } from "./limits/declare-limits.ts";
+import type { SentSignal } from "./moves/signal.ts";
+
+/** Enqueues tasks. Any number of callers in any number of processes may do so at once. */
+export class Producer {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #payloadBytesMax: number;
+  readonly #nextSequence: IdSource;
+  readonly #turns = new TurnByKey();
+  readonly #tally = new EnqueuedTally();
+  readonly #middleware: readonly Middleware[];
+  readonly #limits: UsedLimits;
+  readonly #begin: BeginNew;
+
+  constructor(
+    store: Store,
+    runtime: Runtime,
+    payloadBytesMax: number,
+    nextSequence: IdSource,
+    middleware: readonly Middleware[] = [],
+    begin: BeginNew = (part, commit) => commit(part),
+  ) {
+    this.#store = store;
+    this.#runtime = runtime;
+    this.#payloadBytesMax = payloadBytesMax;
+    this.#middleware = middleware;
+    this.#begin = begin;
+    this.#nextSequence = nextSequence;
+    this.#limits = new UsedLimits(store);
+  }
+
+  /**
+   * Enqueues a task; resolves when it is durable. `wait` bounds how long that may take.
+   *
+   * @throws NotJsonError, PayloadTooLargeError before anything is written.
+   * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store has no room for new tasks.
+   * @throws IdTakenError (`ID_TAKEN`) when its id belongs to a task of another name.
+   * @throws StoreError when the task was not accepted, or the answer was lost; enqueuing it again
+   *   with its `id` is safe.
+   */
+  async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
+    const taken = takenRequest(request, this.#payloadBytesMax);
+    if (taken.tx !== undefined) {
+      const receipts = await this.#sending(wait, ({ store }) => this.#deposit([taken], store));
+      return receipts[0] as EnqueueReceipt;
+    }
+    const sequence = this.#nextSequence();
+    const signal = signalIn(taken, sequence, this.#payloadBytesMax);
+    const call = { ...kindOf(request), count: 1 };
+    const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
+    try {
+      return await this.#sending(wait, async ({ store, one }) => {
+        const { limits } = request.options.settings;
+        if (limits) await store.until(() => this.#limits.use(limits));
+        const enqueue = (headers: TaskHeaders) => {
+          const facts = { createdAt: this.#runtime.clock.now(), sequence };
+          const encoded = encodeSpec(withHeaders(taken, headers), facts);
+          return signal ? this.#enqueue(encoded, store, signal) : one(encoded);
+        };
+        return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
+      });
+    } catch (error) {
+      throw unconfirmed(error, taken, idOf(taken, sequence));
+    }
+  }
+
+  /**
+   * Enqueues any number of tasks, in order; see `broker/enqueue/enqueue-many.ts`.
+   *
+   * @throws EnqueuePartialError (`ENQUEUE_PARTIAL`) when some of them were not confirmed.
+   */
+  enqueueMany(
+    requests: Iterable<Coming<EnqueueRequest>>,
+    handleOf: HandleMaker,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle[]> {
+    return this.#sending(wait, async (first) => {
+      const { store } = first;
+      const checked: EnqueueRequest[] = [];
+      const createdAt = this.#runtime.clock.now();
+      const breather = new Breather(this.#runtime.clock);
+      requireSource(requests, Symbol.iterator);
+      for (const coming of requests) {
+        const request = coming instanceof Promise ? await coming : coming;
+        checked.push(takenRequest(request, this.#payloadBytesMax, `[${checked.length}]`));
+        requireTimes(request, createdAt);
+        const { limits } = request.options.settings;
+        if (limits && request.tx === undefined) await store.until(() => this.#limits.use(limits));
+        if (breather.isDue) await store.until(() => breather.breathe());
+      }
+      if (!checked[0]) return [];
+      if (checked.some(({ tx }) => tx !== undefined)) {
+        return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
+      }
+      const enqueue = (headers: TaskHeaders) => {
+        const deps = {
+          sending: this.#sending,
+          clock: this.#runtime.clock,
+          nextSequence: this.#nextSequence,
+          encode: (request: EnqueueRequest, sequence: string) =>
+            encodeSpec(withHeaders(request, headers), { createdAt, sequence }),
+          handleOf,
+        };
+        return enqueueMany(deps, checked, first);
+      };
+      const call = { ...kindOf(checked[0]), count: checked.length };
+      const summarize = ({ length }: readonly TaskHandle[]) => ({ count: length });
+      return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
+    });
+  }
+
+  /**
+   * Enqueues tasks of one kind as they are produced; see `broker/enqueue/enqueue-each.ts`.
+   *
+   * @throws EnqueueCutError (`ENQUEUE_CUT`) saying how many were accepted.
+   */
+  async enqueueEach(
+    requests: AsyncIterator<EnqueueRequest>,
+    kind: EnqueuedKind,
+    wait?: WaitOptions,
+  ): Promise<EnqueuedCount> {
+    requireSource(requests, "next");
+    const encode = (headers: TaskHeaders) => (request: EnqueueRequest, index: number) => {
+      const taken = takenRequest(request, this.#payloadBytesMax, `[${index}]`);
+      refuseTransaction(taken);
+      const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
+      return encodeSpec(withHeaders(taken, headers), facts);
+    };
+    const call = { ...kind, count: undefined };
+    const summarize = ({ accepted }: EnqueuedCount) => ({ count: accepted });
+    return this.#sending(wait, (first) => {
+      const enqueue = (headers: TaskHeaders) => {
+        const deps = { sending: this.#sending, encode: encode(headers) };
+        return enqueueEach(deps, this.#limited(requests), first);
+      };
+      return aroundEnqueue(this.#middleware, call, enqueue, summarize, first.store.signal);
+    });
+  }
+
+  async *#limited(requests: AsyncIterator<EnqueueRequest>): AsyncGenerator<EnqueueRequest, void> {
+    for await (const request of { [Symbol.asyncIterator]: () => requests }) {
+      const { limits } = request.options.settings;
+      if (limits) await this.#limits.use(limits);
+      yield request;
+    }
+  }
+
+  readonly #sending: Sending = (wait, act) =>
+    boundedBy(wait, { store: this.#store, clock: this.#runtime.clock }, (store) =>
+      act({ store, one: (encoded) => this.#enqueue(encoded, store) }),
+    );
+
+  async #enqueue(
+    encoded: EncodedSpec,
+    store: BoundedStore,
+    signal?: SentSignal,
+  ): Promise<EnqueueReceipt> {
+    const { spec, bytes, debounce } = encoded;
+    const claim = claimOf(spec);
+    let receipt: EnqueueReceipt;
+    if (signal) {
+      receipt = await signalOrStart(store, this.#runtime, spec, signal);
+    } else if (claim === undefined) {
+      const commit = async (part: Part) => (await store.commit([part]))[0] as PartResult;
+      const result = await this.#begin(enqueuePart(spec, bytes), commit);
+      receipt = result.applied ? receiptOf(spec, result) : await joinById(store, spec, result);
+    } else {
+      const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded);
+      // All calls of a debounce change the same task, so concurrent ones would only conflict.
+      const inTurn = () => this.#turns.pass(claim, enqueue);
+      receipt = await (debounce ? store.until(inTurn) : enqueue());
+    }
+    this.#tally.add(spec, receipt);
+    this.#tally.flush();
+    return receipt;
+  }
+
+  /** Enqueues in the transaction of the requests; see `enqueue/enqueue-in-transaction.ts`. */
+  async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
+    const inbox = inboxFor(store, requests);
+    const [first] = requests as readonly [EnqueueRequest];
+    for (const { options } of requests) {
+      const { limits } = options.settings;
+      // A transaction waits for no other connection. Until a limit is stored, the task's own number
+      // applies; after a failure, the next enqueue stores it.
+      if (limits) this.#limits.use(limits).catch(() => {});
+    }
+    const enqueue = async (headers: TaskHeaders) => {
+      const createdAt = this.#runtime.clock.now();
+      const tasks = requests.map((request) => {
+        const sequence = this.#nextSequence();
+        return { ...encodeSpec(withHeaders(request, headers), { createdAt, sequence }), sequence };
+      });
+      const receipts = await depositTasks(store, inbox, first.tx, tasks);
+      for (const [at, { spec }] of tasks.entries())
+        this.#tally.add(spec, receipts[at] as EnqueueReceipt);
+      this.#tally.flush();
+      return receipts;
+    };
+    const call = { ...kindOf(first), count: requests.length };
+    const summarize = ([one, ...more]: readonly EnqueueReceipt[]) =>
+      one && more.length === 0 ? { id: one.id, count: 1 } : { count: requests.length };
+    return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
+  }
+}
+
+function kindOf({ name, options }: EnqueueRequest): EnqueuedKind {
+  return { name, queue: options.settings.queue };
+}

@@ -1,0 +1,122 @@
+/** Finds the step whose failure ended a workflow. Only that step can be resolved. */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
+import type { Store } from "../../store/store.ts";
+import { readEndedRun, wasFatal } from "../../task/ended-run.ts";
+import { attachedKey, stepOfTask } from "../../task/forgotten-steps.ts";
+import { compare, eventPosition } from "../../task/history-position.ts";
+import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
+import type { StoredStep } from "../../task/step-record.ts";
+import { isUndoing, undosIn } from "../../task/undo.ts";
+
+/** A step or an undo that has failed. */
+export interface FailedStep {
+  readonly key: string;
+  readonly name: string;
+  readonly stored: StoredStep;
+  /** Its tasks that have ended without success, the earliest first. */
+  readonly tasks: readonly StoredTask[];
+}
+
+/** The history of a failed workflow. */
+export interface FailedWorkflow {
+  readonly task: StoredTask;
+  readonly records: ReadonlyMap<string, StoredStep>;
+  /** The steps whose failures ended it; after `UNDO_FAILED`, the undos that have failed. */
+  readonly causes: readonly FailedStep[];
+}
+
+/** Reads what has ended a failed workflow. */
+export async function readFailedWorkflow(store: Store, task: StoredTask): Promise<FailedWorkflow> {
+  const { spec, state } = task;
+  const run = await readEndedRun(store, task);
+  const { records } = run;
+  if (isUndoing(state)) return { task, records, causes: failedUndos(records) };
+  const children = await failedChildren(store, task, records);
+  const steps = [...records]
+    .filter(([key]) => !isRaceKey(key))
+    .map(([key, stored]) => {
+      return { key, stored, name: stored.record.name ?? key, tasks: children.get(key) ?? [] };
+    });
+  const generation = spec.ending?.generation ?? state?.generation ?? 1;
+  const causes = steps
+    .filter(({ stored: { record }, tasks }) => record.error || (record.kind === "task" && tasks[0]))
+    .filter(({ key }) => wasFatal(run, key, generation));
+  if (causes.length > 0 || run.wasStopped) return { task, records, causes };
+  return { task, records, causes: steps.filter((step) => isLastTimeout(step, records)) };
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless that step has ended the workflow. */
+export function requireCause(workflow: FailedWorkflow, name: string): FailedStep {
+  const { task, records, causes } = workflow;
+  if (wasUndone(workflow, name)) throw undoneError(task.id, name);
+  const found = causes.find((cause) => cause.name === name);
+  if (found) return found;
+  const step = `The step ${shown(name)} of task ${task.id}`;
+  const exists = [...records].some(([key, { record }]) => (record.name ?? key) === name);
+  const why = exists ? "is not the failure that ended it" : "does not exist";
+  const choices = causes.map((cause) => shown(cause.name));
+  const fix = choices[0] ? `Resolve ${firstFew(choices, 5)}` : `Run: etask tasks why ${task.id}`;
+  throw new InvalidOptionsError(`step: ${step} ${why}, so nothing was changed. ${fix}`);
+}
+
+/** Whether the undo of the step with this name has run. */
+export function wasUndone({ records }: FailedWorkflow, name: string): boolean {
+  const undos = [...undosIn(records).values()];
+  return undos.some(({ record }) => record.name === name && record.result === "undone");
+}
+
+function undoneError(id: string, name: string): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `step: The step ${shown(name)} of task ${id} was undone, so it cannot be resolved, and ` +
+      `nothing was changed. To see how to run it again: etask tasks why ${id}`,
+  );
+}
+
+/** Whether a wait timed out, and the handler requested and received nothing after that. */
+function isLastTimeout({ key, stored }: FailedStep, records: FailedWorkflow["records"]): boolean {
+  const { kind, done, result } = stored.record;
+  if (kind !== "signal" || !done || result !== undefined) return false;
+  const end = eventPosition(key, stored);
+  return [...records].every(([otherKey, other]) => {
+    const { askedAfter, done: hasEnded } = other.record;
+    if (askedAfter && compare(askedAfter, end) >= 0) return false;
+    return isRaceKey(otherKey) || !hasEnded || compare(eventPosition(otherKey, other), end) <= 0;
+  });
+}
+
+function failedUndos(records: FailedWorkflow["records"]): FailedStep[] {
+  return [...undosIn(records)]
+    .filter(([, { record }]) => record.error)
+    .map(([key, stored]) => {
+      const name = `undo of ${stored.record.name ?? key}`;
+      return { key: attachedKey(key, "undo"), name, stored, tasks: [] };
+    });
+}
+
+/** By the keys of their steps. Those of the latest generation come first, and then the earliest. */
+async function failedChildren(
+  store: Store,
+  { id, stateRevision }: StoredTask,
+  records: FailedWorkflow["records"],
+): Promise<ReadonlyMap<string, StoredTask[]>> {
+  const children = new Map<string, StoredTask[]>();
+  for await (const { task } of tasksBelow(store, id, { since: stateRevision })) {
+    const { state = "pending" } = task.state ?? {};
+    if (task.spec.parent?.id !== id || !isFinal(state) || state === "succeeded") continue;
+    const key = stepOfTask(task.id.slice(id.length + 1), records);
+    const tasks = children.get(key) ?? [];
+    // There may be thousands, and their inputs are not needed.
+    tasks.push({ ...task, spec: { ...task.spec, input: undefined } });
+    children.set(key, tasks);
+  }
+  const generationOf = ({ spec }: StoredTask) => spec.parent?.generation ?? 0;
+  for (const tasks of children.values()) {
+    tasks.sort((a, b) => generationOf(b) - generationOf(a) || a.stateRevision - b.stateRevision);
+  }
+  return children;
+}

@@ -1,0 +1,148 @@
+/** The writes that turn the failure of a task or a step into a success. */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
+import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
+import type { Store } from "../../store/store.ts";
+import { taskAsRead } from "../../task/change.ts";
+import { TaskNotFoundError } from "../../task/failure.ts";
+import { attachedKey, isUndoKey, takeForgotten } from "../../task/forgotten-steps.ts";
+import { START } from "../../task/history-position.ts";
+import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { WITH_STEPS } from "../../task/records/form.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { ResolvedRecord } from "../../task/records/records.ts";
+import { raceIn, readAllSteps, type StepRecord } from "../../task/step-record.ts";
+import { isUndoing, undosIn } from "../../task/undo.ts";
+import { moveWrites } from "../moves/move-writes.ts";
+import { finalState } from "../moves/next-state.ts";
+import { lastAttempt, runAgain } from "../moves/redrive.ts";
+import { readRetention } from "../queues/queue-settings.ts";
+import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
+
+/** The result that a person has given, with its author. */
+export interface GivenResult {
+  readonly result: unknown;
+  readonly resolved: ResolvedRecord;
+}
+
+/** What a resolve adds to its commit and its plan. */
+export interface Resolution {
+  readonly guards: readonly Guard[];
+  readonly writes: readonly Write[];
+  readonly warnings: readonly string[];
+}
+
+/** Makes an ended task succeed. Its last attempt keeps its error. */
+export async function taskResolution(
+  store: Store,
+  task: StoredTask,
+  given: GivenResult,
+): Promise<Resolution> {
+  const { id, spec } = task;
+  const ended = currentState(spec, task.state);
+  if (isUndoing(ended)) {
+    throw new InvalidOptionsError(
+      `Task ${id} could not undo its steps, so nothing was changed. Retry it, or undo a step ` +
+        `yourself and run: etask tasks resolve ${id} --step 'undo of STEP'`,
+    );
+  }
+  if (await store.get(removingKey(id))) throw new TaskNotFoundError(id);
+  const { error: _error, reason: _reason, cancel: _cancel, ...rest } = ended;
+  const { succeededMs } = await readRetention(store, spec, positionOf(spec, ended).queue);
+  // A step keeps its time, so that no timer which has fired since wins a race against it.
+  const at = spec.parent ? ended.at : given.resolved.at;
+  const state = finalState({ ...rest, ...given }, "succeeded", at, succeededMs);
+  const run = await runAgain(store, spec);
+  return {
+    guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards],
+    writes: [...moveWrites(spec, ended, state), ...lastAttempt(task, ended), ...run.writes],
+    warnings: ended.undo ? await undoneWarnings(store, task) : [],
+  };
+}
+
+/** Makes a step succeed, and arms its undo. `child`: the task of the step that gets the result. */
+export async function stepResolution(
+  store: Store,
+  workflow: FailedWorkflow,
+  step: FailedStep,
+  given: GivenResult,
+  child: StoredTask | undefined = step.tasks[0],
+): Promise<Resolution> {
+  const { task } = workflow;
+  const { kind, chunk } = step.stored.record;
+  const writes = [...armedUndo(workflow, step), ...reopenedRaces(workflow, step)];
+  if (kind !== "task" && kind !== "tasks") {
+    writes.push(recordWrite(task.id, step.key, resolvedRecord(step, given)));
+    return { guards: [], writes, warnings: [] };
+  }
+  if (!child || chunk !== undefined) {
+    const root = task.spec.parent?.root ?? task.spec.parent?.id ?? task.id;
+    const why = chunk === undefined ? "could not start its task" : "runs its inputs in chunks";
+    throw new InvalidOptionsError(
+      `step: The step ${shown(step.name)} ${why}, so it cannot be resolved, and nothing was ` +
+        `changed. Fix the cause, then run: etask tasks retry ${root}`,
+    );
+  }
+  const own = await taskResolution(store, child, given);
+  return {
+    guards: own.guards,
+    writes: [...writes, ...own.writes],
+    warnings: [...own.warnings, ...siblingWarnings(step, child)],
+  };
+}
+
+/** Names the other failed tasks of a map. */
+export function siblingWarnings({ name, tasks }: FailedStep, child: StoredTask): string[] {
+  const others = tasks.filter(({ id, state }) => id !== child.id && state?.state === "failed");
+  const ids = others.map(({ id }) => id);
+  if (ids.length === 0) return [];
+  return [`Only ${child.id} is resolved. These tasks of ${name} run again: ${firstFew(ids, 5)}.`];
+}
+
+function resolvedRecord({ key, name, stored }: FailedStep, given: GivenResult): StepRecord {
+  const { error: _error, ...record } = stored.record;
+  const { result, resolved } = given;
+  if (!isUndoKey(key)) {
+    // A signal without a value must differ from a timeout.
+    const isBareSignal = record.kind === "signal" && result === undefined;
+    return { ...record, resolved, result: isBareSignal ? true : result };
+  }
+  if (result === undefined || result === null) return { ...record, resolved, result: "undone" };
+  throw new InvalidOptionsError(`result: The ${name} has no result. Omit it.`);
+}
+
+function armedUndo({ task, records }: FailedWorkflow, { key }: FailedStep): Write[] {
+  const undo = records.get(attachedKey(key, "undo"));
+  if (!undo) return [];
+  const { done: _done, since: _since, result: _needless, ...open } = undo.record;
+  return [recordWrite(task.id, attachedKey(key, "undo"), open)];
+}
+
+/** A race that the failure has won is decided again, because its branch continues now. */
+function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Write[] {
+  // A retry reopens the races of a map, which stays failed until it has counted its tasks again.
+  if (step.stored.record.kind === "tasks") return [];
+  return [...records]
+    .filter(([key, stored]) => isRaceKey(key) && raceIn(stored)?.failures?.includes(step.key))
+    .map(([key, { record }]) => {
+      const { kind, at, fence } = record;
+      return recordWrite(task.id, key, { kind, at, fence, late: 0, askedAfter: START });
+    });
+}
+
+async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]> {
+  const { records } = await readAllSteps(store, task.id, task.stateRevision);
+  takeForgotten(task.spec, records);
+  const undone = [...undosIn(records)]
+    .filter(([, { record }]) => record.result === "undone")
+    .map(([key, { record }]) => record.name ?? key);
+  if (undone.length === 0) return [];
+  return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];
+}
+
+function recordWrite(id: string, key: string, record: StepRecord): Write {
+  return put(recordKey(id, key), WITH_STEPS.encode(record));
+}

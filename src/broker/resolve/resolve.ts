@@ -1,0 +1,201 @@
+/**
+ * Gives a failed task or step the result that a person has found out.
+ *
+ * It is one commit, guarded by every task that it depends on. For a step, that commit also retries
+ * the topmost workflow, which in turn retries the failed workflows below it. The retry is planned
+ * on the history in which the step has succeeded already.
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
+import type { Part } from "../../store/part.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { changeTask, stateAsRead } from "../../task/change.ts";
+import type { RetryPlan } from "../../task/define/control.ts";
+import { TaskEndedError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
+import { stepOfTask } from "../../task/forgotten-steps.ts";
+import type { IfRevision } from "../../task/if-revision.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { requireId } from "../../task/keys/names.ts";
+import { resultOf } from "../../task/read/task-payloads.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { whoAndWhy } from "../moves/cancel.ts";
+import { type Edit, resolveManualRetry } from "../moves/edit.ts";
+import { type RedriveFacts, redrivePart } from "../moves/redrive.ts";
+import { olderWorkersWarning, planRetry } from "../moves/retry-plan.ts";
+import { readFailedWorkflow, requireCause } from "./failed-step.ts";
+import { PreviewStore } from "./preview-store.ts";
+import {
+  type GivenResult,
+  type Resolution,
+  siblingWarnings,
+  stepResolution,
+  taskResolution,
+} from "./resolution.ts";
+
+/** The options of `app.tasks.resolve`. */
+export interface ResolveOptions extends IfRevision {
+  /** The name of the step whose failure ended the workflow. Default: the task itself. */
+  readonly step?: string;
+  /** What the task or the step would have returned. Required, except for a failed undo. */
+  readonly result?: unknown;
+  /** As for a retry: further steps that run again when the workflow resumes. */
+  readonly rerun?: readonly string[];
+  /** Who resolves it, in up to 100 characters. */
+  readonly by?: string;
+  /** Why, in up to 500 characters. */
+  readonly reason?: string;
+  /** Only returns the plan, and changes nothing. */
+  readonly dryRun?: boolean;
+}
+
+/** The result of `app.tasks.resolve`, with the plan of the workflow that resumes. */
+export interface ResolveReceipt extends RetryPlan {
+  readonly id: string;
+  readonly revision: Revision;
+  /** The id of the workflow that resumes, if a step was resolved. */
+  readonly resumed?: string;
+}
+
+/** The facts of the retry by which a workflow resumes. */
+interface ResumeFacts extends RedriveFacts {
+  readonly edit: Edit;
+}
+
+interface Planned {
+  readonly part: Part;
+  readonly plan: Omit<ResolveReceipt, "id" | "revision">;
+}
+
+/** See `app.tasks.resolve`. */
+export async function resolveTask(
+  store: Store,
+  facts: RedriveFacts & { readonly bytesMax: number },
+  id: string,
+  options: ResolveOptions,
+): Promise<ResolveReceipt> {
+  requireKnownKeys("resolve", options, [
+    "step",
+    "result",
+    "rerun",
+    "by",
+    "reason",
+    "dryRun",
+    "ifRevision",
+  ]);
+  const { step, rerun = [], dryRun = false } = options;
+  requireId(id);
+  requireBoolean("dryRun", dryRun);
+  if (step !== undefined) requireText("step", step, 1_000);
+  const given = {
+    result: resultOf(id, options.result, facts.bytesMax),
+    resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
+  };
+  const edit = resolveManualRetry({ rerun }, facts.clock.now());
+  if (step !== undefined && rerun.includes(step)) {
+    throw new InvalidOptionsError(
+      `rerun names the step that is resolved, ${shown(step)}, whose work would be done twice. ` +
+        "Remove it from rerun; nothing was changed.",
+    );
+  }
+  const decide = async (task: StoredTask) => {
+    const { part, plan } = await planResolve(store, { ...facts, edit }, task, step, given);
+    // A forgotten result cannot be added later.
+    if (!("result" in options) && !isUndoing(task.state)) {
+      throw new InvalidOptionsError(
+        "resolve needs result: what the task or step would have returned. Pass null if it " +
+          "returns nothing; nothing was changed.",
+      );
+    }
+    return { ...(!dryRun && { part }), answer: { plan, name: task.spec.name } };
+  };
+  const { answer, revision } = await changeTask(store, id, decide, options);
+  const { plan, name } = answer;
+  for (const warning of dryRun ? [] : plan.warnings) {
+    publish("etask:task:retry-warning", { id, name, warning });
+  }
+  return { id, revision, ...plan };
+}
+
+async function planResolve(
+  store: Store,
+  facts: ResumeFacts,
+  task: StoredTask,
+  name: string | undefined,
+  given: GivenResult,
+): Promise<Planned> {
+  if (name === undefined && task.spec.parent) {
+    const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
+    const resolution = await stepResolution(store, workflow, step, given, task);
+    return resume(store, facts, workflow.task, resolution);
+  }
+  requireFailed(task);
+  if (name === undefined) {
+    if (facts.edit.rerun) {
+      throw new InvalidOptionsError("rerun needs step, because a resolved task does not resume.");
+    }
+    const { guards, writes, warnings } = await taskResolution(store, task, given);
+    const part = { guards, writes, witness: taskKey(task.id, "state") };
+    return { part, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
+  }
+  const workflow = await readFailedWorkflow(store, task);
+  const resolution = await stepResolution(store, workflow, requireCause(workflow, name), given);
+  return resume(store, facts, task, resolution);
+}
+
+/** Adds the retry of the topmost workflow. A child whose undo has failed is retried by itself. */
+async function resume(
+  store: Store,
+  facts: ResumeFacts,
+  task: StoredTask,
+  { guards, writes, warnings }: Resolution,
+): Promise<Planned> {
+  if (task.spec.parent && !isUndoing(task.state)) {
+    const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
+    return resume(store, facts, workflow.task, {
+      guards: [...guards, stateAsRead(task)],
+      writes,
+      warnings: [...warnings, ...siblingWarnings(step, task)],
+    });
+  }
+  const preview = new PreviewStore(store, writes, task.readRevision + 1);
+  const retry = await redrivePart(preview, task, facts.edit, facts);
+  const {
+    needsFrom: _from,
+    expiresAt: _date,
+    ...plan
+  } = await planRetry(preview, task, facts.edit);
+  const all = [...warnings, ...plan.warnings, ...(await olderWorkersWarning(store, task))];
+  return {
+    part: { ...retry, guards: [...retry.guards, ...guards], writes: [...retry.writes, ...writes] },
+    plan: { ...plan, warnings: all, resumed: task.id },
+  };
+}
+
+/** The step that has started a task. @throws unless the task's failure has ended its parent. */
+async function readStepOf(store: Store, child: StoredTask, parentId: string) {
+  const { state } = currentState(child.spec, child.state);
+  if (state !== "cancelled" && state !== "expired") requireFailed(child);
+  const parent = await readTask(store, parentId);
+  if (!parent) throw new TaskNotFoundError(parentId);
+  requireFailed(parent, `The workflow of ${child.id}, task ${parentId},`);
+  const workflow = await readFailedWorkflow(store, parent);
+  const key = stepOfTask(child.id.slice(parentId.length + 1), workflow.records);
+  const stored = workflow.records.get(key);
+  if (stored) return { workflow, step: requireCause(workflow, stored.record.name ?? key) };
+  throw new InvalidOptionsError(
+    `Task ${child.id} belongs to an earlier run of its workflow, so nothing was changed. For the ` +
+      `current steps, run: etask tasks tree ${parentId}`,
+  );
+}
+
+function requireFailed(task: StoredTask, subject = `Task ${task.id}`): void {
+  const { state } = currentState(task.spec, task.state);
+  if (state === "failed") return;
+  const rule = "only a failed task can be resolved. Nothing was changed.";
+  if (isFinal(state)) throw new TaskEndedError(`${subject} has ended as ${state}; ${rule}`);
+  throw new TaskNotEndedError(`${subject} is ${state}; ${rule}`);
+}

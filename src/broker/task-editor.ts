@@ -1,0 +1,148 @@
+import type { Runtime } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
+import type { IdSource } from "../base/time/ids.ts";
+import type { Revision, Store } from "../store/store.ts";
+import { changeTask, requireWaiting } from "../task/change.ts";
+import type {
+  CancelOptions,
+  CancelReceipt,
+  EditOptions,
+  ManualRetryOptions,
+  ManualRetryReceipt,
+  Reschedule,
+  RetryPlan,
+  RetryPlanOptions,
+  SignalArguments,
+  TaskControl,
+} from "../task/define/control.ts";
+import type { Registry } from "../task/define/registry.ts";
+import { requireId } from "../task/keys/names.ts";
+import { isPaused } from "../task/paused.ts";
+import { inputOf } from "../task/read/task-payloads.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import { holdingPermits } from "./limits/held-permits.ts";
+import { cancelTask } from "./moves/cancel.ts";
+import {
+  type Edit,
+  editPart,
+  resolveEdit,
+  resolveManualRetry,
+  resolveReschedule,
+} from "./moves/edit.ts";
+import { resolveNewInput } from "./moves/new-input.ts";
+import { redrivePart } from "./moves/redrive.ts";
+import { replayPausedPart } from "./moves/replay-paused.ts";
+import { olderWorkersWarning, planRetry } from "./moves/retry-plan.ts";
+import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
+
+/** The changes to one task that both `app.tasks` and handles offer. */
+export class TaskEditor implements TaskControl {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #payloadBytesMax: number;
+  readonly #registry: Registry;
+  readonly #nextSequence: IdSource;
+
+  /** Validates new inputs with the schemas of the tasks in `registry`. */
+  constructor(
+    store: Store,
+    runtime: Runtime,
+    payloadBytesMax: number,
+    nextSequence: IdSource,
+    registry: Registry,
+  ) {
+    this.#store = store;
+    this.#runtime = runtime;
+    this.#payloadBytesMax = payloadBytesMax;
+    this.#registry = registry;
+    this.#nextSequence = nextSequence;
+  }
+
+  async update(id: string, change: EditOptions, method = "update"): Promise<Revision> {
+    const edit = resolveEdit(method, change, this.#runtime.clock.now());
+    return this.#edit(id, edit);
+  }
+
+  async reschedule(id: string, when: Reschedule): Promise<Revision> {
+    return this.#edit(id, resolveReschedule(when, this.#runtime.clock.now()));
+  }
+
+  async edit(id: string, input: unknown): Promise<Revision> {
+    return this.#edit(id, { input: { value: input } });
+  }
+
+  cancel(id: string, options?: CancelOptions): Promise<CancelReceipt> {
+    return cancelTask(this.#store, this.#runtime, id, options);
+  }
+
+  async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {
+    const sent = signalOf(signal, value, options, this.#payloadBytesMax);
+    return sendSignal(this.#store, this.#runtime.clock, this.#nextSequence, requireId(id), sent);
+  }
+
+  async sendAsking(
+    ...[id, signal, value, options = {}]: SignalArguments
+  ): ReturnType<TaskControl["sendAsking"]> {
+    const once = { id: options.id ?? this.#nextSequence() };
+    const sent = { ...signalOf(signal, value, once, this.#payloadBytesMax), asks: true as const };
+    const at = await sendSignal(
+      this.#store,
+      this.#runtime.clock,
+      this.#nextSequence,
+      requireId(id),
+      sent,
+    );
+    return { key: keyOfSent(id, sent), at };
+  }
+
+  retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
+  retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
+  async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
+    const { clock } = this.#runtime;
+    const given = this.#taken(resolveManualRetry(options, clock.now()));
+    const sequence = this.#nextSequence();
+    const decide = async (task: StoredTask) => {
+      const edit = await this.#withNewInput(task, given);
+      const part = isPaused(task.state)
+        ? replayPausedPart(task, edit, clock.now())
+        : await redrivePart(this.#store, task, edit, { clock, sequence });
+      const plan = await planRetry(this.#store, task, edit);
+      plan.warnings.push(...(await olderWorkersWarning(this.#store, task)));
+      return { ...(!edit.dryRun && { part }), answer: { task, plan } };
+    };
+    const { answer, revision } = await changeTask(this.#store, requireId(id), decide, given);
+    const { reruns, keeps, warnings, lateResults } = answer.plan;
+    if (given.dryRun) return { reruns, keeps, warnings, ...(lateResults && { lateResults }) };
+    const { spec, state } = answer.task;
+    for (const warning of warnings)
+      publish("etask:task:retry-warning", { id, name: spec.name, warning });
+    const generation = (state?.generation ?? 1) + (isPaused(state) ? 0 : 1);
+    return { id, revision, generation, warnings };
+  }
+
+  async #edit(id: string, given: Edit): Promise<Revision> {
+    const edit = this.#taken(given);
+    const decide = async (task: StoredTask) => {
+      requireWaiting(task);
+      const part = editPart(task, await this.#withNewInput(task, edit), this.#runtime.clock.now());
+      return { part: await holdingPermits(this.#store, task, part), answer: undefined };
+    };
+    const { revision } = await changeTask(this.#store, requireId(id), decide, edit);
+    return revision;
+  }
+
+  /** Copies the input, so that later changes to it have no effect. */
+  #taken(edit: Edit): Edit {
+    if (!edit.input) return edit;
+    const value = inputOf(edit.input.value, this.#payloadBytesMax);
+    return { ...edit, input: { value } };
+  }
+
+  async #withNewInput({ spec }: StoredTask, edit: Edit): Promise<Edit> {
+    if (!edit.input) return edit;
+    const definition = this.#registry.find(spec.name);
+    const input = await resolveNewInput(this.#store, spec, definition, edit.input.value);
+    return { ...edit, input };
+  }
+}

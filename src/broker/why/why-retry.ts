@@ -1,0 +1,110 @@
+/** Checks the advice to retry a task against the plan of that retry. */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
+import { shown } from "../../base/values/options.ts";
+import type { Store } from "../../store/store.ts";
+import { readEndedRun } from "../../task/ended-run.ts";
+import { TaskNotUniqueError } from "../../task/failure.ts";
+import { removingKey } from "../../task/keys/step-keys.ts";
+import { isPaused } from "../../task/paused.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { requireFree } from "../moves/claim-holder.ts";
+import { olderWorkersWarning, planRetry } from "../moves/retry-plan.ts";
+import type { WhyReason } from "./reason.ts";
+
+/** Replaces a remedy that is a plain retry, if that cannot work or needs a person's decision. */
+export function withRetryAdvice(
+  store: Store,
+  now: number,
+  task: StoredTask,
+  reasons: readonly WhyReason[],
+): Promise<WhyReason[]> {
+  const retry = `etask tasks retry ${task.id}`;
+  const checked = reasons.map(async (reason) => {
+    const advice = reason.remedy === retry ? await adviceFor(store, now, task, retry) : undefined;
+    if (!advice) return reason;
+    const sentences = [reason.text, ...advice.sentences].map((text) => text.replace(/\.$/, ""));
+    return { ...reason, text: sentences.join(". "), remedy: advice.remedy };
+  });
+  return Promise.all(checked);
+}
+
+async function adviceFor(store: Store, now: number, task: StoredTask, retry: string) {
+  const { spec, state } = task;
+  // A retry only replays a paused workflow, also if it is a step.
+  if (isPaused(state)) return undefined;
+  if (isUndoing(state)) return undoAdvice(store, task);
+  if (spec.parent) {
+    const sentences = [`It can only be retried with its workflow, ${spec.parent.id}`];
+    return { sentences, remedy: `etask tasks why ${spec.parent.id}` };
+  }
+  try {
+    await requireFree(store, spec, state?.at ?? 0);
+  } catch (error) {
+    if (!(error instanceof TaskNotUniqueError)) throw error;
+    const sentences = [`Task ${error.holder} has its unique key now, so it cannot be retried`];
+    return { sentences, remedy: undefined };
+  }
+  const advice = await adviceByPlan(store, now, task, retry);
+  if (spec.unique === undefined) return advice;
+  const caution =
+    "Its unique key was released when it ended, so check that no later task has done its work";
+  return { remedy: retry, ...advice, sentences: [caution, ...(advice?.sentences ?? [])] };
+}
+
+async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: string) {
+  const { id, spec, state } = task;
+  if (state?.error?.code === "INVALID_INPUT" && state.steps !== 1) {
+    const sentences = ["A retry needs a valid input, unless the task's schema has changed"];
+    return { sentences, remedy: `${retry} --input JSON` };
+  }
+  if (state?.steps !== 1) return undefined;
+  if (state.state === "cancelled" && spec.ending) {
+    const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
+    return { sentences, remedy: `${retry} --dry-run` };
+  }
+  if (await store.get(removingKey(id)))
+    return { sentences: ["It is being removed, so it cannot be retried"], remedy: undefined };
+  const { warnings, needsFrom, expiresAt = Infinity } = await planRetry(store, task, {});
+  if (expiresAt <= now) {
+    const late =
+      `A step had to start by ${new Date(expiresAt).toISOString()}, so a retry fails again unless ` +
+      "the handler passes a later expiresAt. Start a new workflow for the remaining work";
+    return { sentences: [late], remedy: `etask tasks tree ${id}` };
+  }
+  const sentences = [...warnings, ...(await olderWorkersWarning(store, task))];
+  // Both remedies may repeat work that has succeeded, so they only show the plan.
+  const act = "Check the plan, then run the command without --dry-run";
+  const fromThere = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
+  if (fromThere) {
+    const same =
+      "The handler threw this error itself. If its code is fixed, a plain retry is enough; " +
+      `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
+      "That repeats the step and all later ones, with their effects";
+    const all = new Set([same, ...sentences, ...fromThere.warnings, act]);
+    const remedy = `${retry} --from ${shellWord(needsFrom)} --dry-run`;
+    return { sentences: [...all], remedy };
+  }
+  if (sentences.length === 0) return undefined;
+  return { sentences: [...sentences, act], remedy: `${retry} --dry-run` };
+}
+
+/** `undefined` if a retry from that step would be refused, as for the loser of a race. */
+async function planFrom(store: Store, task: StoredTask, from: string) {
+  try {
+    return await planRetry(store, task, { from });
+  } catch (error) {
+    if (error instanceof InvalidOptionsError) return undefined;
+    throw error;
+  }
+}
+
+/** A child whose undo has failed comes first: until then, a retry of its parent fails again. */
+async function undoAdvice(store: Store, task: StoredTask) {
+  const { tasks } = await readEndedRun(store, task);
+  const child = [...tasks.values()].find(({ failed, state }) => failed && isUndoing(state));
+  if (!child) return undefined;
+  const sentences = [`Repair its step ${child.id} first, and then retry this task`];
+  return { sentences, remedy: `etask tasks why ${child.id}` };
+}

@@ -1,0 +1,40 @@
+import { shellWord } from "../../base/text/shell-word.ts";
+import type { Store } from "../../store/store.ts";
+import type { TaskFailure } from "../../task/failure.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { readFailedWorkflow, wasUndone } from "../resolve/failed-step.ts";
+import { because, type WhyReason } from "./reason.ts";
+
+/** Whether an error, or one of its causes, leaves open what the work has done. */
+export function isOutcomeUnknown(error: TaskFailure | undefined): boolean {
+  return error !== undefined && (error.code === "OUTCOME_UNKNOWN" || isOutcomeUnknown(error.cause));
+}
+
+/** How to record the result of interrupted work, if that has failed the task. */
+export async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
+  const { id, state } = task;
+  if (state?.state !== "failed" || isUndoing(state) || !isOutcomeUnknown(state.error)) return [];
+  // A step can be resolved only while its workflow has failed.
+  const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
+  if (parent && parent.state?.state !== "failed") return [];
+  if (state.error?.code === "OUTCOME_UNKNOWN") return [advice(`task ${id}`, id)];
+  const workflow = await readFailedWorkflow(store, task);
+  const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
+  const child = step?.tasks[0];
+  if (!child || wasUndone(workflow, step.name)) {
+    const text = "Its interrupted step can no longer be resolved, so check the plan of a retry";
+    const root = task.spec.parent?.root ?? task.spec.parent?.id ?? id;
+    return [because("outcome-unknown", text, `etask tasks retry ${root} --dry-run`)];
+  }
+  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyUnknown(store, child);
+  const { text, remedy } = advice(`task ${child.id}`, `${id} --step ${shellWord(step.name)}`);
+  if (!task.spec.ending) return [because("outcome-unknown", text, remedy)];
+  const check = "Steps were undone, so check the plan, then run the command without --dry-run";
+  return [because("outcome-unknown", `${text}. ${check}`, `${remedy} --dry-run`)];
+}
+
+function advice(subject: string, target: string): WhyReason {
+  const text = `Check what ${subject} did. Retry only if it had no effect; otherwise resolve it`;
+  return because("outcome-unknown", text, `etask tasks resolve ${target} --result JSON`);
+}

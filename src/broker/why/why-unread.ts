@@ -1,0 +1,22 @@
+import { counted } from "../../base/text/counted.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import type { Store } from "../../store/store.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { readUnread } from "../../task/read/unread-signals.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { because, type WhyReason } from "./reason.ts";
+
+/** The signals that a task had not read when it ended. */
+export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReason[]> {
+  const { id, state, stateRevision } = task;
+  if (!state || !isFinal(state.state)) return [];
+  const unread = await readUnread(store, id, stateRevision);
+  if (unread.length === 0) return [];
+  const names = firstFew([...new Set(unread.map(({ name }) => name))], 5);
+  const next = state.state === "failed" ? "a retry" : "the next signalOrStart";
+  const fate = unread.some(({ starts }) => starts)
+    ? `Unread signals are kept for ${next}, until the task is removed`
+    : "Send with signalOrStart if a task may end before it reads a signal";
+  const text = `It ended with ${counted(unread.length, "unread signal")}: ${names}. ${fate}`;
+  return [because("signals-unread", text, `etask tasks tree ${id}`)];
+}

@@ -1,0 +1,103 @@
+import type { Command } from "commander";
+import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
+import type { Store } from "../../index.ts";
+import { META_KEY } from "../../task/keys/keyspace.ts";
+import { type LayoutUpgrade, upgradeLayout } from "../../task/layout-upgrade.ts";
+import { readMeta } from "../../task/records/meta.ts";
+import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
+import { EXIT } from "../failure.ts";
+
+const EXAMPLES = `
+Examples:
+  $ etask store upgrade --dry-run
+  $ etask store repair --dry-run
+`;
+
+const UPGRADE_HELP = `
+Run it when createApp asks for it, after you have upgraded etask in all processes. Older releases
+cannot open the store afterwards, and there is no way back. The command refuses while a known
+worker, Beat or node is older. It cannot check producers, or Beats that do not lead.
+
+Examples:
+  $ etask store upgrade --dry-run
+  $ etask store upgrade
+`;
+
+const REPAIR_HELP = `
+A Beat before 0.4.0 lost track of a delayed task if it could not read it. Such a task starts now,
+however late that is, or fails if its spec is damaged. The command reads all tasks.
+
+Examples:
+  $ etask store repair --dry-run
+  $ etask store repair
+`;
+
+const UNKNOWN_PROCESSES =
+  "Producers, and Beats that do not lead, are not known to the store. Check that none of them " +
+  "runs an older etask: it could damage tasks, and cannot open the upgraded store.";
+
+interface StoreOptions extends GlobalOptions {
+  readonly dryRun?: boolean;
+}
+
+/** Adds `etask store`. */
+export function addStore(program: Command, cli: Cli): void {
+  const group = program
+    .command("store")
+    .summary("upgrade or repair the store")
+    .description("Upgrades or repairs the store.")
+    .addHelpText("after", EXAMPLES);
+  const add = (name: string, description: string, help: string, run: typeof upgrade) =>
+    group
+      .command(name)
+      .description(description)
+      .option("--dry-run", "show what would happen, and change nothing")
+      .addHelpText("after", help)
+      .action(async (_options, command: Command) => {
+        const options = await storeAlone(cli, command.optsWithGlobals<StoreOptions>());
+        // With `reads`, a mistyped directory does not become a store.
+        await withStore(cli, { ...options, reads: true }, (store) => run(cli, store, options));
+      });
+  add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
+  add("repair", "Repairs delayed tasks that an older Beat has stranded.", REPAIR_HELP, repair);
+}
+
+async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
+  const { output } = cli;
+  const result = await upgradeLayout(store, options);
+  if (output.json) output.record(result ?? { changed: false, older: [] });
+  else for (const line of upgradeLines(result)) output.line(line);
+  if (result && result.from < result.to) output.note(UNKNOWN_PROCESSES);
+  if (result && result.older.length > 0) cli.exitCode = EXIT.failed;
+}
+
+function upgradeLines(result: LayoutUpgrade | undefined): string[] {
+  if (!result) return ["The store is empty. It gets the layout that its first app needs."];
+  const { from, to, changed, older } = result;
+  if (from === to) return [`The store already has layout ${to}.`];
+  if (older.length === 0) {
+    return [`${changed ? "Raised" : "Would raise"} the store's layout from ${from} to ${to}.`];
+  }
+  return [
+    `Nothing was changed, because these processes do not read layout ${to}:`,
+    ...older.map(({ kind, name, host }) => `  ${kind} ${name} on ${host}`),
+    "Upgrade them, then try again. For a node that is gone for good: etask agents forget NAME",
+  ];
+}
+
+async function repair({ output, clock }: Cli, store: Store, options: StoreOptions): Promise<void> {
+  const meta = await store.get(META_KEY);
+  // Throws if the layout is newer than this release.
+  if (meta) readMeta(meta);
+  const { tasks, complete } = await findStrandedTasks(store, clock.now());
+  for (const { id, state, repair: part } of tasks) {
+    const changed = !options.dryRun && (await store.commit([part]))[0]?.applied === true;
+    const outcome =
+      state === "failed" ? "marked as failed: its spec is damaged" : "scheduled again";
+    if (output.json) output.record({ id, state, changed });
+    else if (options.dryRun) output.line(`Task ${id} would be ${outcome}.`);
+    else output.line(`Task ${id} was ${changed ? outcome : "skipped: it has just changed"}.`);
+  }
+  if (!complete) output.note("More tasks may be stranded. Repair these, then search again.");
+  else if (tasks.length === 0 && !output.json) output.line("No task is stranded.");
+}

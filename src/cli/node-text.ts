@@ -1,0 +1,64 @@
+/** Prints the results of commands about one node. */
+import { byWhom } from "../base/text/by-whom.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { ageText } from "../base/time/duration.ts";
+import type { ForgetNodeReport, NodeDetails } from "../index.ts";
+import type { Cli } from "./cli.ts";
+
+const LABEL_WIDTH = 13;
+
+/** Prints a node with its calls, waiting tasks and permits. */
+export function printNode({ output, clock }: Cli, node: NodeDetails): void {
+  const { name, state, offSince, drain } = node;
+  const age = (since: Date) => ageText(clock.now() - since.getTime());
+  const calls = node.calls.map((call) => {
+    const task = `${call.name ?? "task"}, ${call.state ?? "removed"}`;
+    return `${call.id} (${task}): call ${call.status}, started ${age(call.startedAt)} ago`;
+  });
+  const waiting = node.waiting.map((task) => {
+    const where = task.waitsFor === "node" ? "for the node" : `in queue ${task.queue}`;
+    return `${task.id} (${task.name}): ${task.dueAt ? `until ${task.dueAt.toISOString()}` : where}`;
+  });
+  const permits = node.permits.map(({ limit, key, task, heldBy }) => {
+    const until = heldBy === "node" ? "the node is back or forgotten" : "its call ends";
+    return `${limit}${key === undefined ? "" : ` for ${key}`}: taken by ${task}, until ${until}`;
+  });
+  output.facts(
+    {
+      name,
+      state: offSince ? `${state} for ${age(offSince)}` : state,
+      host: node.host || undefined,
+      labels: Object.entries(node.labels).map(([label, value]) => `${label}=${value}`),
+      drained: drain && `${age(drain.at)} ago${byWhom(drain)}`,
+      unreachable: node.unreachable,
+      calls: orNone(calls),
+      waiting: orNone(waiting),
+      permits: orNone(permits),
+    },
+    LABEL_WIDTH,
+  );
+  if (node.moreWaiting) output.note(`More tasks may be waiting: etask tasks list --agent ${name}`);
+  if (node.calls.some(({ status }) => status === "abandoned")) {
+    output.note("An abandoned call keeps its slot until its method ends or the agent restarts.");
+  }
+}
+
+/** Says that a node is forgotten, and what became of its tasks. */
+export function printForgotten(
+  { output }: Cli,
+  { name, cancelled, kept, ids }: ForgetNodeReport & { readonly name: string },
+): void {
+  output.line(`Node ${name} was removed from the list`);
+  if (cancelled > 0) output.line(`Cancelled ${counted(cancelled, "task")}: ${firstFew(ids)}`);
+  if (kept > 0) {
+    output.line(
+      `Kept ${counted(kept, "task")} for the next node of this name. ` +
+        `To cancel: etask tasks cancel --agent ${name}`,
+    );
+  }
+}
+
+function orNone(lines: readonly string[]): readonly string[] {
+  return lines.length > 0 ? lines : ["none"];
+}

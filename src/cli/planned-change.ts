@@ -1,0 +1,74 @@
+/** Shows the plan of a retry or a resolve before it is carried out, and asks about warnings. */
+import { createInterface } from "node:readline";
+import { Readable } from "node:stream";
+import type { OperationInput } from "../app/operations/operation.ts";
+import { printable } from "../base/text/printable.ts";
+import type { RetryPlan } from "../index.ts";
+import type { Cli } from "./cli.ts";
+import { EXIT } from "./failure.ts";
+import { type CommandRun, type Presentation, perform, print } from "./operation-commands.ts";
+
+/** The lines that the user types. One command may ask several questions. */
+const typedLines = new WeakMap<Cli, AsyncIterator<string>>();
+
+/** Adds `--yes` to a command. */
+export const addYesFlag: NonNullable<Presentation["moreFlags"]> = (command) => {
+  command.option("--yes", "proceed in a terminal although the plan has warnings");
+  return undefined;
+};
+
+/** Whether a person is at the terminal, and has not agreed in advance. */
+export function asksFirst({ cli: { stdin, output }, given }: CommandRun): boolean {
+  return stdin.isTTY === true && output.terminal && !output.json && !given.yes;
+}
+
+/** Performs an operation that has a plan; with `dryRun`, only prints the plan. */
+export async function performPlanned(
+  run: CommandRun,
+  name: string,
+  input: OperationInput,
+  render: Presentation["render"],
+): Promise<void> {
+  const { cli, app } = run;
+  const { output } = cli;
+  const id = input.id as string;
+  // The user confirms this plan, so the change is made only if the task is still at this revision.
+  const ifRevision = asksFirst(run) ? (await app.tasks.get(id))?.revision : undefined;
+  const plan = await perform<RetryPlan>(run, name, { ...input, dryRun: true });
+  const lines = planLines(id, plan);
+  if (input.dryRun) {
+    if (output.json) return output.record({ id, ...plan });
+    for (const line of lines) output.line(printable(line));
+    const done = name === "tasks.retry" ? "retried" : "resolved";
+    return output.note(`${id} would be ${done}; nothing was changed.`);
+  }
+  if (!output.json) for (const line of lines) output.note(line);
+  if (plan.warnings.length > 0 && asksFirst(run) && !(await agrees(cli))) {
+    cli.exitCode = Math.max(cli.exitCode, EXIT.failed);
+    return output.note(`${id} was not changed.`);
+  }
+  print(run, await perform(run, name, { ifRevision, ...input }), render);
+}
+
+function planLines(id: string, { reruns, keeps, warnings, lateResults = [] }: RetryPlan): string[] {
+  const lines = [
+    ...(reruns.length > 0 ? [`  runs again: ${reruns.join(", ")}`] : []),
+    ...(keeps.length > 0 ? [`  keeps:      ${keeps.join(", ")}`] : []),
+    ...lateResults.map(({ task, pending }) =>
+      pending
+        ? `  waits for:  the earlier call of ${task}, and takes its result`
+        : `  reuses:     the late result of ${task}`,
+    ),
+    ...warnings.map((warning) => `  warning:    ${warning}`),
+  ];
+  return lines.length > 0 ? [`Plan for ${id}:`, ...lines] : [];
+}
+
+async function agrees(cli: Cli): Promise<boolean> {
+  cli.output.note("Continue anyway? [y/N]");
+  const open = () => createInterface({ input: Readable.from(cli.stdin) })[Symbol.asyncIterator]();
+  const lines = typedLines.get(cli) ?? open();
+  typedLines.set(cli, lines);
+  const { value = "" } = await lines.next();
+  return /^y(es)?$/i.test(value.trim());
+}

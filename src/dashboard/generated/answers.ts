@@ -1,0 +1,1109 @@
+// Generated from the types of the operations by `npx vitest run openapi.long -u`. Do not edit.
+
+/** The JSON Schema of each operation's answer. */
+export const ANSWER_SCHEMAS: Readonly<Record<string, object>> = {
+  "tasks.enqueue": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "created": {"type":"boolean"},
+      "enqueued": {"type":"string","enum":["created","joined","replaced"]},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["id","created","enqueued","revision"]
+  },
+  "tasks.enqueueMany": {
+    "type": "object",
+    "properties": {
+      "items": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {
+            "id": {"type":"string"},
+            "created": {"type":"boolean"},
+            "enqueued": {"type":"string","enum":["created","joined","replaced"]},
+            "revision": {"type":"integer","format":"int64"}
+          },
+          "required": ["id","created","enqueued","revision"]
+        }
+      }
+    },
+    "required": ["items"]
+  },
+  "tasks.list": {"$ref":"#/components/schemas/TaskItems"},
+  "tasks.get": {"$ref":"#/components/schemas/TaskView"},
+  "tasks.wait": {"$ref":"#/components/schemas/TaskView"},
+  "tasks.changes": {"$ref":"#/components/schemas/ChangePage"},
+  "tasks.why": {"$ref":"#/components/schemas/TaskWhy"},
+  "tasks.tree": {"$ref":"#/components/schemas/WholeTree"},
+  "tasks.log": {"$ref":"#/components/schemas/LogPage"},
+  "tasks.failed": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/DeadLetter"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "tasks.signal": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "signal": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["id","signal","revision"]
+  },
+  "tasks.ask": {
+    "type": "object",
+    "properties": {"id":{"type":"string"},"signal":{"type":"string"},"answer":{}},
+    "required": ["id","signal"]
+  },
+  "tasks.cancel": {"$ref":"#/components/schemas/CancelReceipt"},
+  "tasks.cancelMany": {"$ref":"#/components/schemas/ManyReport"},
+  "tasks.edit": {
+    "type": "object",
+    "properties": {"id":{"type":"string"},"revision":{"type":"integer","format":"int64"}},
+    "required": ["id","revision"]
+  },
+  "tasks.editMany": {"$ref":"#/components/schemas/ManyReport"},
+  "tasks.retry": {
+    "anyOf": [
+      {"$ref":"#/components/schemas/ManualRetryReceipt"},
+      {"$ref":"#/components/schemas/RetryPlan"}
+    ]
+  },
+  "tasks.retryMany": {"$ref":"#/components/schemas/RetryManyReport"},
+  "tasks.resolve": {"$ref":"#/components/schemas/ResolveReceipt"},
+  "tasks.remove": {
+    "type": "object",
+    "properties": {"id":{"type":"string"},"removed":{"type":"boolean"}},
+    "required": ["id","removed"]
+  },
+  "tasks.removeMany": {"$ref":"#/components/schemas/ManyReport"},
+  "queues.list": {
+    "type": "object",
+    "properties": {"items":{"type":"array","items":{"$ref":"#/components/schemas/QueueView"}}},
+    "required": ["items"]
+  },
+  "queues.get": {"$ref":"#/components/schemas/QueueView"},
+  "queues.pause": {"$ref":"#/components/schemas/QueueChange"},
+  "queues.resume": {"$ref":"#/components/schemas/QueueChange"},
+  "queues.drain": {"$ref":"#/components/schemas/QueueChange"},
+  "queues.purge": {
+    "type": "object",
+    "properties": {"queue":{"type":"string"},"removed":{"type":"number","format":"double"}},
+    "required": ["queue","removed"]
+  },
+  "queues.set": {"$ref":"#/components/schemas/QueueChange"},
+  "limits.list": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/LimitView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "limits.get": {"$ref":"#/components/schemas/LimitDetail"},
+  "limits.set": {"$ref":"#/components/schemas/LimitChange"},
+  "limits.pause": {"$ref":"#/components/schemas/LimitChange"},
+  "limits.resume": {"$ref":"#/components/schemas/LimitChange"},
+  "limits.remove": {"$ref":"#/components/schemas/LimitChange"},
+  "schedules.list": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/ScheduleView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "schedules.get": {"$ref":"#/components/schemas/ScheduleView"},
+  "schedules.create": {"$ref":"#/components/schemas/ScheduleView"},
+  "schedules.preview": {
+    "type": "object",
+    "properties": {
+      "runs": {"type":"array","items":{"type":"string","format":"date-time"}},
+      "timeZone": {"type":"string"}
+    },
+    "required": ["runs"]
+  },
+  "schedules.pause": {"$ref":"#/components/schemas/ScheduleView"},
+  "schedules.resume": {"$ref":"#/components/schemas/ScheduleView"},
+  "schedules.trigger": {
+    "type": "object",
+    "properties": {"id":{"type":"string"},"revision":{"type":"integer","format":"int64"}},
+    "required": ["id","revision"]
+  },
+  "schedules.remove": {
+    "type": "object",
+    "properties": {"name":{"type":"string"},"removed":{"type":"boolean"}},
+    "required": ["name","removed"]
+  },
+  "workers.list": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/WorkerView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "workers.lost": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/LostWorkerView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "agents.nodes": {
+    "type": "object",
+    "properties": {
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/NodeView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "agents.get": {"$ref":"#/components/schemas/NodeDetails"},
+  "agents.drain": {
+    "type": "object",
+    "properties": {"name":{"type":"string"},"changed":{"type":"boolean"}},
+    "required": ["name","changed"]
+  },
+  "agents.resume": {
+    "type": "object",
+    "properties": {"name":{"type":"string"},"changed":{"type":"boolean"}},
+    "required": ["name","changed"]
+  },
+  "agents.forget": {
+    "type": "object",
+    "properties": {
+      "cancelled": {"type":"number","format":"double"},
+      "kept": {"type":"number","format":"double"},
+      "ids": {"type":"array","items":{"type":"string"}},
+      "name": {"type":"string"},
+      "changed": {"type":"boolean"}
+    },
+    "required": ["cancelled","kept","ids","name","changed"]
+  }
+};
+
+/** The schemas that the answers refer to. */
+export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
+  "TaskFailure": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "message": {"type":"string"},
+      "code": {"type":"string"},
+      "stack": {"type":"string"},
+      "fields": {"type":"object","additionalProperties":{}},
+      "cause": {"$ref":"#/components/schemas/TaskFailure"},
+      "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}}
+    },
+    "required": ["name","message"]
+  },
+  "AttemptView": {
+    "type": "object",
+    "properties": {
+      "attempt": {"type":"number","format":"double"},
+      "worker": {"type":"string"},
+      "agent": {"type":"string"},
+      "startedAt": {"type":"string","format":"date-time"},
+      "endedAt": {"type":"string","format":"date-time"},
+      "outcome": {
+        "type": "string",
+        "enum": ["cancelled","failed","running","shutdown","succeeded","timeout","worker-lost"]
+      },
+      "error": {"$ref":"#/components/schemas/TaskFailure"}
+    },
+    "required": ["attempt","worker","startedAt","outcome"]
+  },
+  "ProgressView": {
+    "type": "object",
+    "properties": {
+      "percent": {"type":"number","format":"double"},
+      "detail": {},
+      "at": {"type":"string","format":"date-time"}
+    },
+    "required": ["percent","at"]
+  },
+  "ResolvedView": {
+    "type": "object",
+    "properties": {
+      "at": {"type":"string","format":"date-time"},
+      "by": {"type":"string"},
+      "reason": {"type":"string"}
+    },
+    "required": ["at"]
+  },
+  "CancelView": {
+    "type": "object",
+    "properties": {
+      "reason": {"type":"string"},
+      "by": {"type":"string"},
+      "at": {"type":"string","format":"date-time"},
+      "forced": {"type":"boolean"}
+    },
+    "required": ["at","forced"]
+  },
+  "TaskView": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "queue": {"type":"string"},
+      "priority": {"type":"number","format":"double"},
+      "state": {
+        "type": "string",
+        "enum": ["cancelled","expired","failed","pending","running","scheduled","succeeded"]
+      },
+      "attempt": {"type":"number","format":"double"},
+      "generation": {"type":"number","format":"double"},
+      "round": {"type":"number","format":"double"},
+      "undoing": {"type":"boolean"},
+      "snoozed": {"type":"number","format":"double"},
+      "waitsFor": {"type":"string"},
+      "asleep": {"type":"boolean"},
+      "attempts": {"type":"array","items":{"$ref":"#/components/schemas/AttemptView"}},
+      "input": {},
+      "progress": {"$ref":"#/components/schemas/ProgressView"},
+      "worker": {"type":"string"},
+      "agent": {"type":"string"},
+      "result": {},
+      "lateResult": {"type":"object","properties":{"agent":{"type":"string"},"result":{}}},
+      "resolved": {"$ref":"#/components/schemas/ResolvedView"},
+      "error": {"$ref":"#/components/schemas/TaskFailure"},
+      "reason": {
+        "type": "string",
+        "enum": ["error","invalid","no-retry","timeout","total-timeout","worker-lost"]
+      },
+      "cancel": {"$ref":"#/components/schemas/CancelView"},
+      "parent": {"type":"string"},
+      "schedule": {
+        "type": "object",
+        "properties": {"name":{"type":"string"},"tick":{"type":"string","format":"date-time"}},
+        "required": ["name","tick"]
+      },
+      "unique": {"type":"string"},
+      "throttle": {
+        "type": "object",
+        "properties": {"key":{"type":"string"},"until":{"type":"string","format":"date-time"}},
+        "required": ["key","until"]
+      },
+      "debounce": {
+        "type": "object",
+        "properties": {"key":{"type":"string"},"latestAt":{"type":"string","format":"date-time"}},
+        "required": ["key","latestAt"]
+      },
+      "createdAt": {"type":"string","format":"date-time"},
+      "startedAt": {"type":"string","format":"date-time"},
+      "finishedAt": {"type":"string","format":"date-time"},
+      "dueAt": {"type":"string","format":"date-time"},
+      "expiresAt": {"type":"string","format":"date-time"},
+      "deadlineAt": {"type":"string","format":"date-time"},
+      "revision": {"type":"integer","format":"int64"},
+      "when": {"type":"string","enum":["always","idle"]},
+      "preempt": {"type":"boolean"},
+      "atMostOnce": {"type":"boolean"},
+      "whileDrained": {"type":"boolean"},
+      "headers": {"type":"object","additionalProperties":{"type":"string"}}
+    },
+    "required": [
+      "id",
+      "name",
+      "queue",
+      "priority",
+      "state",
+      "attempt",
+      "generation",
+      "snoozed",
+      "attempts",
+      "createdAt",
+      "revision",
+      "when",
+      "preempt",
+      "headers"
+    ]
+  },
+  "TaskItems": {
+    "type": "object",
+    "properties": {
+      "partial": {"type":"boolean"},
+      "items": {"type":"array","items":{"$ref":"#/components/schemas/TaskView"}},
+      "cursor": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["items","revision"]
+  },
+  "TaskChange": {
+    "type": "object",
+    "properties": {
+      "revision": {"type":"integer","format":"int64"},
+      "resumeAfter": {"type":"integer","format":"int64"},
+      "id": {"type":"string"},
+      "kind": {"type":"string","enum":["edited","enqueued","progress","removed","state"]},
+      "task": {"$ref":"#/components/schemas/TaskView"}
+    },
+    "required": ["revision","resumeAfter","id","kind"]
+  },
+  "ChangePage": {
+    "type": "object",
+    "properties": {
+      "changes": {"type":"array","items":{"$ref":"#/components/schemas/TaskChange"}},
+      "after": {"type":"integer","format":"int64"}
+    },
+    "required": ["changes","after"]
+  },
+  "WhyLimit": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "key": {"type":"string"},
+      "more": {"type":"object","additionalProperties":{"type":"string"}}
+    },
+    "required": ["name"]
+  },
+  "WhyReason": {
+    "type": "object",
+    "properties": {
+      "code": {
+        "type": "string",
+        "enum": [
+          "agent-away",
+          "agent-busy",
+          "agent-drained",
+          "agent-unreachable",
+          "at-node",
+          "beat-outdated",
+          "cancelled",
+          "debounced",
+          "due",
+          "due-later",
+          "expired",
+          "failed",
+          "held-back",
+          "late-result",
+          "limit",
+          "limit-paused",
+          "next",
+          "no-beat",
+          "no-idle-host",
+          "no-worker",
+          "outcome-unknown",
+          "parent-ended",
+          "paused",
+          "places-taken",
+          "put-off",
+          "queue-limit",
+          "removed",
+          "replay-failed",
+          "retry-later",
+          "running",
+          "signals-unread",
+          "steps",
+          "steps-passed-by",
+          "strict-order",
+          "succeeded",
+          "told-to-stop",
+          "undo",
+          "unknown",
+          "unknown-kind",
+          "worker-gone",
+          "workers-outdated"
+        ]
+      },
+      "text": {"type":"string"},
+      "remedy": {"type":"string"},
+      "limit": {"$ref":"#/components/schemas/WhyLimit"},
+      "stalled": {"type":"boolean"}
+    },
+    "required": ["code","text"]
+  },
+  "TaskWhy": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "state": {
+        "type": "string",
+        "enum": ["cancelled","expired","failed","pending","running","scheduled","succeeded"]
+      },
+      "reasons": {"type":"array","items":{"$ref":"#/components/schemas/WhyReason"}},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["id","reasons","revision"]
+  },
+  "TaskTree": {
+    "type": "object",
+    "properties": {
+      "task": {"$ref":"#/components/schemas/TaskView"},
+      "steps": {"type":"array","items":{"$ref":"#/components/schemas/StepView"}},
+      "unread": {"type":"array","items":{"type":"string"}},
+      "loserContinues": {"type":"boolean"}
+    },
+    "required": ["task","steps","unread"]
+  },
+  "StepView": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "kind": {"type":"string","enum":["function","signal","task","tasks","time"]},
+      "signal": {"type":"string"},
+      "state": {"type":"string","enum":["done","failed","open"]},
+      "at": {"type":"string","format":"date-time"},
+      "endedAt": {"type":"string","format":"date-time"},
+      "until": {"type":"string","format":"date-time"},
+      "error": {"$ref":"#/components/schemas/TaskFailure"},
+      "resolved": {"$ref":"#/components/schemas/ResolvedView"},
+      "undoes": {"type":"string"},
+      "lost": {"type":"boolean"},
+      "instead": {"type":"string"},
+      "counts": {
+        "type": "object",
+        "properties": {
+          "succeeded": {"type":"number","format":"double"},
+          "scheduled": {"type":"number","format":"double"},
+          "pending": {"type":"number","format":"double"},
+          "running": {"type":"number","format":"double"},
+          "failed": {"type":"number","format":"double"},
+          "cancelled": {"type":"number","format":"double"},
+          "expired": {"type":"number","format":"double"}
+        }
+      },
+      "tasks": {"type":"array","items":{"$ref":"#/components/schemas/TaskTree"}}
+    },
+    "required": ["name","kind","state","at","tasks"]
+  },
+  "WholeTree": {
+    "type": "object",
+    "properties": {
+      "revision": {"type":"integer","format":"int64"},
+      "partial": {"type":"boolean"},
+      "task": {"$ref":"#/components/schemas/TaskView"},
+      "steps": {"type":"array","items":{"$ref":"#/components/schemas/StepView"}},
+      "unread": {"type":"array","items":{"type":"string"}},
+      "loserContinues": {"type":"boolean"}
+    },
+    "required": ["revision","task","steps","unread"]
+  },
+  "LogLine": {
+    "type": "object",
+    "properties": {
+      "line": {"type":"number","format":"double"},
+      "at": {"type":"string","format":"date-time"},
+      "attempt": {"type":"number","format":"double"},
+      "text": {"type":"string"}
+    },
+    "required": ["line","at","attempt","text"]
+  },
+  "LogPage": {
+    "type": "object",
+    "properties": {
+      "lines": {"type":"array","items":{"$ref":"#/components/schemas/LogLine"}},
+      "dropped": {"type":"number","format":"double"}
+    },
+    "required": ["lines","dropped"]
+  },
+  "DeadLetter": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "queue": {"type":"string"},
+      "reason": {
+        "type": "string",
+        "enum": ["error","invalid","no-retry","timeout","total-timeout","worker-lost"]
+      },
+      "attempt": {"type":"number","format":"double"},
+      "error": {"$ref":"#/components/schemas/TaskFailure"},
+      "failedAt": {"type":"string","format":"date-time"}
+    },
+    "required": ["id","name","queue","reason","attempt","error","failedAt"]
+  },
+  "CancelReceipt": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "outcome": {"type":"string","enum":["already-requested","cancelled","ended","requested"]},
+      "state": {
+        "type": "string",
+        "enum": ["cancelled","expired","failed","pending","running","scheduled","succeeded"]
+      },
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": ["id","outcome","state","revision"]
+  },
+  "ManyReport": {
+    "type": "object",
+    "properties": {
+      "done": {"type":"number","format":"double"},
+      "skipped": {"type":"number","format":"double"},
+      "ids": {"type":"array","items":{"type":"string"}},
+      "cursor": {"type":"string"}
+    },
+    "required": ["done","skipped","ids"]
+  },
+  "RetryPlan": {
+    "type": "object",
+    "properties": {
+      "reruns": {"type":"array","items":{"type":"string"}},
+      "keeps": {"type":"array","items":{"type":"string"}},
+      "warnings": {"type":"array","items":{"type":"string"}},
+      "lateResults": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {"task":{"type":"string"},"pending":{"type":"boolean"}},
+          "required": ["task","pending"]
+        }
+      }
+    },
+    "required": ["reruns","keeps","warnings"]
+  },
+  "ManualRetryReceipt": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"},
+      "generation": {"type":"number","format":"double"},
+      "warnings": {"type":"array","items":{"type":"string"}}
+    },
+    "required": ["id","revision","generation","warnings"]
+  },
+  "RetryManyReport": {
+    "type": "object",
+    "properties": {
+      "retried": {"type":"number","format":"double"},
+      "skipped": {"type":"number","format":"double"},
+      "warned": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {
+            "id": {"type":"string"},
+            "warnings": {"type":"array","items":{"type":"string"}}
+          },
+          "required": ["id","warnings"]
+        }
+      },
+      "ids": {"type":"array","items":{"type":"string"}},
+      "more": {"type":"boolean"},
+      "cursor": {"type":"string"}
+    },
+    "required": ["retried","skipped","ids","more"]
+  },
+  "ResolveReceipt": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"},
+      "resumed": {"type":"string"},
+      "reruns": {"type":"array","items":{"type":"string"}},
+      "keeps": {"type":"array","items":{"type":"string"}},
+      "warnings": {"type":"array","items":{"type":"string"}},
+      "lateResults": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {"task":{"type":"string"},"pending":{"type":"boolean"}},
+          "required": ["task","pending"]
+        }
+      }
+    },
+    "required": ["id","revision","reruns","keeps","warnings"]
+  },
+  "PauseView": {
+    "type": "object",
+    "properties": {
+      "at": {"type":"string","format":"date-time"},
+      "by": {"type":"string"},
+      "reason": {"type":"string"}
+    },
+    "required": ["at"]
+  },
+  "RetryRecord": {
+    "type": "object",
+    "properties": {
+      "backoff": {"type":"string","enum":["constant","exponential","immediate","linear"]},
+      "jitter": {"type":"string","enum":["full","half","none"]},
+      "noRetry": {"type":"array","items":{"type":"string"}},
+      "attempts": {"type":"number","format":"double"},
+      "delayMs": {"type":"number","format":"double"},
+      "maxMs": {"type":"number","format":"double"}
+    },
+    "required": ["backoff","attempts","delayMs","maxMs"]
+  },
+  "RetentionRecord": {
+    "type": "object",
+    "properties": {
+      "succeededMs": {"type":"number","format":"double"},
+      "failedMs": {"type":"number","format":"double"}
+    },
+    "required": ["succeededMs","failedMs"]
+  },
+  "TimeoutRecord": {
+    "type": "object",
+    "properties": {
+      "softMs": {"type":"number","format":"double"},
+      "hardMs": {"type":"number","format":"double"}
+    }
+  },
+  "QueueView": {
+    "type": "object",
+    "properties": {
+      "queue": {"type":"string"},
+      "waiting": {"type":"number","format":"double"},
+      "waitingIdle": {"type":"number","format":"double"},
+      "oldestAt": {"type":"string","format":"date-time"},
+      "waitingSince": {"type":"string","format":"date-time"},
+      "oldestExact": {"type":"boolean"},
+      "running": {"type":"number","format":"double"},
+      "runningExact": {"type":"boolean"},
+      "workers": {"type":"number","format":"double"},
+      "slots": {"type":"number","format":"double"},
+      "paused": {"$ref":"#/components/schemas/PauseView"},
+      "settings": {
+        "type": "object",
+        "properties": {
+          "retry": {"$ref":"#/components/schemas/RetryRecord"},
+          "retention": {"$ref":"#/components/schemas/RetentionRecord"},
+          "timeout": {"$ref":"#/components/schemas/TimeoutRecord"},
+          "order": {"type":"string","enum":["sharded","strict"]},
+          "concurrency": {"type":"number","format":"double"},
+          "keep": {
+            "type": "object",
+            "properties": {
+              "count": {"type":"number","format":"double"},
+              "bytes": {"type":"number","format":"double"}
+            }
+          }
+        }
+      },
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": [
+      "queue",
+      "waiting",
+      "waitingIdle",
+      "oldestExact",
+      "running",
+      "runningExact",
+      "workers",
+      "slots",
+      "settings",
+      "revision"
+    ]
+  },
+  "QueueChange": {
+    "type": "object",
+    "properties": {
+      "queue": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"},
+      "changed": {"type":"boolean"}
+    },
+    "required": ["queue","revision","changed"]
+  },
+  "LimitNumber": {
+    "type": "object",
+    "properties": {
+      "count": {"type":"number","format":"double"},
+      "perMs": {"type":"number","format":"double"}
+    },
+    "required": ["count"]
+  },
+  "LimitPauseView": {
+    "type": "object",
+    "properties": {
+      "key": {"type":"string"},
+      "at": {"type":"string","format":"date-time"},
+      "until": {"type":"string","format":"date-time"},
+      "by": {"type":"string"},
+      "reason": {"type":"string"}
+    },
+    "required": ["at"]
+  },
+  "LimitView": {
+    "type": "object",
+    "properties": {
+      "limit": {"type":"string"},
+      "kind": {"type":"string","enum":["ready","running","starts","unfinished"]},
+      "count": {"type":"number","format":"double"},
+      "perMs": {"type":"number","format":"double"},
+      "keyed": {"type":"boolean"},
+      "keys": {"type":"object","additionalProperties":{"$ref":"#/components/schemas/LimitNumber"}},
+      "paused": {"type":"array","items":{"$ref":"#/components/schemas/LimitPauseView"}},
+      "used": {"type":"number","format":"double"},
+      "usedExact": {"type":"boolean"},
+      "waiting": {"type":"number","format":"double"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": [
+      "limit",
+      "kind",
+      "count",
+      "keyed",
+      "keys",
+      "paused",
+      "used",
+      "usedExact",
+      "waiting",
+      "revision"
+    ]
+  },
+  "LimitKeyView": {
+    "type": "object",
+    "properties": {
+      "key": {"type":"string"},
+      "paused": {"$ref":"#/components/schemas/LimitPauseView"},
+      "used": {"type":"number","format":"double"},
+      "tasks": {"type":"array","items":{"type":"string"}},
+      "waiting": {"type":"number","format":"double"},
+      "count": {"type":"number","format":"double"},
+      "perMs": {"type":"number","format":"double"}
+    },
+    "required": ["used","tasks","waiting","count"]
+  },
+  "NodePermit": {
+    "type": "object",
+    "properties": {
+      "node": {"type":"string"},
+      "limit": {"type":"string"},
+      "key": {"type":"string"},
+      "task": {"type":"string"},
+      "overdue": {"type":"boolean"}
+    },
+    "required": ["node","limit","task","overdue"]
+  },
+  "LimitDetail": {
+    "type": "object",
+    "properties": {
+      "perKey": {"type":"array","items":{"$ref":"#/components/schemas/LimitKeyView"}},
+      "moreKeys": {"type":"boolean"},
+      "nodes": {"type":"array","items":{"$ref":"#/components/schemas/NodePermit"}},
+      "limit": {"type":"string"},
+      "kind": {"type":"string","enum":["ready","running","starts","unfinished"]},
+      "count": {"type":"number","format":"double"},
+      "perMs": {"type":"number","format":"double"},
+      "keyed": {"type":"boolean"},
+      "keys": {"type":"object","additionalProperties":{"$ref":"#/components/schemas/LimitNumber"}},
+      "paused": {"type":"array","items":{"$ref":"#/components/schemas/LimitPauseView"}},
+      "used": {"type":"number","format":"double"},
+      "usedExact": {"type":"boolean"},
+      "waiting": {"type":"number","format":"double"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": [
+      "perKey",
+      "moreKeys",
+      "limit",
+      "kind",
+      "count",
+      "keyed",
+      "keys",
+      "paused",
+      "used",
+      "usedExact",
+      "waiting",
+      "revision"
+    ]
+  },
+  "LimitChange": {
+    "type": "object",
+    "properties": {
+      "limit": {"type":"string"},
+      "revision": {"type":"integer","format":"int64"},
+      "changed": {"type":"boolean"}
+    },
+    "required": ["limit","revision","changed"]
+  },
+  "DstRecord": {
+    "type": "object",
+    "properties": {
+      "missing": {"type":"string","enum":["shift","skip"]},
+      "repeated": {"type":"string","enum":["both","first"]}
+    },
+    "required": ["missing","repeated"]
+  },
+  "RunView": {
+    "type": "object",
+    "properties": {
+      "tick": {"type":"string","format":"date-time"},
+      "id": {"type":"string"},
+      "state": {
+        "type": "string",
+        "enum": [
+          "cancelled",
+          "expired",
+          "failed",
+          "pending",
+          "removed",
+          "running",
+          "scheduled",
+          "succeeded"
+        ]
+      },
+      "triggered": {"type":"boolean"}
+    },
+    "required": ["tick","id","state","triggered"]
+  },
+  "DeclaredView": {
+    "type": "object",
+    "properties": {
+      "app": {"type":"string"},
+      "version": {"type":"number","format":"double"},
+      "droppedAt": {"type":"string","format":"date-time"}
+    },
+    "required": ["app","version"]
+  },
+  "ScheduleView": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "task": {"type":"string"},
+      "input": {},
+      "every": {"type":"number","format":"double"},
+      "cron": {"type":"string"},
+      "at": {"type":"string","format":"date-time"},
+      "timeZone": {"type":"string"},
+      "dst": {"$ref":"#/components/schemas/DstRecord"},
+      "jitter": {"type":"number","format":"double"},
+      "start": {"type":"string","format":"date-time"},
+      "end": {"type":"string","format":"date-time"},
+      "overlap": {"type":"string","enum":["allow","bufferAll","bufferOne","cancelOther","skip"]},
+      "catchUp": {
+        "anyOf": [{"type":"number","format":"double"},{"type":"string","enum":["last","none"]}]
+      },
+      "queue": {"type":"string"},
+      "priority": {"type":"number","format":"double"},
+      "expiresIn": {"type":"number","format":"double"},
+      "totalTimeout": {"type":"number","format":"double"},
+      "unique": {"type":"string"},
+      "throttle": {
+        "type": "object",
+        "properties": {"key":{"type":"string"},"perMs":{"type":"number","format":"double"}},
+        "required": ["key","perMs"]
+      },
+      "debounce": {
+        "type": "object",
+        "properties": {
+          "key": {"type":"string"},
+          "waitMs": {"type":"number","format":"double"},
+          "maxWaitMs": {"type":"number","format":"double"},
+          "payload": {"type":"string","enum":["first","last"]},
+          "again": {"type":"boolean"}
+        },
+        "required": ["key","waitMs","maxWaitMs","payload"]
+      },
+      "timeout": {"$ref":"#/components/schemas/TimeoutRecord"},
+      "retry": {"$ref":"#/components/schemas/RetryRecord"},
+      "retention": {"$ref":"#/components/schemas/RetentionRecord"},
+      "paused": {"$ref":"#/components/schemas/PauseView"},
+      "nextRun": {"type":"string","format":"date-time"},
+      "lastRun": {"type":"string","format":"date-time"},
+      "runs": {"type":"array","items":{"$ref":"#/components/schemas/RunView"}},
+      "fired": {"type":"number","format":"double"},
+      "skipped": {"type":"number","format":"double"},
+      "buffered": {"type":"array","items":{"type":"string","format":"date-time"}},
+      "declared": {"$ref":"#/components/schemas/DeclaredView"},
+      "createdAt": {"type":"string","format":"date-time"},
+      "updatedAt": {"type":"string","format":"date-time"},
+      "revision": {"type":"integer","format":"int64"},
+      "when": {"type":"string","enum":["always","idle"]},
+      "preempt": {"type":"boolean"},
+      "atMostOnce": {"type":"boolean"},
+      "whileDrained": {"type":"boolean"},
+      "headers": {"type":"object","additionalProperties":{"type":"string"}}
+    },
+    "required": [
+      "name",
+      "task",
+      "jitter",
+      "overlap",
+      "catchUp",
+      "queue",
+      "priority",
+      "runs",
+      "fired",
+      "skipped",
+      "buffered",
+      "createdAt",
+      "updatedAt",
+      "revision",
+      "when",
+      "preempt",
+      "headers"
+    ]
+  },
+  "ObstacleView": {
+    "type": "object",
+    "properties": {
+      "code": {"type":"string"},
+      "text": {"type":"string"},
+      "at": {"type":"string","format":"date-time"}
+    },
+    "required": ["code","text","at"]
+  },
+  "RoomView": {
+    "type": "object",
+    "properties": {
+      "idle": {"type":"boolean"},
+      "why": {"type":"array","items":{"type":"string"}},
+      "cpu": {"type":"number","format":"double"},
+      "memoryFree": {"type":"number","format":"double"},
+      "diskWait": {"type":"number","format":"double"},
+      "eventLoopDelayMs": {"type":"number","format":"double"},
+      "at": {"type":"string","format":"date-time"}
+    },
+    "required": ["idle","why","cpu","memoryFree","eventLoopDelayMs","at"]
+  },
+  "WorkerView": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "host": {"type":"string"},
+      "pid": {"type":"number","format":"double"},
+      "version": {"type":"string"},
+      "queues": {"type":"array","items":{"type":"string"}},
+      "kinds": {"type":"array","items":{"type":"string"}},
+      "concurrency": {"type":"number","format":"double"},
+      "hanging": {"type":"number","format":"double"},
+      "obstacle": {"$ref":"#/components/schemas/ObstacleView"},
+      "scale": {
+        "type": "object",
+        "properties": {
+          "min": {"type":"number","format":"double"},
+          "max": {"type":"number","format":"double"}
+        },
+        "required": ["min","max"]
+      },
+      "room": {"$ref":"#/components/schemas/RoomView"},
+      "running": {"type":"number","format":"double"},
+      "awake": {"type":"number","format":"double"},
+      "runningExact": {"type":"boolean"},
+      "startedAt": {"type":"string","format":"date-time"},
+      "revision": {"type":"integer","format":"int64"}
+    },
+    "required": [
+      "id",
+      "name",
+      "host",
+      "pid",
+      "version",
+      "queues",
+      "kinds",
+      "concurrency",
+      "running",
+      "runningExact",
+      "startedAt",
+      "revision"
+    ]
+  },
+  "LostWorkerView": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "host": {"type":"string"},
+      "pid": {"type":"number","format":"double"},
+      "at": {"type":"string","format":"date-time"},
+      "count": {"type":"number","format":"double"},
+      "tasks": {"type":"array","items":{"type":"string"}},
+      "how": {"type":"string","enum":["crashed","stopping"]}
+    },
+    "required": ["id","name","at","count","tasks"]
+  },
+  "NodeDrain": {
+    "type": "object",
+    "properties": {
+      "at": {"type":"string","format":"date-time"},
+      "by": {"type":"string"},
+      "reason": {"type":"string"}
+    },
+    "required": ["at"]
+  },
+  "NodeView": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "state": {"type":"string","enum":["drained","draining","leaving","off","open","unreachable"]},
+      "labels": {"type":"object","additionalProperties":{"type":"string"}},
+      "host": {"type":"string"},
+      "offSince": {"type":"string","format":"date-time"},
+      "drain": {"$ref":"#/components/schemas/NodeDrain"},
+      "unreachable": {"type":"string"},
+      "recordsCalls": {"type":"boolean"}
+    },
+    "required": ["name","state","labels","host","recordsCalls"]
+  },
+  "NodeCall": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "state": {
+        "type": "string",
+        "enum": ["cancelled","expired","failed","pending","running","scheduled","succeeded"]
+      },
+      "status": {"type":"string","enum":["abandoned","rebooting","running"]},
+      "startedAt": {"type":"string","format":"date-time"}
+    },
+    "required": ["id","status","startedAt"]
+  },
+  "NodePermitView": {
+    "type": "object",
+    "properties": {
+      "limit": {"type":"string"},
+      "key": {"type":"string"},
+      "task": {"type":"string"},
+      "heldBy": {"type":"string","enum":["call","node"]}
+    },
+    "required": ["limit","task","heldBy"]
+  },
+  "NodeWaiter": {
+    "type": "object",
+    "properties": {
+      "id": {"type":"string"},
+      "name": {"type":"string"},
+      "queue": {"type":"string"},
+      "priority": {"type":"number","format":"double"},
+      "waitsFor": {"type":"string","enum":["node","queue","time"]},
+      "dueAt": {"type":"string","format":"date-time"}
+    },
+    "required": ["id","name","queue","priority","waitsFor"]
+  },
+  "NodeDetails": {
+    "type": "object",
+    "properties": {
+      "calls": {"type":"array","items":{"$ref":"#/components/schemas/NodeCall"}},
+      "permits": {"type":"array","items":{"$ref":"#/components/schemas/NodePermitView"}},
+      "name": {"type":"string"},
+      "state": {"type":"string","enum":["drained","draining","leaving","off","open","unreachable"]},
+      "labels": {"type":"object","additionalProperties":{"type":"string"}},
+      "host": {"type":"string"},
+      "offSince": {"type":"string","format":"date-time"},
+      "drain": {"$ref":"#/components/schemas/NodeDrain"},
+      "unreachable": {"type":"string"},
+      "recordsCalls": {"type":"boolean"},
+      "waiting": {"type":"array","items":{"$ref":"#/components/schemas/NodeWaiter"}},
+      "moreWaiting": {"type":"boolean"}
+    },
+    "required": [
+      "calls",
+      "permits",
+      "name",
+      "state",
+      "labels",
+      "host",
+      "recordsCalls",
+      "waiting",
+      "moreWaiting"
+    ]
+  }
+};

@@ -1,0 +1,28 @@
+import { inLanes } from "../base/async/lanes.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { recordedCall } from "../broker/nodes/calls.ts";
+import { GRACE_MS } from "../broker/why/rules.ts";
+import type { Store } from "../store/store.ts";
+import { isUnderWay, listAcceptances } from "../task/acceptances.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { type Finding, warning } from "./finding.ts";
+
+/** Most calls that are checked, the oldest first. */
+const READS_MAX = 200;
+
+/** Reports methods that still occupy their nodes long after their attempts have ended. */
+export async function checkAbandonedCalls(store: Store, now: number): Promise<Finding[]> {
+  const calls = (await listAcceptances(store)).filter(isUnderWay);
+  calls.sort((a, b) => a.revision - b.revision);
+  const found = await inLanes(calls.slice(0, READS_MAX), async (call) => {
+    const task = await readTask(store, call.id);
+    const endedAt = task?.state?.at ?? call.record.at;
+    if (task?.state?.state === "running" || now - endedAt < GRACE_MS) return [];
+    return (await recordedCall(store, call, task)).status === "abandoned" ? [call.id] : [];
+  });
+  const ids = found.flat();
+  if (ids.length === 0) return [];
+  const text = `the methods of these tasks did not stop on their nodes: ${firstFew(ids, 5)}`;
+  const advice = `End them, or restart their agents. For details: etask tasks why ${ids[0]}`;
+  return [warning("agents", text, advice)];
+}

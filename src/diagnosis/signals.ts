@@ -1,0 +1,28 @@
+import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import { counted } from "../base/text/counted.ts";
+import { whyUnread } from "../broker/why/why-unread.ts";
+import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { type Finding, type Scene, warning } from "./finding.ts";
+
+/** Most tasks that are examined. */
+const TASKS_MAX = 50;
+
+/** Tasks that have ended over signals from `signalOrStart`, by type. */
+export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
+  const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
+  const found = await inLanes(entries, async ({ key }) => {
+    const task = await readTask(store, key.slice(UNREAD_RANGE.start.length));
+    return task ? (await whyUnread(store, task)).map((reason) => ({ task, reason })) : [];
+  });
+  return [...groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, own]) => {
+    if (!own[0]) return [];
+    const { task, reason } = own[0];
+    const tasks = `${more ? "at least " : ""}${counted(own.length, `${name} task`)}`;
+    const why = reason.text.replace(/^It /, () => `Task ${task.id} `);
+    const advice = `Check why the handler did not wait for them: etask tasks why ${task.id}`;
+    const finding = warning("signals", `${tasks} left signals unread. ${why}`, advice);
+    return { ...finding, key: `signals ${name}`, task: task.id, reason };
+  });
+}

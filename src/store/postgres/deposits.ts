@@ -1,0 +1,166 @@
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import type { Deposit, NewValue } from "../inbox.ts";
+import type { Revision } from "../store.ts";
+import type { Database } from "./database.ts";
+import type { CallerTransaction } from "./transaction.ts";
+
+/** The schema, a table or a function is missing, as the libraries report it. */
+const NOT_INSTALLED = /\b(3F000|42P01|42883)\b/;
+/** A server can restart only so often during one call. */
+const SERVERS_MAX = 3;
+
+/** The caller's transaction, after an insert. */
+export interface Inserted {
+  readonly id: string;
+  /** The server that gave it its id. */
+  readonly server: string;
+  /** A revision from before the insert. */
+  readonly revision: Revision;
+}
+
+/**
+ * # The statements that run in the caller's transaction
+ *
+ * They wait for no other connection: behind a pooler, such transactions may hold all of them.
+ *
+ * Each statement checks that it runs on the server of the last tick. If not, the store's server has
+ * restarted, or the transaction is in another database. The transaction itself tells which: the
+ * store's database has the same name, and the last revision that this process has seen. If that
+ * revision is compacted, a physical copy passes too; the next tick reveals it.
+ */
+export class Deposits {
+  readonly #database: Database;
+  readonly #address: string;
+  /** A server that was taken for the store's, and has turned out to be a copy. */
+  #copy: string | undefined;
+
+  constructor(database: Database, address: string) {
+    this.#database = database;
+    this.#address = address;
+  }
+
+  /**
+   * The durable entries at `keys`, and the deposits that will become such entries.
+   *
+   * An older snapshot may show a row that was deleted since, so there only rows without `xmax`
+   * count. A serializable transaction skips the inbox: two that read and write it would conflict.
+   */
+  async read(tx: CallerTransaction, keys: readonly string[]): Promise<NewValue[]> {
+    const { s } = this.#database;
+    const isolation = "current_setting('transaction_isolation')";
+    const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
+    const text = `select case when ${s}.server() <> $1::text then 'elsewhere' else (
+      select json_agg(encode(coalesce(
+        (select value from ${s}.entries where key = wanted and ${isCurrent}
+          and created <= ${s}.durable_revision()),
+        (select value from ${s}.inbox where key = wanted and ${isCurrent}
+          and ${isolation} <> 'serializable' order by refused_key limit 1)), 'hex') order by n)::text
+      from json_array_elements_text($2::text::json) with ordinality k(name, n),
+        convert_to(name, 'UTF8') wanted) end as answer`;
+    const { answer } = await this.#runInStore(tx, () => text, JSON.stringify(keys));
+    const values = JSON.parse(answer) as (string | null)[];
+    return keys.flatMap((key, index) => {
+      const hex = values[index];
+      return typeof hex === "string" ? [{ key, value: Buffer.from(hex, "hex") }] : [];
+    });
+  }
+
+  /** Inserts rows into the inbox. `isTicking`: the revision that this process knows is recent. */
+  async insert(
+    tx: CallerTransaction,
+    deposits: readonly Deposit[],
+    isTicking: boolean,
+  ): Promise<Inserted> {
+    const { s, seen } = this.#database;
+    const rows = JSON.stringify(deposits.map(rowOf));
+    const text = () => {
+      const call = `${s}.deposit($1::text, $2::text, ${tx.isSurelyOpen()})`;
+      const answer = isTicking ? call : `concat_ws(' ', ${call}, ${s}.durable_revision())`;
+      return `select ${answer} as answer`;
+    };
+    let found = await this.#runInStore(tx, text, rows);
+    if (found.answer.startsWith("again")) found = await this.#runInStore(tx, text, rows);
+    const [, id, revision = seen] = /^(\d+)(?: (\d+))?$/.exec(found.answer) ?? [];
+    if (id === undefined) throw tx.notOpen();
+    return { id, server: found.server, revision: Number(revision) };
+  }
+
+  /** Runs a statement that answers `elsewhere` unless its first parameter is its server. */
+  async #runInStore(tx: CallerTransaction, text: () => string, value: string) {
+    let { server } = this.#database;
+    for (let tries = 0; tries < SERVERS_MAX; tries += 1) {
+      const answer = await this.#run(tx, text(), [server, value]);
+      if (!answer.startsWith("elsewhere")) return { answer, server };
+      server = await this.#identify(tx);
+    }
+    throw this.#elsewhere();
+  }
+
+  /** Returns the transaction's server if it continues the store. */
+  async #identify(tx: CallerTransaction): Promise<string> {
+    const { s, seen, server: known, logOid } = this.#database;
+    const text = `select json_build_array(${s}.server(),
+      exists (select from ${s}.log where revision = ${seen})
+      or ${seen} < (select min(revision) from ${s}.log) and '${s}.log'::regclass::oid = ${logOid}
+    )::text as answer`;
+    const [server, hasHistory] = JSON.parse(await this.#run(tx, text, [])) as [string, boolean];
+    const [theirs, ours] = [partsOf(server), partsOf(known)];
+    const isSameRun = theirs.startedAt === ours.startedAt;
+    const isStore =
+      theirs.database === ours.database && (isSameRun || hasHistory) && server !== this.#copy;
+    // Not awaited. It makes the next call exact, also after a restore that has lost `seen`.
+    void this.#database.identify().then((actual) => {
+      if (isStore && !isSameRun && actual === known) this.#reportCopy(server);
+    });
+    if (isStore || server === this.#database.server) return server;
+    throw this.#elsewhere();
+  }
+
+  #reportCopy(server: string): void {
+    if (server === this.#copy) return;
+    this.#copy = server;
+    publish("etask:store:misconfigured", {
+      problem: `tx was a transaction in a copy of ${this.#address}, and its tasks are in that copy`,
+      advice: "Give the store and your transactions the same database.",
+    });
+  }
+
+  async #run(tx: CallerTransaction, text: string, values: readonly string[]): Promise<string> {
+    try {
+      return String(await tx.run(text, values));
+    } catch (error) {
+      throw NOT_INSTALLED.test(codesIn(error)) ? this.#elsewhere(error) : error;
+    }
+  }
+
+  #elsewhere(cause?: unknown): InvalidOptionsError {
+    return new InvalidOptionsError(
+      `tx is a transaction of another database than the store's, ${this.#address}. No task was ` +
+        "enqueued. Put the store into the database of your transactions, or remove tx. If the " +
+        "database has just been restored, repeat the transaction.",
+      { cause },
+    );
+  }
+}
+
+/** See `server()` in `sql/writing.ts`. */
+function partsOf(server: string): { readonly startedAt: unknown; readonly database: string } {
+  const [startedAt, ...rest] = server.split("/");
+  return { startedAt, database: rest.slice(0, -1).join("/") };
+}
+
+function rowOf({ key, refusedKey, value, others }: Deposit): object {
+  const bytea = (bytes: string | Uint8Array) => `\\x${Buffer.from(bytes).toString("hex")}`;
+  return {
+    ...{ key: bytea(key), refused_key: bytea(refusedKey), value: bytea(value) },
+    other_keys: others.map((other) => bytea(other.key)),
+    other_values: others.map((other) => bytea(other.value)),
+  };
+}
+
+/** Drizzle wraps the error of its driver, and Prisma keeps the code among other facts. */
+function codesIn(error: unknown): string {
+  const { code, cause, meta } = Object(error) as Record<string, unknown>;
+  return `${code} ${Object(cause).code} ${JSON.stringify(meta)}`;
+}

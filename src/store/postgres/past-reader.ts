@@ -1,0 +1,130 @@
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import type { RangePage, Revision } from "../store.ts";
+import { HistoryLostError } from "../store-errors.ts";
+import type { Database } from "./database.ts";
+import { sqlStateOf } from "./failure.ts";
+import { LogIndex } from "./log-index.ts";
+import type { PageSource, Wanted } from "./reader.ts";
+import { packed, RAISED } from "./sql/common.ts";
+import { bigints, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
+
+/** Reads with a higher limit do not use the index. The records of one task are fewer. */
+const LIMIT_MAX = 32;
+/** Scanning this many of the newest revisions is cheaper than indexing them. */
+const RECENT_REVISIONS = 4;
+/** Building the index costs about as much as this many scans, so it waits for them. */
+const SCANS_MAX = 3;
+/** Interval at which the part of the index that no read has needed is freed. */
+const TRIM_MS = 30_000;
+
+/**
+ * # Many small reads of the past
+ *
+ * To read the past, the server scans all of the log since then: an index by key would slow down
+ * every commit. A watch that is behind reads one task after another, each at its own revision, and
+ * would take quadratic time. So after a few such reads this process builds a {@link LogIndex}.
+ *
+ * A range at a past revision is then the range at the index's end, without the entries written in
+ * between, and with those replaced in between. The index only affects the cost of a read: the
+ * server checks both revisions each time, and whatever the index cannot answer is scanned.
+ */
+export class PastReader {
+  readonly #database: Database;
+  readonly #pages: PageSource;
+  readonly #clock: Clock;
+  #index: LogIndex | undefined;
+  #scans = 0;
+  /** The oldest revision that was read since the last trim. */
+  #oldest: Revision | undefined;
+  #cancelTrim: CancelTimer | undefined;
+
+  constructor(database: Database, pages: PageSource, clock: Clock) {
+    this.#database = database;
+    this.#pages = pages;
+    this.#clock = clock;
+  }
+
+  /** Reads any page, with the same result as `PageSource.read`. */
+  read(wanted: Wanted): Promise<RangePage> {
+    const { revision, limit, count } = wanted;
+    const isOld = revision !== undefined && revision < this.#database.seen - RECENT_REVISIONS;
+    const isSmall = !count && limit <= LIMIT_MAX;
+    return isOld && isSmall ? this.#readOld(wanted, revision) : this.#pages.read(wanted);
+  }
+
+  close(): void {
+    this.#cancelTrim?.();
+    this.#index = undefined;
+  }
+
+  async #readOld(wanted: Wanted, revision: Revision): Promise<RangePage> {
+    this.#oldest = Math.min(this.#oldest ?? revision, revision);
+    this.#cancelTrim ??= this.#clock.after(TRIM_MS, this.#trim);
+    if (this.#scans >= SCANS_MAX && !this.#index?.covers(revision)) {
+      this.#index = new LogIndex(this.#database, revision);
+      this.#scans = 0;
+    }
+    try {
+      const page = await this.#readIndexed(wanted, revision);
+      if (page) return page;
+    } catch (error) {
+      const isAhead = sqlStateOf((error as Error).cause) === RAISED.ahead;
+      if (!isAhead && !(error instanceof HistoryLostError)) throw error;
+      // A failover may have lost the end of the index, but not `revision`.
+      this.#index = undefined;
+    }
+    const page = await this.#pages.read(wanted);
+    if (!page.more) this.#scans += 1;
+    return page;
+  }
+
+  /** `undefined` if the index lacks the revision, or the range does not fit into one page. */
+  async #readIndexed({ range, limit }: Wanted, revision: Revision): Promise<RangePage | undefined> {
+    const index = this.#index;
+    if (!index || revision < index.from) return undefined;
+    await index.extend(this.#database.seen - RECENT_REVISIONS);
+    const versions = index.find(range, revision, limit + 1);
+    if (!index.covers(revision) || versions.length > limit) return undefined;
+    const [row] = await this.#database.read({
+      text: indexedSql(this.#database.s),
+      values: [
+        byteArrays([range.start]),
+        byteArrays([range.end]),
+        ints([limit]),
+        boundsOf([range]),
+        index.to,
+        bigints(versions.map(({ replacedAt }) => replacedAt)),
+        ints(versions.map(({ position }) => position)),
+        revision,
+      ],
+      columns: ["integer", "boolean", "hex?", "hex?"],
+      isSlow: true,
+    });
+    const [newest, more, later, replaced] = row ?? [];
+    this.#database.note(newest);
+    const unchanged = entriesIn(later).filter(({ modRevision }) => modRevision <= revision);
+    const entries = [...unchanged, ...entriesIn(replaced)];
+    if (more !== "f" || entries.length > limit) return undefined;
+    entries.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
+    return { entries, revision, more: false };
+  }
+
+  readonly #trim = (): void => {
+    if (this.#oldest === undefined) this.#index = undefined;
+    else this.#index?.trim(this.#oldest);
+    this.#oldest = undefined;
+    this.#scans = 0;
+    this.#cancelTrim = this.#index && this.#clock.after(TRIM_MS, this.#trim);
+  };
+}
+
+/** "materialized" unpacks a row of the log once, and not for each field of the entry. */
+function indexedSql(s: string): string {
+  return `with replaced as materialized (
+      select (select l.replaced[v.n] from ${s}.log l where l.revision = v.revision) as entry
+      from unnest($6::bigint[], $7::int[]) v(revision, n)
+    )
+    select ${s}.readable($8), more, page,
+      (select encode(string_agg(${packed("(entry)")}, ''), 'hex') from replaced)
+    from ${s}.pages($1, $2, $3, $4, $5, false)`;
+}

@@ -1,0 +1,54 @@
+/** What is wrong with a schema that works nevertheless, for the log and for `etask doctor`. */
+import { firstFew } from "../../base/text/first-few.ts";
+import { FUNCTIONS_VERSION, functionsVersionSql } from "./sql/install.ts";
+import { TABLES } from "./sql/tables.ts";
+import { DEFAULT_SCHEMA } from "./url.ts";
+
+/** What the catalog says about the schema of a store. */
+export interface SchemaFacts {
+  readonly functionsVersion: number;
+  /** Tables that are not ours. */
+  readonly otherTables: readonly string[];
+}
+
+/** A risk, and how to remove it. */
+export interface SchemaWarning {
+  readonly problem: string;
+  readonly advice: string;
+}
+
+/** The expression for the {@link SchemaFacts} of `schema`, as JSON. */
+export function schemaFactsSql(schema: string): string {
+  return `json_build_object('functionsVersion', ${functionsVersionSql(schema)},
+    'otherTables', array(select tablename from pg_tables where schemaname = '${schema}'
+      and tablename <> all('{${TABLES.join()}}') order by 1))`;
+}
+
+/** The warnings for a schema with these facts. */
+export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarning[] {
+  const warnings: SchemaWarning[] = [];
+  if (facts.functionsVersion < FUNCTIONS_VERSION) {
+    warnings.push({
+      problem:
+        `the SQL functions in schema ${schema} need an upgrade that this role could not make. ` +
+        "Until then, the tasks of a large transaction may start out of order, and behind a " +
+        "pooler the role's settings can cut the wait for a synchronous replica short, so that a " +
+        "failover can lose tasks",
+      advice:
+        "Restart etask after the schema's owner has run the output of: " +
+        `npx etask postgres sql --schema ${schema}`,
+    });
+  }
+  if (facts.otherTables.length > 0) {
+    const own = schema === DEFAULT_SCHEMA ? "etask_tasks" : DEFAULT_SCHEMA;
+    warnings.push({
+      problem:
+        `schema ${schema} also has other tables (${firstFew(facts.otherTables)}): a migration ` +
+        "tool that resets this schema deletes all tasks",
+      advice:
+        `Give etask a schema of its own: set schema=${own} in the URL that etask gets. That is ` +
+        "another store, so keep a worker on this one until its tasks have ended.",
+    });
+  }
+  return warnings;
+}

@@ -1,0 +1,271 @@
+import { pause, type Runtime } from "../../base/async/loop.ts";
+import { sharedAbort } from "../../base/async/shared-abort.ts";
+import { within } from "../../base/async/within.ts";
+import { backoffMs } from "../../base/time/backoff.ts";
+import type { CancelTimer } from "../../base/time/clock.ts";
+import { limitSilence } from "../../base/time/silence.ts";
+import {
+  StoreClosedError,
+  StoreDeniedError,
+  type StoreError,
+  StoreUnavailableError,
+} from "../store-errors.ts";
+import { mismatchOf, type Shape } from "./answer.ts";
+import { type Connection, OVERDUE_MS, type Row, type Statement } from "./connection.ts";
+import { endsConnection, isTemporary, postgresError, sqlStateOf } from "./failure.ts";
+import { CONNECTION_IDLE_MS, Pool, type PoolPurpose, type PoolSize } from "./pool.ts";
+import { probe, tagged } from "./probe.ts";
+import type { PostgresLocation } from "./url.ts";
+
+/** No try starts later than this after the first one; see `resolving-store.ts`. */
+const BUDGET_MS = 9_500;
+const SLOW_MS = 30_000;
+/** The kernel hides the progress of an upload, so parameters get 1 ms for this many bytes. */
+const BYTES_PER_MS = { untilProbed: 200, untilGivenUp: 10 };
+const PROBE_PAUSE_MS = 250;
+/** A statement that has just ended is absent too, and its answer gets this long to arrive. */
+const ANSWER_MS = 700;
+
+/** A statement, what it returns, and how it is tried. */
+export interface SqlRequest extends Statement, Shape {
+  /** Default `read`. */
+  readonly purpose?: PoolPurpose;
+  /** Its answer confirms a write: it must be replicated, and is not repeated if it was sent. */
+  readonly isCommit?: boolean;
+  /** It may take {@link SLOW_MS}. */
+  readonly isSlow?: boolean;
+  /** It is tried once, because it is repeated anyway. */
+  readonly isOnce?: boolean;
+  /** For how long it is tried. Default {@link BUDGET_MS}. */
+  readonly budgetMs?: number;
+}
+
+/** A statement that the server may be running. */
+interface Sent {
+  readonly tag: string;
+  readonly purpose: PoolPurpose;
+  readonly connection: Connection;
+  state: "awaited" | "overdue" | "abandoned";
+  /** Since when all probes have missed it, on the monotonic clock. */
+  absentSince?: number | undefined;
+}
+
+/**
+ * # Runs the statements of a store
+ *
+ * A statement is repeated until its budget is used up, unless it is a commit that may have been
+ * applied. It is never cancelled, because that would end a wait for replicas like a success.
+ *
+ * - **awaited**: it was sent.
+ * - **overdue**: its connection is silent. The probe tells a slow statement, which is awaited
+ *   further, from one that is lost, as after a failover.
+ * - **abandoned**: it was given up or its connection broke. The server does not notice that while
+ *   it waits for a lock or a replica, so the statement keeps its place in the pool until the probe
+ *   no longer finds it. The probe asks the current server, so a former one does not count.
+ */
+export class Statements {
+  /** Called when a connection was lost without a word from the server. */
+  onLost: () => void = () => {};
+  readonly #address: string;
+  readonly #runtime: Runtime;
+  readonly #pool: Pool;
+  readonly #closing = sharedAbort();
+  readonly #requests = new Set<Promise<unknown>>();
+  readonly #sent = new Set<Sent>();
+  readonly #tagPrefix: string;
+  readonly #connectTimeoutMs: number;
+  #count = 0;
+  #usedAt = 0;
+  /** After this process was idle, the server may be asleep, and has until then to wake up. */
+  #wakesUntil = 0;
+  #isProbing = false;
+
+  constructor(location: PostgresLocation, size: PoolSize, runtime: Runtime) {
+    this.#address = location.address;
+    this.#connectTimeoutMs = location.connectTimeoutMs;
+    this.#runtime = runtime;
+    this.#pool = new Pool(location, size, runtime.clock);
+    this.#tagPrefix = runtime.random.hex(6);
+  }
+
+  /** Runs a statement and returns its rows. @throws StoreError */
+  async rows(request: SqlRequest): Promise<Row[]> {
+    if (this.#closing.signal.aborted) throw new StoreClosedError();
+    const now = this.#runtime.clock.monotonic();
+    const wasIdle = this.#requests.size === 0 && now - this.#usedAt >= CONNECTION_IDLE_MS;
+    if (wasIdle) this.#wakesUntil = now + this.#connectTimeoutMs;
+    const answer = this.#repeat(request);
+    this.#requests.add(answer);
+    this.#startProbing();
+    try {
+      const rows = await answer;
+      const mismatch = mismatchOf(rows, request);
+      if (mismatch === undefined) return rows;
+      throw new StoreUnavailableError(
+        `PostgreSQL at ${this.#address} gave an unexpected answer: ${mismatch}. Check that the ` +
+          "SQL functions of etask are unchanged.",
+        request.isCommit ? "unknown" : "no",
+      );
+    } finally {
+      this.#requests.delete(answer);
+      this.#usedAt = this.#runtime.clock.monotonic();
+    }
+  }
+
+  /** Runs a statement and returns its first row. @throws StoreError */
+  async row(request: SqlRequest): Promise<Row> {
+    return (await this.rows(request))[0] ?? [];
+  }
+
+  /** Refuses new statements, waits for those that are not overdue, and closes all connections. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    const ended = Promise.allSettled(this.#requests);
+    do await within(ended, { ms: OVERDUE_MS, clock: this.#runtime.clock });
+    while ([...this.#sent].some(({ state }) => state === "awaited"));
+    const error = new Error("no answer before the store was closed");
+    this.#pool.clear(error);
+    for (const { connection } of this.#sent) void connection.close(error);
+    await ended;
+  }
+
+  async #repeat(request: SqlRequest): Promise<Row[]> {
+    const { clock, random } = this.#runtime;
+    const endsAt = clock.monotonic() + (request.budgetMs ?? BUDGET_MS);
+    for (let tries = 0; ; tries += 1) {
+      try {
+        return await this.#try(request, Math.max(OVERDUE_MS, endsAt - clock.monotonic()));
+      } catch (error) {
+        const again = isTemporary(error) && (error as StoreError).applied === "no";
+        const isLate = clock.monotonic() >= Math.max(endsAt, this.#wakesUntil);
+        if (!again || request.isOnce || isLate) throw error;
+        await pause(this.#runtime, backoffMs(tries, 25, 500, random), this.#closing.signal);
+        if (this.#closing.signal.aborted) throw new StoreClosedError();
+      }
+    }
+  }
+
+  async #try(request: SqlRequest, ms: number): Promise<Row[]> {
+    const { purpose = "read", isCommit = false, text, values = [] } = request;
+    let connection: Connection;
+    try {
+      const wakeMs = this.#wakesUntil - this.#runtime.clock.monotonic();
+      connection = await this.#pool.take(purpose, Math.max(ms, wakeMs));
+    } catch (error) {
+      throw this.#connectError(error);
+    }
+    this.#wakesUntil = 0;
+    this.#count += 1;
+    const tag = `${this.#tagPrefix}.${this.#count}`;
+    const sent: Sent = { tag, purpose, connection, state: "awaited" };
+    this.#sent.add(sent);
+    const cancel = this.#limit(sent, request, ms);
+    let rows: Row[];
+    try {
+      rows = await connection.run({ text: tagged(text, tag), values });
+    } catch (error) {
+      this.#failed(sent, error);
+      throw postgresError(this.#address, error, isCommit);
+    } finally {
+      cancel();
+    }
+    const isUnreplicated = isCommit && connection.skippedReplicas;
+    this.#ended(sent, true);
+    if (!isUnreplicated) return rows;
+    throw new StoreUnavailableError(
+      `PostgreSQL at ${this.#address}: the wait for the synchronous replica was cancelled, so a ` +
+        "failover may lose the write.",
+      "unknown",
+    );
+  }
+
+  /**
+   * A login that has worked before may be refused for a moment while a password is rotated. That is
+   * an outage, which workers wait out; a final error would fail their tasks.
+   */
+  #connectError(cause: unknown): StoreError {
+    const error = postgresError(this.#address, cause, false);
+    const mayPass = error instanceof StoreDeniedError && this.#count > 0;
+    return mayPass ? new StoreUnavailableError(error.message, "no", error) : error;
+  }
+
+  /** Marks the statement as overdue after a short silence, and gives it up after a long one. */
+  #limit(sent: Sent, { isSlow, values = [] }: SqlRequest, ms: number): CancelTimer {
+    const { clock } = this.#runtime;
+    const { connection } = sent;
+    let bytes = 0;
+    for (const value of values) if (value instanceof Buffer) bytes += value.length;
+    const overdueMs = OVERDUE_MS + bytes / BYTES_PER_MS.untilProbed;
+    const totalMs = (isSlow ? Math.max(ms, SLOW_MS) : ms) + bytes / BYTES_PER_MS.untilGivenUp;
+    const giveUp = () => {
+      void connection.close(new Error(`no answer within ${Math.round(totalMs / 1_000)} s`));
+    };
+    let cancel = limitSilence(clock, { ms: overdueMs, heardAt: () => connection.heardAt }, () => {
+      const heardAt = () => connection.heardAt + overdueMs;
+      cancel = limitSilence(clock, { ms: totalMs - overdueMs, heardAt }, giveUp);
+      sent.state = "overdue";
+      // Those that have not answered meanwhile may be silent too, and each would cost a try.
+      this.#pool.closeIdle(OVERDUE_MS / 2);
+      this.#startProbing();
+    });
+    return () => cancel();
+  }
+
+  #failed(sent: Sent, error: unknown): void {
+    if (endsConnection(error)) void sent.connection.close();
+    // Only the server knows that a statement has ended. The errors of a pooler are of class 08.
+    if (!(sqlStateOf(error) ?? "08").startsWith("08")) {
+      this.#ended(sent);
+      return;
+    }
+    if (sent.state === "awaited") this.#pool.closeIdle(0);
+    sent.state = "abandoned";
+    this.onLost();
+    this.#startProbing();
+  }
+
+  #ended(sent: Sent, hasSucceeded = false): void {
+    this.#sent.delete(sent);
+    this.#pool.release(sent.purpose, sent.connection, hasSucceeded);
+  }
+
+  /** Nothing is probed while nobody waits, so that an idle process stays idle. */
+  get #needsProbe(): boolean {
+    if (this.#requests.size === 0 || this.#closing.signal.aborted) return false;
+    for (const { state } of this.#sent) if (state !== "awaited") return true;
+    return false;
+  }
+
+  #startProbing(): void {
+    if (!this.#isProbing && this.#needsProbe) void this.#keepProbing();
+  }
+
+  async #keepProbing(): Promise<void> {
+    this.#isProbing = true;
+    while (this.#needsProbe) {
+      // Each request that waits has its own time limit, and reports the failure.
+      await this.#probe().catch(() => {});
+      await pause(this.#runtime, PROBE_PAUSE_MS, this.#closing.signal);
+    }
+    this.#isProbing = false;
+  }
+
+  async #probe(): Promise<void> {
+    const connection = await this.#pool.take("probe", OVERDUE_MS);
+    const asked = [...this.#sent].map((sent) => ({ sent, state: sent.state }));
+    const activityOf = await probe(connection).finally(() => {
+      if (this.#closing.signal.aborted) void connection.close();
+      this.#pool.release("probe", connection);
+    });
+    const now = this.#runtime.clock.monotonic();
+    for (const { sent, state } of asked) {
+      const activity = activityOf(sent.tag);
+      if (state === "abandoned" && activity !== "running") this.#ended(sent);
+      const isSilent = this.#sent.has(sent) && sent.connection.heardAt <= now - OVERDUE_MS;
+      sent.absentSince = activity === "absent" ? (sent.absentSince ?? now) : undefined;
+      if (state === "overdue" && isSilent && now - (sent.absentSince ?? now) >= ANSWER_MS) {
+        void sent.connection.close(new Error("the connection has fallen silent"));
+      }
+    }
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Gives a lease thread the credentials that are not in the store's URL or the environment.
+ *
+ * The user's functions run only on the main thread, which a handler may block. So the main thread
+ * sends their results regularly, and whenever the lease thread asks. The lease thread asks for each
+ * new connection, and uses what it last received if no answer comes at once.
+ */
+import type { ConnectionOptions } from "node:tls";
+import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { createDeferred } from "../../base/async/deferred.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { within } from "../../base/async/within.ts";
+import { messageOf } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import { packageRequire } from "../../base/package-folder.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { acceptedCertificates, PASSWORD_FAILED } from "./client-config.ts";
+import { copyOfSsl } from "./tls-options.ts";
+import type { ClientSettings, PostgresLocation, PostgresLogin } from "./url.ts";
+
+const REFRESH_MS = 3_000;
+/** How long the lease thread waits for a newer password than the one that it has. */
+const ANSWER_MS = 250;
+
+interface Credentials {
+  /** Missing if the password function has failed, or was not needed yet. */
+  readonly password?: string | undefined;
+  readonly ssl: ClientSettings["ssl"];
+  /** In place of `ssl.checkServerIdentity`: the certificates that it has accepted. */
+  readonly accepted?: readonly string[];
+}
+
+/** A location as data for a thread. `port` must be transferred; closing it ends the updates. */
+export interface SentLocation {
+  readonly location: PostgresLocation;
+  readonly hasPasswordFunction: boolean;
+  readonly credentials: Credentials;
+  readonly port: MessagePort;
+}
+
+/** The main thread's side. Sends credentials until the other thread ends. */
+export function sendLocation(location: PostgresLocation, clock: Clock): SentLocation {
+  const { port1, port2 } = new MessageChannel();
+  const { password, ssl: _, ...rest } = location.settings;
+  const hasPasswordFunction = typeof password === "function";
+  void keepSending(location, port1, clock);
+  return {
+    location: { ...location, settings: hasPasswordFunction ? rest : { ...rest, password } },
+    hasPasswordFunction,
+    credentials: currentTls(location),
+    port: port2,
+  };
+}
+
+async function keepSending(
+  location: PostgresLocation,
+  port: MessagePort,
+  clock: Clock,
+): Promise<void> {
+  const closed = new AbortController();
+  const asked = new Wakeup();
+  let login: PostgresLogin | undefined;
+  port.on("message", (given: PostgresLogin | undefined) => {
+    login ??= given;
+    asked.wake();
+  });
+  port.on("close", () => closed.abort()).unref();
+  const bounds = { ms: location.connectTimeoutMs, clock, signals: [closed.signal] };
+  const { password: getPassword } = location.settings;
+  while (!closed.signal.aborted) {
+    try {
+      const coming = login && typeof getPassword === "function" ? getPassword(login) : undefined;
+      const password = await within(Promise.resolve(coming), bounds);
+      port.postMessage({ ...currentTls(location), password } satisfies Credentials);
+    } catch (cause) {
+      const error = new Error(`${PASSWORD_FAILED}: ${messageOf(cause)}`, { cause });
+      publish("etask:loop:failed", { loop: "credentials", error });
+    }
+    await asked.waitFor(REFRESH_MS, clock, closed.signal);
+  }
+}
+
+function currentTls(location: PostgresLocation): Credentials {
+  const ssl = copyOfSsl(location.settings.ssl);
+  if (typeof ssl !== "object" || !ssl.checkServerIdentity) return { ssl };
+  const { checkServerIdentity: _, ...data } = ssl;
+  return { ssl: data, accepted: acceptedCertificates(location) };
+}
+
+/** The lease thread's side: a location that always has the latest credentials. */
+export function receiveLocation(sent: SentLocation, clock: Clock): PostgresLocation {
+  const { location, port } = sent;
+  let latest = sent.credentials;
+  let nextPassword = createDeferred<string>();
+  port.on("message", (credentials: Credentials) => {
+    latest = { ...credentials, password: credentials.password ?? latest.password };
+    if (credentials.password === undefined) return;
+    nextPassword.resolve(credentials.password);
+    nextPassword = createDeferred();
+  });
+  port.unref();
+  const password = async (login?: PostgresLogin) => {
+    // Older versions of `pg` pass nothing.
+    const { host, port: serverPort, user, database } = login ?? location.settings;
+    port.postMessage({ host, port: serverPort, user, database });
+    const known = latest.password;
+    // The time limit for connecting ends this wait.
+    if (known === undefined) return nextPassword.promise;
+    return (await within(nextPassword.promise, { ms: ANSWER_MS, clock })) ?? known;
+  };
+  const checkServerIdentity: ConnectionOptions["checkServerIdentity"] = (_host, certificate) => {
+    if (latest.accepted?.includes(certificate.fingerprint256)) return undefined;
+    port.postMessage(undefined);
+    return new Error("ssl.checkServerIdentity has not accepted this certificate yet");
+  };
+  const settings = {
+    ...location.settings,
+    ...(sent.hasPasswordFunction && { password }),
+    get ssl() {
+      return latest.accepted ? Object.assign({ checkServerIdentity }, latest.ssl) : latest.ssl;
+    },
+  };
+  return { ...location, settings };
+}
+
+/** What `pg.defaults` says about the login, without functions. Each thread has its own `pg`. */
+export function readPgDefaults(): ClientSettings {
+  const { host, port, database, user, password, ssl } = pgDefaults();
+  const dataOf = (object: object) =>
+    Object.fromEntries(
+      Object.entries(object).filter(
+        ([name, value]) => typeof value !== "function" && name !== "secureContext",
+      ),
+    );
+  const tls = copyOfSsl(ssl);
+  return dataOf({
+    host,
+    port,
+    database,
+    user,
+    password,
+    ssl: tls && typeof tls === "object" ? dataOf(tls) : tls,
+  });
+}
+
+/** Applies the result of {@link readPgDefaults} in another thread. */
+export function setPgDefaults(defaults: ClientSettings): void {
+  Object.assign(pgDefaults(), defaults);
+}
+
+function pgDefaults(): ClientSettings {
+  return packageRequire()("pg").defaults;
+}

@@ -1,0 +1,67 @@
+import { readFileSync } from "node:fs";
+// Bundlers rewrite `createRequire` if it is imported by name.
+import nodeModule from "node:module";
+import type { ConnectionOptions } from "node:tls";
+import { packageRequire } from "../../base/package-folder.ts";
+import type { UrlParameters } from "./tls-parameters.ts";
+import type { ClientSettings, PostgresLocation } from "./url.ts";
+
+type Ssl = ClientSettings["ssl"];
+
+/** The `sslmode` that a value of the parameter `ssl` stands for, unless it is `verify-full`. */
+const MODE_OF_SSL: UrlParameters = { false: "disable", 0: "disable", "no-verify": "no-verify" };
+
+/**
+ * The `ssl` option of one new connection, with the files as they are now. `undefined` leaves the
+ * choice to `PGSSLMODE` and `pg.defaults`.
+ *
+ * @throws what Node throws when a file cannot be read.
+ */
+export function tlsOptions({ settings, tls }: PostgresLocation): Ssl {
+  const ofUrl = readByPg(tls);
+  if (ofUrl === false) return false;
+  const ofOthers = readForOthers(tls);
+  const needsTls = tls.channel_binding === "require" || tls.sslnegotiation === "direct";
+  if (!ofUrl && !needsTls && Object.keys(ofOthers).length === 0) return copyOfSsl(settings.ssl);
+  const options: ConnectionOptions = Object.assign({}, copyOfSsl(settings.ssl), ofUrl, ofOthers);
+  const mustVerify =
+    tls.sslmode?.startsWith("verify-") ||
+    tls.sslaccept === "strict" ||
+    tls.sslrootcert === "system";
+  if (mustVerify && options.rejectUnauthorized === false) options.rejectUnauthorized = true;
+  if (tls.sslpassword) options.passphrase = tls.sslpassword;
+  return options;
+}
+
+/** Copies an `ssl` option with its key, which `pg` makes non-enumerable in the user's object. */
+export function copyOfSsl(ssl: Ssl): Ssl {
+  return ssl && typeof ssl === "object" ? { ...ssl, ...(ssl.key && { key: ssl.key }) } : ssl;
+}
+
+/** What `sslmode` means depends on the version of `pg`, so the installed one is asked. */
+function readByPg(tls: UrlParameters): Ssl {
+  const { ssl, sslcert, sslkey, sslrootcert, uselibpqcompat } = tls;
+  const query = new URLSearchParams({
+    sslmode: tls.sslmode ?? (ssl ? (MODE_OF_SSL[ssl] ?? "verify-full") : ""),
+    ...(uselibpqcompat && { uselibpqcompat }),
+    ...(sslkey && { sslkey }),
+    // To Prisma, which has no sslkey, sslcert is the certificate of the authority.
+    ...(sslcert && (sslkey ? { sslcert } : { sslrootcert: sslcert })),
+    ...(sslrootcert && sslrootcert !== "system" && { sslrootcert }),
+  });
+  const load = nodeModule.createRequire(packageRequire().resolve("pg"));
+  const { parse } = load("pg-connection-string") as { parse(url: string): { ssl?: Ssl } };
+  return parse(`postgres://localhost/?${query}`).ssl;
+}
+
+/** The parameters of libpq and Prisma that `pg` does not know. Each of them turns TLS on. */
+function readForOthers(tls: UrlParameters): ConnectionOptions {
+  return {
+    ...(tls.sslaccept && { rejectUnauthorized: tls.sslaccept === "strict" }),
+    ...(tls.sslrootcert === "system" && { rejectUnauthorized: true }),
+    ...(tls.sslidentity && { pfx: readFileSync(tls.sslidentity) }),
+    ...(tls.sslcrl && { crl: readFileSync(tls.sslcrl) }),
+    // Node's own minimum is TLS 1.2.
+    ...(tls.ssl_min_protocol_version === "TLSv1.3" && { minVersion: "TLSv1.3" }),
+  };
+}

@@ -1,0 +1,50 @@
+/** A request never joins a task that is being cancelled or undone: nothing would serve it. */
+import { isDeepStrictEqual } from "node:util";
+import { EtaskError } from "../base/errors.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { readOr, readTask, type StoredTask } from "./read/task-reader.ts";
+import { decodeSpec } from "./records/decode.ts";
+import type { SpecRecord } from "./records/records.ts";
+import { isFinal } from "./records/state.ts";
+import { isUndoing } from "./undo.ts";
+
+/** The request would have joined a task that is being cancelled or undone. Nothing was written. */
+export class TaskCancellingError extends EtaskError {
+  readonly code = "TASK_CANCELLING";
+  /** The id of that task. */
+  readonly holder: string;
+
+  constructor(holder: string, message: string) {
+    super(message);
+    this.holder = holder;
+  }
+}
+
+/** @throws TaskCancellingError (`TASK_CANCELLING`), which ends with `advice`. */
+export function requireNotCancelling(task: StoredTask | undefined, advice: string): void {
+  if (!task?.state || isFinal(task.state.state)) return;
+  const { id, state, cancel } = task;
+  if (!cancel && !isUndoing(state)) return;
+  const what = isUndoing(state) ? "undoing its steps" : "being cancelled";
+  throw new TaskCancellingError(id, `Task ${id} is ${what}, and accepts no request. ${advice}`);
+}
+
+/** The advice for a request that is refused because of its id. */
+export const ID_ADVICE = "Enqueue the new input with another id.";
+
+/** Whether a request asks for other work than the spec `there` with its id. Else it repeats it. */
+export function isOtherRequest(spec: SpecRecord, there: Entry | undefined): boolean {
+  const stored = there && readOr(there, decodeSpec);
+  if (!stored || stored.name !== spec.name || stored.sequence === spec.sequence) return false;
+  // A loop no longer has the input with which it was enqueued.
+  return (stored.round ?? 1) === 1 && !isDeepStrictEqual(stored.input, spec.input);
+}
+
+/** Checks a request whose id belongs to the spec `there`. @throws TaskCancellingError */
+export async function requireJoinableById(
+  store: Store,
+  spec: SpecRecord,
+  there: Entry | undefined,
+): Promise<void> {
+  if (isOtherRequest(spec, there)) requireNotCancelling(await readTask(store, spec.id), ID_ADVICE);
+}

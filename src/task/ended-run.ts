@@ -1,0 +1,129 @@
+/** The history of a task that has ended, as a manual retry reads it. */
+import { inLanes } from "../base/async/lanes.ts";
+import { requireSince } from "../store/read-since.ts";
+import type { Revision, Store } from "../store/store.ts";
+import type { TaskFailure } from "./failure.ts";
+import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
+import { compare, endOf, eventPosition } from "./history-position.ts";
+import type { StepTask } from "./manual-retry.ts";
+import { readRecords, type StoredTask } from "./read/task-reader.ts";
+import { isFinal } from "./records/state.ts";
+import { CHUNK_STEP, type Position, readAllSteps, type StoredStep } from "./step-record.ts";
+
+/** All that decides about a retry. */
+export interface EndedRun {
+  readonly task: StoredTask;
+  /** The records of its steps, races and undos, without forgotten ones, the oldest first. */
+  readonly records: ReadonlyMap<string, StoredStep>;
+  /** The tasks that are its steps, without those of maps. */
+  readonly tasks: ReadonlyMap<string, StoredTask & StepTask>;
+  /** As in `PassedSteps`. */
+  readonly fatal: Readonly<Record<string, number>>;
+  readonly error: TaskFailure | undefined;
+  /** The handler was stopped before it returned or threw, so a retry continues it. */
+  readonly wasStopped: boolean;
+}
+
+/** How a step has ended. */
+export interface StepEnd {
+  readonly position: Position;
+  readonly revision: Revision;
+  readonly hasSucceeded: boolean;
+}
+
+/** Reads the history of a task. A task without steps costs no read. */
+export async function readEndedRun(store: Store, task: StoredTask): Promise<EndedRun> {
+  const { id, spec, state, stateRevision } = task;
+  const hasThrown = state?.reason === "error" || state?.reason === "no-retry";
+  const tasks = new Map<string, StoredTask & StepTask>();
+  const wasStopped = state?.state !== "succeeded" && !hasThrown;
+  const run = { task, tasks, error: state?.error, wasStopped };
+  if (state?.steps !== 1) return { ...run, records: new Map(), fatal: {} };
+  const { records, passed } = await readAllSteps(store, id, stateRevision);
+  takeForgotten(spec, records);
+  const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
+  await inLanes(sorted, async ([key, { record }]) => {
+    if (record.kind !== "task" || record.error) return;
+    const { task: child, readRevision } = await readRecords(store, `${id}/${key}`);
+    requireSince(stateRevision, readRevision);
+    const end = child?.state?.state;
+    const hasFailed = end !== undefined && isFinal(end) && end !== "succeeded";
+    if (child) tasks.set(key, { ...child, failed: hasFailed ? child : undefined });
+  });
+  return { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
+}
+
+/** In the record of a chunk: an input whose result is stored separately has succeeded. */
+const STORED_SUCCESS = 1;
+
+/** Each input of a chunk has its own history. Returns those of the inputs that run again. */
+export function inputsOfChunk(run: EndedRun): EndedRun[] {
+  const { state, generation = 1 } = run.task.state ?? {};
+  const progress = run.records.get(CHUNK_STEP)?.record;
+  const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
+  const inputs = new Map<number, Map<string, StoredStep>>();
+  for (const [key, stored] of run.records) {
+    const index = Number.parseInt(key, 10);
+    if (index >= 0) inputs.set(index, (inputs.get(index) ?? new Map()).set(key, stored));
+  }
+  return [...inputs].flatMap(([index, records]) => {
+    const item = items[index];
+    if (Array.isArray(item) || item === STORED_SUCCESS) return [];
+    // A chunk without failures does not update its record at the end.
+    if (state === "succeeded" && (!item || progress?.generation !== generation)) return [];
+    return [{ ...run, records, error: Object(item).error, wasStopped: !item }];
+  });
+}
+
+/** The name that the handler has given a step. */
+export function nameOfStep({ records }: EndedRun, key: string): string {
+  return (records.get(key) ?? records.get(attachedKey(key, "undo")))?.record.name ?? key;
+}
+
+/** `undefined` if the step has not ended. */
+export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | undefined {
+  const stored = records.get(key);
+  if (stored?.record.done) {
+    const position = eventPosition(key, stored);
+    return { position, revision: stored.revision, hasSucceeded: !stored.record.error };
+  }
+  const { state, stateRevision: revision = 0 } = tasks.get(key) ?? {};
+  if (!state || !isFinal(state.state)) return undefined;
+  return { position: [revision, key, 0], revision, hasSucceeded: state.state === "succeeded" };
+}
+
+/** Whether a step has had effects that stay. Sleeps and waits have none. */
+export function hasDoneWork(run: EndedRun, key: string): boolean {
+  const { kind, begun = 0, inputs = begun, failed = 0 } = run.records.get(key)?.record ?? {};
+  if (kind === undefined || kind === "time" || kind === "signal") return false;
+  // A map keeps the results of its inputs, even if it has failed.
+  return kind === "tasks" ? inputs > failed : endOfStep(run, key)?.hasSucceeded === true;
+}
+
+/** The position of the last event that the handler had received when it requested a step. */
+export function requestedAfter({ records, tasks }: EndedRun, key: string): Position {
+  const { record, created } = records.get(key) as StoredStep;
+  return tasks.get(key)?.spec.askedAfter ?? record.askedAfter ?? endOf(created - 1);
+}
+
+/** Whether a recorded step started after the end of another one. */
+export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean {
+  const { record, created } = run.records.get(key) as StoredStep;
+  // A task whose input is another step is requested early, and created later.
+  if (record.kind === "task" && !record.direct && created >= end.revision) return true;
+  return compare(requestedAfter(run, key), end.position) >= 0;
+}
+
+/** Whether a step's failure has ended the workflow, directly or as a cause. */
+export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
+  if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
+  // Releases before 0.4.0 have recorded that in the task's error alone.
+  return isFailureOf(nameOfStep(run, key), run.error);
+}
+
+function isFailureOf(step: string, error: TaskFailure | undefined): boolean {
+  if (!error) return false;
+  // Its causes are those of the step, which may have steps of the same name.
+  if (error.code === "STEP_FAILED") return error.message.startsWith(`The step ${step} failed: `);
+  return [error.cause, ...(error.errors ?? [])].some((cause) => isFailureOf(step, cause));
+}

@@ -1,0 +1,68 @@
+/** Reads the signals that a task has not received. */
+import { PageReader } from "../../store/page-reader.ts";
+import { pagesOf } from "../../store/range.ts";
+import { getSince, readingSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import { startKey } from "../keys/signal-keys.ts";
+import { signalInKey, signalsRange } from "../keys/step-keys.ts";
+import { decodeMail } from "../records/mail.ts";
+import type { SpecRecord } from "../records/records.ts";
+import { readOr } from "./task-reader.ts";
+
+const PAGE_ENTRIES = 100;
+
+/** An unread signal, without its value. */
+export interface UnreadSignal {
+  readonly name: string;
+  readonly revision: Revision;
+  /** It was sent by `signalOrStart`. */
+  readonly starts: boolean;
+}
+
+/** The unread signals of a task as of `since` or later, without those of an earlier namesake. */
+export async function readUnread(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<UnreadSignal[]> {
+  const source = readingSince(new PageReader(store), since);
+  const unread: UnreadSignal[] = [];
+  for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
+    for (const entry of entries) {
+      const starts = readOr(entry, decodeMail)?.starts === 1;
+      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, starts });
+    }
+  }
+  if (unread.length === 0) return unread;
+  const spec = await getSince(store, taskKey(id, "spec"), since);
+  return unread.filter(({ revision }) => revision >= (spec?.createRevision ?? 0));
+}
+
+/** What `signalOrStart` has sent to a task. */
+export interface StartSignals {
+  /** The revision and the input of the last call; 0 if there was none. */
+  readonly revision: Revision;
+  readonly input: unknown;
+  readonly read: number;
+  readonly unread: number;
+}
+
+/** Counts the signals from `signalOrStart`. The counts are exact while no handler reads any. */
+export async function readStartSignals(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<StartSignals> {
+  const start = await getSince(store, startKey(id), since);
+  if (!start) return { revision: 0, input: undefined, read: 0, unread: 0 };
+  const { modRevision: revision, version: sent } = start;
+  const all = await readUnread(store, id, Math.max(since, revision));
+  const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
+  return { revision, input: readOr(start, decodeMail)?.value, read: sent - unread, unread };
+}
+
+/** Whether a run that succeeds starts again: not if it was started for a signal and read none. */
+export function startsAgain({ signalsRead }: SpecRecord, { read, unread }: StartSignals): boolean {
+  return unread > 0 && read !== signalsRead;
+}

@@ -1,0 +1,304 @@
+/**
+ * Decides what a manual retry does with each step (rules 10 and 12), without any I/O.
+ *
+ * A plan shows the decision, and the retry stores it in the task's spec, where the engine reads it.
+ * It is not made again in a replay, because the steps that run again change the history.
+ */
+import { InvalidOptionsError } from "../base/errors.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { shown } from "../base/values/options.ts";
+import {
+  type EndedRun,
+  endOfStep,
+  hasDoneWork,
+  inputsOfChunk,
+  nameOfStep,
+  requestedAfter,
+  startedAfter,
+  wasFatal,
+} from "./ended-run.ts";
+import { type FailureResponses, failureResponses } from "./failure-responses.ts";
+import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "./forgotten-steps.ts";
+import { compare, END, eventPosition, latest, START } from "./history-position.ts";
+import { isRaceKey } from "./keys/step-keys.ts";
+import { failedIn, keptIn, ManualRetry } from "./manual-retry.ts";
+import type { SpecRecord } from "./records/records.ts";
+import { stepsFrom } from "./retry-from.ts";
+import { raceIn } from "./step-record.ts";
+import { undosIn } from "./undo.ts";
+
+/** What the caller of a retry says about steps, by their names. */
+export interface RetryChoice {
+  /** The step from which the task runs again. */
+  readonly from?: string;
+  /** Failed or stale steps that run again in any case. Those of a child are `child/step`. */
+  readonly rerun?: readonly string[];
+}
+
+/** The decision about one history. All lists have the keys of steps. */
+export interface StepsDecision {
+  readonly run: EndedRun;
+  readonly reruns: readonly string[];
+  readonly keeps: readonly string[];
+  /** The steps and races that get new keys. */
+  readonly forgets: ReadonlySet<string>;
+  /** The failures that stay because later steps were built on them. */
+  readonly keptFailures: readonly string[];
+  /**
+   * The failures that run again although they were built upon, because the handler would end in the
+   * same way otherwise. `undefined` if the retry has something else to run.
+   */
+  readonly fallback: readonly string[] | undefined;
+  /** The steps that were undone and run again, in the order of their ends. */
+  readonly undone: readonly string[];
+  /** The steps that stay although they ran after one of those. */
+  readonly stale: readonly string[];
+  /** Set if steps may have been reversed, and `rerun` names none of them. */
+  readonly responded?: FailureResponses | undefined;
+  /** The steps that `rerun` may name. */
+  readonly choices: readonly string[];
+}
+
+/** The decision about a task. */
+export interface RetryDecision {
+  /** One for a workflow; for a chunk, one for each input that runs again. */
+  readonly histories: readonly StepsDecision[];
+  /** The fields that the spec of the next generation needs. */
+  readonly spec: Pick<SpecRecord, "round" | "forgot" | "retried">;
+}
+
+/** A step that has failed, or a map that has collected failures. */
+interface Failure {
+  readonly key: string;
+  readonly generation: number;
+  readonly isCollected: boolean;
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `from` or `rerun` names no suitable step. */
+export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
+  const { spec, state } = run.task;
+  const generation = (state?.generation ?? 1) + 1;
+  const runs = spec.chunk ? inputsOfChunk(run) : [run];
+  const histories = runs.map((each) => decideSteps(each, choice, generation));
+  const below = histories.flatMap((decision) => rerunBelow(decision, choice));
+  // The tasks of a map get the same names, and each takes those that it has.
+  if (!spec.parent) for (const decision of histories) requireRerun(decision, choice);
+  if (run.records.size === 0) return { histories, spec: {} };
+  const forgot = { ...spec.forgot };
+  const failedUndos: string[] = [];
+  for (const { forgets, keeps, reruns } of histories) {
+    for (const key of forgets) forgot[ownKey(key)] = generation;
+    for (const key of reruns) delete forgot[attachedKey(key, "undo")];
+    // A success is final: the steps that stay lose their undos, and failed undos stay failed.
+    for (const key of state?.state === "succeeded" ? keeps : []) {
+      const undo = run.records.get(attachedKey(key, "undo"));
+      if (undo && !undo.record.done) forgot[attachedKey(key, "undo")] = generation;
+      if (undo?.record.error) failedUndos.push(attachedKey(key, "undo"));
+    }
+  }
+  const retried = {
+    generation,
+    keeps: [...histories.flatMap(({ keptFailures }) => keptFailures), ...failedUndos],
+    stale: histories.flatMap(({ stale }) => stale),
+    ...(below.length > 0 && { below }),
+  };
+  const forgets = spec.forgot !== undefined || Object.keys(forgot).length > 0;
+  return { histories, spec: { retried, ...(forgets && { round: spec.round ?? 1, forgot }) } };
+}
+
+/** The keys of all steps. A function that was cut off has only the record of its undo. */
+export function stepsOfRun({ records }: EndedRun): string[] {
+  const keys = [...records.keys()].filter((key) => !isRaceKey(key) || isUndoKey(key));
+  return [...new Set(keys.map(stepOfRecord))];
+}
+
+/** The part of a workflow's `rerun` that concerns the tasks of its step `key`. */
+export function choiceBelow(retried: SpecRecord["retried"], key: string): RetryChoice {
+  const rerun = (retried?.below ?? []).filter(([own]) => own === key).map(([, name]) => name);
+  return rerun.length > 0 ? { rerun } : {};
+}
+
+/** The name of a step in a plan. All inputs of a chunk share the names of their steps. */
+export function nameInPlan(run: EndedRun, key: string): string {
+  const name = nameOfStep(run, key);
+  return run.task.spec.chunk ? name.replace(/^\d+\./, "") : name;
+}
+
+function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
+  return reruns.flatMap((key) => {
+    const prefix = `${nameInPlan(run, key)}/`;
+    const names = rerun.filter((name) => name.startsWith(prefix));
+    return names.map((name) => [key, name.slice(prefix.length)] as const);
+  });
+}
+
+/**
+ * A stale or reversed step that `rerun` names is forgotten like an undone one, without the steps
+ * after it. The responses go with a reversed step, so that another failure refunds the new charge.
+ */
+function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
+  const plain = decideForgetting(run, choice, generation, []);
+  const responded = failureResponses(run, plain);
+  const { reversible = [], responses = [] } = responded ?? {};
+  const isKept = (key: string) => plain.keeps.includes(key);
+  const isNamed = (key: string) => isKept(key) && choice.rerun?.includes(nameInPlan(run, key));
+  const reversed = reversible.filter(isNamed);
+  const named = [...plain.stale.filter(isNamed), ...reversed];
+  if (reversed.length > 0) named.push(...responses.filter(isKept));
+  return {
+    ...(named.length > 0 ? decideForgetting(run, choice, generation, named) : plain),
+    responded: reversed.length > 0 ? undefined : responded,
+    choices: [...new Set([...plain.choices, ...reversible])],
+  };
+}
+
+function decideForgetting(
+  run: EndedRun,
+  choice: RetryChoice,
+  generation: number,
+  named: readonly string[],
+): StepsDecision {
+  const allUndone = [...undosIn(run.records)]
+    .filter(([, { record }]) => record.result === "undone")
+    .map(([key]) => key);
+  const later = choice.from === undefined ? [] : stepsFrom(run, choice.from);
+  const failures = failuresOf(run);
+  const failed = new Set(failures.map(({ key }) => key));
+  // A failure that was undone may stay like any other, so it is forgotten only if it runs again.
+  const forgets = new Set([...allUndone.filter((key) => !failed.has(key)), ...later, ...named]);
+  const records = new Map([...run.records].filter(([key]) => !forgets.has(stepOfRecord(key))));
+  const chosen = chooseFailures({ ...run, records }, failures, choice, generation);
+  const kept = chosen.keptFailures;
+  const isForgotten = (key: string) => forgets.has(key);
+  const retry = new ManualRetry(generation, records, run.tasks, run.fatal, kept, isForgotten);
+  const runsAgain = (key: string) =>
+    retry.redoes(key, 0) && (forgets.has(key) || failed.has(key) || !endOfStep(run, key));
+  const open = [...failed].filter((key) => runsAgain(key) || kept.includes(key));
+  const steps = stepsOfRun(run);
+  const keeps = steps.filter((key) => !runsAgain(key) && !forgets.has(key));
+  const positionOf = (key: string) => endOfStep(run, key)?.position ?? END;
+  const undone = allUndone.filter(runsAgain).sort((a, b) => compare(positionOf(a), positionOf(b)));
+  for (const key of undone) forgets.add(key);
+  const reruns = steps.filter(runsAgain);
+  const remaining = steps.filter((key) => !forgets.has(key));
+  const stale = staleSteps(run, remaining, undone[0]);
+  return {
+    run,
+    reruns,
+    keeps,
+    forgets,
+    ...chosen,
+    undone,
+    stale,
+    choices: [...new Set([...open, ...stale])],
+  };
+}
+
+function failuresOf({ records, tasks }: EndedRun): Failure[] {
+  return [...records].flatMap(([key, stored]): Failure[] => {
+    if (isRaceKey(key)) return [];
+    const generation = failedIn(stored, tasks.get(key));
+    if (generation !== undefined) return [{ key, generation, isCollected: false }];
+    const { done, failed, generation: endedIn = 1 } = stored.record;
+    return done && failed ? [{ key, generation: endedIn, isCollected: true }] : [];
+  });
+}
+
+function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure): boolean {
+  return isCollected ? retry.redoes(key, generation) : retry.forgets(key, generation);
+}
+
+/** Rule 10. `run` lacks the steps that the retry forgets. */
+function chooseFailures(
+  run: EndedRun,
+  failures: readonly Failure[],
+  { from, rerun }: RetryChoice,
+  generation: number,
+): Pick<StepsDecision, "keptFailures" | "fallback"> {
+  const { records, tasks, fatal, task } = run;
+  const ended = task.spec.ending?.generation ?? generation - 1;
+  const last = new ManualRetry(ended, records, tasks, fatal, keptIn(task.spec, ended));
+  // The last retry has dropped the others, and the handler did not get to their steps again.
+  const current = failures.filter((failure) => !isRerunBy(last, failure));
+  const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
+  const built = builtUpon(run);
+  const isNamed = ({ key }: Failure) => rerun?.includes(nameInPlan(run, key));
+  const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
+  const keptFailures = kept.map(({ key }) => key);
+  const continues = run.wasStopped || current.some(isFatal) || hasNewResult(run, ended);
+  if (continues || from !== undefined || failures.some(isNamed))
+    return { keptFailures, fallback: undefined };
+  const next = new ManualRetry(generation, records, tasks, fatal, keptFailures);
+  // A task that was cancelled by the end of its workflow is not why that has ended.
+  const again = current
+    .filter((each) => isRerunBy(next, each) && tasks.get(each.key)?.state?.state !== "cancelled")
+    .map(({ key }) => key);
+  // Beside other failures, only those run again that were followed by nothing but failing maps.
+  const firm = again.length > 0 ? builtUpon(run, again) : new Set();
+  const lenient = new ManualRetry(generation, records, tasks, fatal);
+  const fallback = kept
+    .filter((each) => isRerunBy(lenient, each) && !firm.has(each.key))
+    .map(({ key }) => key);
+  if (again.length > 0 && fallback.length === 0) return { keptFailures, fallback: undefined };
+  return { keptFailures: keptFailures.filter((key) => !fallback.includes(key)), fallback };
+}
+
+/** Whether a step has got a result since the workflow ended, as it does when it is resolved. */
+function hasNewResult(run: EndedRun, ended: number): boolean {
+  return stepsOfRun(run).some((key) => {
+    const end = endOfStep(run, key);
+    return (
+      end?.hasSucceeded && (end.revision > run.task.stateRevision || wasFatal(run, key, ended))
+    );
+  });
+}
+
+/** The steps after whose delivery the handler requested a step that has succeeded. */
+function builtUpon(run: EndedRun, ignored: readonly string[] = []): Set<string> {
+  const steps = [...run.records.keys()].filter((key) => !isRaceKey(key));
+  const succeeded = steps.filter(
+    (key) => endOfStep(run, key)?.hasSucceeded && !ignored.includes(key),
+  );
+  const reached = succeeded.map((key) => requestedAfter(run, key)).reduce(latest, START);
+  const positionOf = (key: string) => endOfStep(run, key)?.position ?? END;
+  const built = new Set(steps.filter((key) => compare(positionOf(key), reached) <= 0));
+  for (const [raceKey, stored] of run.records) {
+    // The end of a loser is not delivered once its race is decided.
+    for (const key of (isRaceKey(raceKey) && raceIn(stored)?.lost) || []) {
+      if (compare(positionOf(key), eventPosition(raceKey, stored)) > 0) built.delete(key);
+    }
+  }
+  // A failure that ran again and failed again has a later position than the response to it.
+  for (const key of succeeded.flatMap((each) => run.records.get(each)?.record.handles ?? [])) {
+    if (run.records.has(key)) built.add(key);
+  }
+  return built;
+}
+
+/** Those of `steps` that have done work after the end of `undone`, the first undone step. */
+function staleSteps(run: EndedRun, steps: readonly string[], undone: string | undefined): string[] {
+  const end = undone === undefined ? undefined : endOfStep(run, undone);
+  if (!end) return [];
+  return steps.filter((key) => {
+    if (!hasDoneWork(run, key)) return false;
+    return startedAfter(run, key, end) || run.task.spec.retried?.stale.includes(key);
+  });
+}
+
+/** The names within children are checked by the plan, which reads them. */
+function requireRerun(decision: StepsDecision, { rerun = [] }: RetryChoice): void {
+  const { run } = decision;
+  const names = decision.choices.map((key) => nameOfStep(run, key));
+  const isBelow = (name: string) => rerunBelow(decision, { rerun: [name] }).length > 0;
+  const wrong = rerun.find((name) => !names.includes(name) && !isBelow(name));
+  if (wrong === undefined) return;
+  const choices = firstFew(
+    names.map((name) => shown(name)),
+    50,
+  );
+  const fix = names.length > 0 ? `Choose among ${choices}` : "Retry it without rerun";
+  throw new InvalidOptionsError(
+    `rerun: Task ${run.task.id} has no failed step ${shown(wrong)} that can run again. ${fix}, ` +
+      "or use from to repeat a step that has succeeded; nothing was changed.",
+  );
+}

@@ -1,0 +1,54 @@
+/** Which steps `retry({ from })` forgets (rule 12). */
+import { InvalidOptionsError } from "../base/errors.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { shown } from "../base/values/options.ts";
+import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
+import { stepOfRecord } from "./forgotten-steps.ts";
+import { compare, eventPosition } from "./history-position.ts";
+import { isRaceKey } from "./keys/step-keys.ts";
+import { raceIn, racesIn, type StoredStep } from "./step-record.ts";
+
+/**
+ * The keys of a step, of what started after its end, and of the losers of races among that.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the task cannot be retried from that step.
+ */
+export function stepsFrom(run: EndedRun, from: string): string[] {
+  const { task, records } = run;
+  const first = requireStep(task.id, records, from);
+  const end = endOfStep(run, first);
+  if (!end) return [first];
+  const later = [...records].filter(([key]) => {
+    // A function that was cut off has only the record of its undo.
+    if (stepOfRecord(key) !== key && records.has(stepOfRecord(key))) return false;
+    return startedAfter(run, key, end);
+  });
+  const losers = racesIn(new Map(later)).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);
+  const stopped = losers.filter((key) => records.has(key) && !endOfStep(run, key)?.hasSucceeded);
+  const maps = later.flatMap(([key, stored]) => cancelledMaps(run, key, stored));
+  return [first, ...later.map(([key]) => stepOfRecord(key)), ...stopped, ...maps];
+}
+
+/** The maps that a race has cancelled. With `"collect"`, their records look like a success. */
+function cancelledMaps({ records }: EndedRun, raceKey: string, race: StoredStep): string[] {
+  const lost = (isRaceKey(raceKey) && raceIn(race)?.lost) || [];
+  return lost.filter((key) => {
+    const map = records.get(key);
+    return map?.record.failed && compare(eventPosition(key, map), eventPosition(raceKey, race)) > 0;
+  });
+}
+
+function requireStep(id: string, records: ReadonlyMap<string, StoredStep>, from: string): string {
+  const lost = new Set(racesIn(records).flatMap((race) => race.lost));
+  const steps = [...records]
+    .filter(([key]) => !isRaceKey(key))
+    .sort(([, one], [, other]) => one.created - other.created)
+    .map(([key, { record }]) => ({ key, name: record.name ?? key }));
+  const found = steps.find(({ name }) => name === from);
+  if (found && !lost.has(found.key)) return found.key;
+  const names = steps.filter(({ key }) => !lost.has(key)).map(({ name }) => shown(name));
+  const why = found ? `The step ${shown(from)} lost a race` : `There is no step ${shown(from)}`;
+  const choice =
+    names.length > 0 ? `Choose one of ${firstFew(names, 50)}` : "Retry it without from";
+  throw new InvalidOptionsError(`from: ${why} in task ${id}. ${choice}; nothing was changed.`);
+}

@@ -1,0 +1,130 @@
+/**
+ * A method of an agent that runs a program, which is started and stopped like that of a command
+ * task.
+ *
+ * A method that throws withdraws its announcement of a reboot, and frees the permits of a node that
+ * may be going down. So once a reboot is recorded, only the program's own failure is an error: not
+ * the shutdown's signal, not a cancel, and not its output.
+ */
+import { resolve } from "node:path";
+import { onAbort } from "../../base/async/aborted.ts";
+import { messageOf } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import type { AgentCall, AgentMethod } from "../rpc/agent-method.ts";
+import type { CallAbortedError } from "../rpc/rpc-errors.ts";
+import { CommandBadOutputError } from "./command-errors.ts";
+import {
+  type CommandResults,
+  type CommandTaskOptions,
+  type ResolvedCommandOptions,
+  requireCommand,
+  resolveCommandOptions,
+} from "./command-options.ts";
+import { ControlChannel } from "./control-channel.ts";
+import { findProgram } from "./find-program.ts";
+import { requireInterpreter } from "./interpreter.ts";
+import { printedResult } from "./printed-result.ts";
+import type { ProcessEnd, ProcessGroup } from "./process-group.ts";
+import {
+  commandResultOf,
+  commandVariables,
+  parseCommandOutput,
+  runCommand,
+} from "./run-command.ts";
+
+/** The options of a command task that apply to a method. */
+export interface CommandMethodOptions
+  extends Pick<
+    CommandTaskOptions<unknown, unknown>,
+    "cwd" | "env" | "outputBytesMax" | "exitCodes" | "killGrace" | "limits"
+  > {
+  readonly command: string | readonly string[];
+  /** Default: what the program printed last. */
+  readonly result?: keyof CommandResults;
+}
+
+const OPTIONS = [
+  "command",
+  "cwd",
+  "env",
+  "result",
+  "outputBytesMax",
+  "exitCodes",
+  "killGrace",
+  "limits",
+];
+const SHUTDOWN_SIGNALS = ["SIGHUP", "SIGKILL", "SIGTERM"];
+/** The exit codes of a shell whose child was killed by one of these signals. */
+const SHUTDOWN_EXIT_CODES = [129, 137, 143];
+/** A stopping agent gives up its calls after 5 s, and their programs must be gone by then. */
+const STOPPING_GRACE_MS = 4_000;
+
+/**
+ * Creates a method of `agent`, after checking that its program can be started. Paths in `given` are
+ * relative to `folder`, which is also the default working directory.
+ *
+ * @throws InvalidOptionsError, CommandNotFoundError or CommandNotExecutableError.
+ */
+export async function commandMethod(
+  given: CommandMethodOptions,
+  { agent, folder, clock }: { agent: string; folder: string; clock: Clock },
+): Promise<AgentMethod> {
+  requireKnownKeys("A method", given, OPTIONS);
+  const options = resolveCommandOptions({ name: agent, result: printedResult, ...given });
+  const [name, ...args] = requireCommand(options.command);
+  const cwd = resolve(folder, options.cwd ?? ".");
+  const { PATH, PYTHONUNBUFFERED = "1" } = commandVariables(options);
+  const program = await findProgram(name.includes("/") ? resolve(folder, name) : name, cwd, PATH);
+  await requireInterpreter(program, cwd, PATH);
+  return (input, call) => {
+    const env = {
+      PYTHONUNBUFFERED,
+      ETASK_AGENT: agent,
+      ETASK_METHOD: call.method,
+      ETASK_BEGUN: `${call.begun}`,
+    };
+    // A JSON parser fails without a value, and the shell's `read` without a newline.
+    const stdin = `${JSON.stringify(input ?? null)}\n`;
+    return serve({ ...options, command: () => ({ program, args, cwd, env, stdin }) }, call, clock);
+  };
+}
+
+async function serve(
+  options: ResolvedCommandOptions,
+  call: AgentCall,
+  clock: Clock,
+): Promise<unknown> {
+  let channel: ControlChannel | undefined;
+  const context = { ...call, id: call.task };
+  const run = await runCommand(options, undefined, context, clock, (socket, group) => {
+    channel = new ControlChannel(call, socket, () => group.kill());
+    killBeforeAgentStops(group, call.signal, clock);
+  });
+  const reported = await channel?.finish();
+  if (!reported?.reboots) return commandResultOf(options, run, call.signal);
+  try {
+    if (wasInterrupted(run.end)) return await parseCommandOutput(options.result, run.output);
+    return await commandResultOf(options, run, call.signal);
+  } catch (error) {
+    if (!(error instanceof CommandBadOutputError)) throw error;
+    call.log(`etask: the reboot has no result. ${messageOf(error)}`);
+    return undefined;
+  }
+}
+
+function wasInterrupted(end: ProcessEnd | undefined): boolean {
+  if (end === undefined) return true;
+  return (
+    SHUTDOWN_SIGNALS.includes(end.signal ?? "") || SHUTDOWN_EXIT_CODES.includes(end.exitCode ?? 0)
+  );
+}
+
+function killBeforeAgentStops(group: ProcessGroup, signal: AbortSignal, clock: Clock): void {
+  const forget = onAbort(signal, () => {
+    if ((signal.reason as CallAbortedError).reason !== "stopping") return;
+    const cancel = clock.after(STOPPING_GRACE_MS, () => group.kill());
+    void group.exited.then(cancel);
+  });
+  void group.exited.then(forget);
+}

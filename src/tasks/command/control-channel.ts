@@ -1,0 +1,113 @@
+/**
+ * Handles the lines that the program of a method writes to descriptor 3: `progress PERCENT
+ * [DETAIL]`, `final MESSAGE` and `reboot [WITHIN]`. Standard output is not used for them, because
+ * any tool that the program runs writes there.
+ *
+ * Only `reboot` is answered, and only once it is recorded. There is no negative answer that a
+ * program could overlook: if the reboot cannot be recorded, the program is killed.
+ */
+import type { Duplex } from "node:stream";
+import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { decodeAnswer } from "../../base/values/json.ts";
+import { shown } from "../../base/values/options.ts";
+import { FinalError } from "../../task/failure.ts";
+import type { AgentCall } from "../rpc/agent-method.ts";
+import { LineSplitter } from "./line-splitter.ts";
+
+const LINE_LENGTH_MAX = 65_536;
+const MESSAGE_LENGTH_MAX = 4_096;
+
+/** The agent's end of one program's descriptor 3. */
+export class ControlChannel {
+  readonly #call: AgentCall;
+  readonly #socket: Duplex;
+  readonly #kill: () => void;
+  readonly #splitter = new LineSplitter(LINE_LENGTH_MAX);
+  #finalMessage: string | undefined;
+  /** Why the program was killed. */
+  #error: unknown;
+  #recording: Promise<void> | undefined;
+  #reboots = false;
+
+  constructor(call: AgentCall, socket: Duplex, kill: () => void) {
+    this.#call = call;
+    this.#socket = socket;
+    this.#kill = kill;
+    socket.on("data", (chunk: Buffer) => {
+      for (const line of this.#splitter.push(chunk)) this.#read(line);
+    });
+  }
+
+  /**
+   * Call this after the program has ended. Tells whether a reboot is recorded.
+   *
+   * @throws the program's final error, or the error for which it was killed.
+   */
+  async finish(): Promise<{ readonly reboots: boolean }> {
+    for (const line of this.#splitter.end()) this.#read(line);
+    await this.#recording;
+    if (this.#error !== undefined) throw this.#error;
+    if (this.#finalMessage === undefined) return { reboots: this.#reboots };
+    throw new FinalError(this.#finalMessage || "The program reported a final error.");
+  }
+
+  #read(line: string): void {
+    const [word, rest] = splitWord(line);
+    if (word === "" || this.#error !== undefined) return;
+    if (word === "progress") this.#progress(rest);
+    else if (word === "reboot") this.#recording ??= this.#recordReboot(rest);
+    else if (this.#finalMessage !== undefined) {
+      // The message may quote several lines of a tool's output.
+      this.#finalMessage = `${this.#finalMessage}\n${line}`.slice(0, MESSAGE_LENGTH_MAX);
+    } else if (word === "final") this.#finalMessage = rest.slice(0, MESSAGE_LENGTH_MAX);
+    else {
+      // This may be a misspelled `reboot`, whose answer the program would wait for forever.
+      this.#refuse(line, "A line must begin with progress, final or reboot.");
+    }
+  }
+
+  #progress(text: string): void {
+    const [percent, detail] = splitWord(text);
+    try {
+      this.#call.progress(Number.parseFloat(percent), parseDetail(detail));
+    } catch (error) {
+      // An invalid progress line is only logged; the program keeps running.
+      this.#call.log(`etask: ignored the progress ${shown(text)}: ${messageOf(error)}`);
+    }
+  }
+
+  async #recordReboot(within: string): Promise<void> {
+    if (/^[\d.]+$/.test(within)) {
+      return this.#refuse(`reboot ${within}`, 'The time needs a unit, as in "reboot 15m".');
+    }
+    try {
+      await this.#call.endsAgent(within === "" ? {} : { within: within as Duration });
+      this.#reboots = true;
+      this.#recording = undefined;
+      if (!this.#socket.writableNeedDrain) this.#socket.write("ok\n");
+    } catch (error) {
+      if (error instanceof InvalidOptionsError) this.#refuse(`reboot ${within}`, error.message);
+      else this.#fail(error);
+    }
+  }
+
+  #refuse(line: string, why: string): void {
+    this.#fail(new FinalError(`The program wrote ${shown(line.trim())} to descriptor 3. ${why}`));
+  }
+
+  #fail(error: unknown): void {
+    this.#error ??= error;
+    this.#kill();
+  }
+}
+
+function splitWord(text: string): [word: string, rest: string] {
+  const [, word = "", rest = ""] = /^(\S*)\s*(.*)$/s.exec(text.trim()) ?? [];
+  return [word, rest];
+}
+
+function parseDetail(text: string): unknown {
+  if (text === "") return undefined;
+  return text.startsWith("{") ? decodeAnswer(Buffer.from(text)) : text;
+}

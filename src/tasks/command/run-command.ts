@@ -1,0 +1,222 @@
+/** Runs a program once, for a command task or for the method of an agent. */
+import { basename, resolve } from "node:path";
+import type { Duplex } from "node:stream";
+import { createDeferred } from "../../base/async/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { decodeAnswer } from "../../base/values/json.ts";
+import { encodePayload } from "../../base/values/payload.ts";
+import type { TaskContext } from "../../task/define/task-kind.ts";
+import { computed } from "../computed.ts";
+import { CommandBadOutputError, CommandFailedError } from "./command-errors.ts";
+import {
+  type CommandCall,
+  type CommandOutput,
+  type CommandResult,
+  type ResolvedCommandOptions,
+  requireArgument,
+  requireCommand,
+  requireStdin,
+  requireVariables,
+} from "./command-options.ts";
+import { type CommandReporter, createOutputStream } from "./command-output.ts";
+import { findProgram } from "./find-program.ts";
+import {
+  type ProcessEnd,
+  type ProcessGroup,
+  type ProcessOrder,
+  startProcessGroup,
+} from "./process-group.ts";
+
+type CommandContext = CommandReporter &
+  Pick<TaskContext, "id" | "attempt" | "fence" | "headers" | "signal">;
+
+/** A program that has run. */
+export interface FinishedCommand {
+  readonly program: string;
+  /** `undefined` if it was stopped. */
+  readonly end: ProcessEnd | undefined;
+  readonly output: CommandOutput;
+}
+
+/**
+ * Runs a program until it exits or `context.signal` stops it, and kills what it left behind. With
+ * `onControl`, the program gets a control socket as descriptor 3.
+ */
+export async function runCommand(
+  options: ResolvedCommandOptions,
+  input: unknown,
+  context: CommandContext,
+  clock: Clock,
+  onControl?: (socket: Duplex, group: ProcessGroup) => void,
+): Promise<FinishedCommand> {
+  const order = { ...(await orderOf(options, input, context)), control: onControl !== undefined };
+  const { signal } = context;
+  if (signal.aborted) throw signal.reason;
+  const { outputBytesMax, progress, killGraceMs } = options;
+  const stdout = createOutputStream("stdout", outputBytesMax, progress, context);
+  const stderr = createOutputStream("stderr", outputBytesMax, progress, context);
+  await using group = await startProcessGroup(order, clock);
+  group.stdout.on("data", stdout.push);
+  group.stderr.on("data", stderr.push);
+  if (group.control) onControl?.(group.control, group);
+  const end = await endOf(group, signal, killGraceMs);
+  await group.close();
+  for (const stream of [stdout, stderr]) stream.end();
+  const output = {
+    exitCode: end?.exitCode ?? 0,
+    stdout: stdout.tail.text(),
+    stderr: stderr.tail.text(),
+    cutBytes: { stdout: stdout.tail.cutBytes, stderr: stderr.tail.cutBytes },
+  };
+  return { program: order.program, end, output };
+}
+
+/** The result of a run. Throws if the program failed, or if `signal` stopped it. */
+export async function commandResultOf(
+  options: ResolvedCommandOptions,
+  { program, end, output }: FinishedCommand,
+  signal: AbortSignal,
+): Promise<unknown> {
+  if (end === undefined) throw signal.reason;
+  requireSuccess(options, program, end, output.stderr);
+  return parseCommandOutput(options.result, output);
+}
+
+/** The variables that the option `env` gives a program. */
+export function commandVariables({ env }: ResolvedCommandOptions): Record<string, string> {
+  // Excludes inherited members such as `toString`.
+  const passed = env.pass.filter((name) => Object.hasOwn(process.env, name));
+  return {
+    ...Object.fromEntries(passed.map((name) => [name, process.env[name] as string])),
+    ...env.set,
+  };
+}
+
+/** How the program ended by itself; `undefined` if it was stopped. */
+async function endOf(
+  group: ProcessGroup,
+  signal: AbortSignal,
+  killGraceMs: number,
+): Promise<ProcessEnd | undefined> {
+  const stopped = createDeferred<undefined>();
+  const stop = () => {
+    group.terminate(killGraceMs).then(() => stopped.resolve(undefined));
+  };
+  signal.addEventListener("abort", stop, { once: true });
+  if (signal.aborted) stop();
+  try {
+    const end = await Promise.race([group.exited, stopped.promise]);
+    return signal.aborted ? undefined : end;
+  } finally {
+    signal.removeEventListener("abort", stop);
+  }
+}
+
+async function orderOf(
+  options: ResolvedCommandOptions,
+  input: unknown,
+  context: CommandContext,
+): Promise<ProcessOrder> {
+  const { command, limits } = options;
+  const call = typeof command === "function" ? command(input as never) : fixedCall(command, input);
+  const { order, variables } = computed(() => {
+    const { program, args = [], cwd = options.cwd ?? process.cwd() } = call;
+    const [name, ...texts] = requireCommand(Array.isArray(args) ? [program, ...args] : args);
+    const own = requireVariables("env", call.env ?? {});
+    const stdin = stdinOf(call.stdin);
+    const folder = resolve(requireArgument("cwd", cwd));
+    return { order: { program: name, args: texts, cwd: folder, stdin }, variables: own };
+  });
+  const environment = { ...commandVariables(options), ...variables, ...ownVariables(context) };
+  const program = await findProgram(order.program, order.cwd, environment.PATH);
+  return { ...order, program, env: environment, limits };
+}
+
+function fixedCall(
+  [program, ...args]: readonly [string, ...string[]],
+  input: unknown,
+): CommandCall {
+  return { program, args, stdin: typeof input === "string" ? JSON.stringify(input) : input };
+}
+
+function stdinOf(stdin: unknown): Uint8Array | string | undefined {
+  if (stdin === undefined) return undefined;
+  if (typeof stdin === "string" || stdin instanceof Uint8Array) return requireStdin(stdin);
+  return requireStdin(encodePayload("stdin", stdin));
+}
+
+/** Lets a program identify the attempt and continue its trace. */
+function ownVariables({ id, attempt, fence, headers }: CommandContext): Record<string, string> {
+  const { traceparent, tracestate } = headers;
+  return {
+    ETASK_TASK_ID: id,
+    ETASK_ATTEMPT: `${attempt}`,
+    ETASK_FENCE: `${fence}`,
+    ...(traceparent === undefined ? undefined : { TRACEPARENT: traceparent }),
+    ...(traceparent === undefined || tracestate === undefined
+      ? undefined
+      : { TRACESTATE: tracestate }),
+  };
+}
+
+const STDERR_SHOWN_MAX = 1_000;
+
+function requireSuccess(
+  { exitCodes, limits }: ResolvedCommandOptions,
+  program: string,
+  { exitCode, signal }: ProcessEnd,
+  stderr: string,
+): void {
+  const known = exitCode === undefined ? undefined : exitCodes[exitCode];
+  const meaning = known ?? (exitCode === 0 ? "succeeded" : (exitCodes.others ?? "retry"));
+  if (meaning === "succeeded" && exitCode !== undefined) return;
+  const overused = signal === "SIGXCPU" && limits.cpuSeconds !== undefined;
+  const how = overused
+    ? `used its ${limits.cpuSeconds} s of CPU time (limits.cpuSeconds)`
+    : signal === undefined
+      ? `exited with code ${exitCode}`
+      : `was killed by ${signal}`;
+  const stderrTail = stderr.trim().slice(-STDERR_SHOWN_MAX);
+  throw new CommandFailedError(
+    `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`,
+    {
+      ...{ exitCode, signal, stderr: stderrTail },
+      final: meaning === "final",
+    },
+  );
+}
+
+/**
+ * Turns a program's output into the result. If the beginning of text or lines was dropped, the
+ * first line says so.
+ *
+ * @throws CommandBadOutputError when the output should be JSON and is invalid or incomplete.
+ */
+export async function parseCommandOutput(
+  result: CommandResult | undefined,
+  output: CommandOutput,
+): Promise<unknown> {
+  if (result === undefined) return output;
+  if (typeof result === "function") return result(output);
+  if (result === "json") return jsonOf(output);
+  const cut = output.cutBytes.stdout;
+  const mark = cut === 0 ? "" : `[${cut} earlier bytes were dropped]\n`;
+  const text = mark + output.stdout.replace(/\r?\n$/, "");
+  if (result === "text") return text;
+  return text === "" ? [] : text.split(/\r?\n/);
+}
+
+function jsonOf({ stdout, cutBytes }: CommandOutput): unknown {
+  if (cutBytes.stdout > 0) {
+    throw new CommandBadOutputError(
+      `The program's output exceeded the limit by ${cutBytes.stdout} bytes, so its JSON is ` +
+        "incomplete. Raise outputBytesMax, or reduce the output.",
+    );
+  }
+  try {
+    return decodeAnswer(Buffer.from(stdout));
+  } catch (error) {
+    const text = `The program did not write JSON: ${JSON.stringify(stdout.slice(0, 200))}.`;
+    throw new CommandBadOutputError(text, { cause: error });
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * Keeps the tasks with `atMostOnce` that had begun when their worker lost its lease.
+ *
+ * No other worker may run them, so aborting their handlers would only fail them. The handlers go
+ * on under their old fences, beside the worker's next life. As soon as the store answers, the key
+ * `reclaimed/{worker}` is written on a new lease, and rescuers fail no such task while it exists
+ * (`broker/moves/rescue-grace.ts`). If the process dies, the key expires like that of a worker.
+ *
+ * If a rescuer was faster, the store refuses the attempt's writes, and its handler is aborted here.
+ * `test/protocols` checks this protocol state by state.
+ */
+import { inLanes } from "../base/async/lanes.ts";
+import { pause, type Runtime, runLoop } from "../base/async/loop.ts";
+import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
+import { AGAIN, untilHeld } from "../coordination/until-held.ts";
+import { keyUnchanged, put } from "../store/part.ts";
+import { getSince } from "../store/read-since.ts";
+import type { Lease, Revision, Store } from "../store/store.ts";
+import { isUnavailable, StoreBusyError } from "../store/store-errors.ts";
+import { reclaimedKey, taskKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeState } from "../task/records/decode.ts";
+import { encodeRecord } from "../task/records/records.ts";
+import type { AttemptRun } from "./run/attempt-run.ts";
+import type { Executor } from "./run/executor.ts";
+
+/** Dependencies of {@link reclaimTasks}. */
+interface ReclaimDeps {
+  readonly store: Store;
+  readonly runtime: Runtime;
+  readonly worker: string;
+  /** The lease that was lost. */
+  readonly lease: Lease;
+  readonly executor: Pick<Executor, "survivors">;
+}
+
+/** A write of the key. */
+interface Claim {
+  readonly revision: Revision;
+  readonly permits: readonly string[];
+}
+
+/** Holds the claim until no attempt needs it or `signal` aborts. Never rejects. */
+export function reclaimTasks(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
+  return runLoop("reclaim", own.runtime, signal, async () => {
+    while (isNeeded(own, signal)) {
+      try {
+        await holdClaim(own, signal);
+      } catch (error) {
+        if (!isUnavailable(error)) throw error;
+        // The usual backoff could outlast a short lease, for which rescuers wait.
+        await pause(own.runtime, own.lease.ttlMs / 20, signal);
+      }
+    }
+  });
+}
+
+function isNeeded({ executor }: ReclaimDeps, signal: AbortSignal): boolean {
+  return !signal.aborted && executor.survivors.length > 0;
+}
+
+/** Writes the key and renews its lease, until that is gone or no longer needed. */
+async function holdClaim(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
+  const { store, runtime } = own;
+  const { ttlMs } = own.lease;
+  // A lease thread may be slow to start, so a first lease covers that time.
+  await writeClaim(own, await store.grant(ttlMs));
+  // From now on rescuers may return the worker's other tasks. A failure only delays that.
+  store.revoke(own.lease.id).catch(() => {});
+  const keeper = await startLeaseKeeper(store, runtime);
+  try {
+    const askedAt = runtime.clock.monotonic();
+    const lease = await store.grant(ttlMs);
+    keeper.keep(lease, askedAt);
+    const gone = new AbortController();
+    void keeper.gone.then(() => gone.abort());
+    const ends = AbortSignal.any([signal, gone.signal]);
+    let claim = await writeClaim(own, lease);
+    // A failed read must not end the renewals.
+    await runLoop("reclaim", runtime, ends, async () => {
+      while (isNeeded(own, ends)) {
+        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run, claim.revision));
+        if (lentPermits(own).length < claim.permits.length) claim = await writeClaim(own, lease);
+        await pause(runtime, ttlMs / 5, ends);
+      }
+    });
+    await store.revoke(lease.id).catch(() => {});
+  } finally {
+    await keeper.stop();
+  }
+}
+
+/** The guard keeps a late copy from moving the key back to a lease that nobody renews. */
+async function writeClaim(own: ReclaimDeps, lease: Lease): Promise<Claim> {
+  const key = reclaimedKey(own.worker);
+  const permits = lentPermits(own);
+  const writes = [put(key, encodeRecord({ permits }), lease.id)];
+  let seen: Revision = 0;
+  const write = async () => {
+    const guards = [keyUnchanged(key, seen)];
+    const [result] = await own.store.commit([{ guards, writes, otherwise: [key] }]);
+    seen = result?.reads[0]?.modRevision ?? 0;
+    return result?.applied ? { permits, revision: result.revision } : AGAIN;
+  };
+  return untilHeld(write, () => new StoreBusyError(`The key ${key} kept changing.`));
+}
+
+function lentPermits({ executor }: ReclaimDeps): readonly string[] {
+  return executor.survivors.flatMap(({ attempt }) => attempt.lent ?? []).map(({ key }) => key);
+}
+
+async function abortIfLost(store: Store, run: AttemptRun, since: Revision): Promise<void> {
+  const entry = await getSince(store, taskKey(run.attempt.id, "state"), since);
+  const state = entry && readOr(entry, decodeState);
+  const holds = state?.state === "running" && state.worker === run.attempt.state.worker;
+  if (!holds && !run.recorded) run.loseLease();
+}

@@ -1,0 +1,87 @@
+/** Ends a run that may have unread signals; see `broker/enqueue/signal-or-start.ts`. */
+import { hasListeners, publish } from "../../base/events/events.ts";
+import {
+  type Ended,
+  type EndingCommit,
+  endAttempt,
+  type FinishFacts,
+  type Outcome,
+} from "../../broker/moves/finish.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import { keyUnchanged, put } from "../../store/part.ts";
+import type { Revision } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempt.ts";
+import { startKey, unreadKey } from "../../task/keys/signal-keys.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { readStartSignals, readUnread, startsAgain } from "../../task/read/unread-signals.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+
+const ENDS: readonly Outcome["kind"][] = ["succeeded", "failed", "cancelled"];
+
+/** Whether an outcome ends a run that was started for a signal, or has waited for one. */
+export function endsWithSignals({ spec, workflow }: AttemptRun, { kind }: Outcome): boolean {
+  if (!spec || spec.parent || !ENDS.includes(kind)) return false;
+  if (spec.signalsRead !== undefined) return true;
+  return workflow !== undefined && [...workflow.steps.values()].some((s) => s.kind === "signal");
+}
+
+/** Like `endAttempt`, but a success over a signal from `signalOrStart` starts the task again. */
+export async function endWithSignals(
+  { store, runtime, giveUp }: AttemptRunDeps,
+  commit: EndingCommit,
+  { attempt, outcome, facts }: { attempt: Attempt; outcome: Outcome; facts: FinishFacts },
+  since: Revision,
+): Promise<Ended | undefined> {
+  const { id } = attempt;
+  let knownAt = since;
+  const read = () => untilAnswered(() => readStartSignals(store, id, knownAt), runtime, giveUp);
+  let signals = await read();
+  while (signals.unread === 0) {
+    const { revision } = signals;
+    const unlessSignalled: EndingCommit = async (ending) => {
+      const guards = [...ending.part.guards, keyUnchanged(startKey(id), revision)];
+      const result = await commit({ ...ending, part: { ...ending.part, guards } });
+      knownAt = result.revision;
+      return result;
+    };
+    const ended = await endAttempt(unlessSignalled, attempt, outcome, facts);
+    if (ended) return ended;
+    signals = await read();
+    if (signals.revision === revision) return undefined;
+  }
+  if (outcome.kind === "succeeded" && startsAgain(facts.spec as SpecRecord, signals)) {
+    const again = { input: signals.input, signalsRead: signals.read };
+    // A cancel refuses this part, but comes too late for a run that has succeeded (rule 8).
+    const hidingCancel: EndingCommit = async (ending) => ({ ...(await commit(ending)), reads: [] });
+    const restart: Outcome = { kind: "snoozed", delayMs: 0, again };
+    const restarted = await endAttempt(hidingCancel, attempt, restart, facts);
+    if (restarted) return restarted;
+  }
+  // The signals are removed with the task, so it stays for as long as a failure would.
+  const { succeededMs, failedMs } = facts.retention;
+  const retention = { succeededMs: Math.max(succeededMs, failedMs), failedMs };
+  const also = [...facts.also, put(unreadKey(id), new Uint8Array())];
+  return endAttempt(commit, attempt, outcome, { ...facts, retention, also });
+}
+
+/** Publishes `etask:task:signals-unread` if a workflow has ended over signals. Never rejects. */
+export async function reportUnread(
+  { store }: AttemptRunDeps,
+  { attempt, workflow }: AttemptRun,
+  { kind }: Ended,
+): Promise<void> {
+  if (!ENDS.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
+  const { id, fence } = attempt;
+  try {
+    const unread = await readUnread(store, id, workflow?.journal.revision ?? fence);
+    // A later signal may have started the task again.
+    const task = unread.length > 0 ? await readTask(store, id) : undefined;
+    if (!task?.state || !isFinal(task.state.state)) return;
+    const signals = [...new Set(unread.map(({ name }) => name))];
+    publish("etask:task:signals-unread", { id, count: unread.length, signals });
+  } catch {
+    // The driver reports an outage, and `why` still shows the signals.
+  }
+}

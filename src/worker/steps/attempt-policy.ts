@@ -1,0 +1,51 @@
+import type { Outcome } from "../../broker/moves/finish.ts";
+import type { RetryRecord } from "../../task/records/records.ts";
+import { pauseLimit } from "../take/limits/pause-limit.ts";
+import type { HostPolicy } from "./engine/host.ts";
+import type { StepsOptions, StepsRun, StepsWorker } from "./steps-run.ts";
+
+/** Applies a task's retry policy, limits and timeouts to the steps of one attempt. */
+export class AttemptPolicy implements HostPolicy {
+  readonly #deps: StepsWorker;
+  readonly #run: StepsRun;
+  readonly #options: StepsOptions;
+  #hasClaimedTry = false;
+
+  constructor(worker: StepsWorker, run: StepsRun, options: StepsOptions) {
+    this.#deps = worker;
+    this.#run = run;
+    this.#options = options;
+  }
+
+  get timeout(): HostPolicy["timeout"] {
+    return this.#run.timeout;
+  }
+
+  async judge(end: unknown, tries: number, retry: RetryRecord | undefined): Promise<Outcome> {
+    await this.pausesLimit(end);
+    return this.#options.verdict(end, tries, retry);
+  }
+
+  /** Pauses the limit of the task if an error asks for it. Returns true if it did. */
+  async pausesLimit(end: unknown): Promise<boolean> {
+    const { spec } = this.#run;
+    return spec?.limits ? pauseLimit(this.#deps.store, this.#deps.runtime, spec, end) : false;
+  }
+
+  /** Taking a task checks its limits, so under a limit each further try needs a take of its own. */
+  claimTry(isSameAttempt: boolean): boolean {
+    const { limits = [] } = this.#run.spec ?? {};
+    if (isSameAttempt) return limits.length === 0 && this.#run.aborted === undefined;
+    const mayTry = !this.#hasClaimedTry || !limits.some(({ kind }) => kind === "starts");
+    this.#hasClaimedTry = true;
+    return mayTry;
+  }
+
+  timedOut(): void {
+    this.#run.timedOut();
+  }
+
+  runs(ownCode: boolean): void {
+    this.#run.runs(ownCode);
+  }
+}

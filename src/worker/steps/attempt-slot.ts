@@ -1,0 +1,138 @@
+/**
+ * A handler that is waiting for steps may still have a branch doing I/O, so it releases its slot
+ * but stays in memory ("rests"). After `patienceMs` without activity, the task goes to sleep. If a
+ * branch continues after that, the task is woken with a larger `patienceMs`.
+ */
+import type { CancelTimer } from "../../base/time/clock.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { bellKey } from "../../task/keys/step-keys.ts";
+import type { HostSlot, Pause } from "./engine/host.ts";
+import type { Journal } from "./engine/journal.ts";
+import type { Step } from "./engine/step.ts";
+import { TASKS_MAX } from "./engine/waits.ts";
+import type { Workflow } from "./engine/workflow.ts";
+import type { ObservedCall } from "./rehearsal.ts";
+import { StepProgress } from "./step-progress.ts";
+import type { StepsOptions, StepsRun, StepsWorker } from "./steps-run.ts";
+
+/** Polling interval for open steps while the handler is active or has too many to watch. */
+const READ_MS = 500;
+/** Polling interval for a resting handler, in case a watch has failed silently. */
+const READ_RESTING_MS = 5_000;
+/** With too many steps to watch, completions within this window share one read. */
+const TOGETHER_MS = 20;
+const TIMER_MS_MAX = 86_400_000;
+/** Margin added to `patienceMs` when a branch continues after its task went to sleep. */
+const SLACK_MS = 1_000;
+
+/** The fields of `AttemptSteps` that its slot reads. */
+interface SlotOwner {
+  readonly options: StepsOptions;
+  readonly journal: Journal;
+  readonly workflow: Workflow | undefined;
+  readonly rehearsed: { readonly call: ObservedCall } | undefined;
+}
+
+/** Frees the slot of a handler while it waits for steps, and gets one back afterwards. */
+export class AttemptSlot implements HostSlot {
+  readonly #deps: StepsWorker;
+  readonly #run: StepsRun;
+  readonly #owner: SlotOwner;
+  readonly #progress: StepProgress;
+  #endRest: (() => void) | undefined;
+  #isEvicted = false;
+  #isLeftBehind = false;
+
+  constructor(worker: StepsWorker, run: StepsRun, owner: SlotOwner) {
+    this.#deps = worker;
+    this.#run = run;
+    this.#owner = owner;
+    this.#progress = new StepProgress(worker, run);
+  }
+
+  restMs(idleMs: number): number {
+    if (this.#isEvicted || this.#run.aborted) return 0;
+    const inTest = this.#deps.rehearsal?.awakeMs(this.#owner.workflow?.steps.size ?? 0) ?? 0;
+    const leftMs = Math.max(inTest, this.#owner.options.patienceMs) - idleMs;
+    return Math.max(leftMs, this.#owner.rehearsed?.call.doesIo ? 1 : 0);
+  }
+
+  async wait({ waits, ms, rests, wakeup }: Pause): Promise<boolean> {
+    const { clock } = this.#deps.runtime;
+    const until = clock.monotonic() + ms;
+    const notifyMs = await this.#owner.journal.patiently(() => this.#progress.awake(this.#steps));
+    const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
+    if (waits.needsBell) keys.push(bellKey(this.#run.attempt.id));
+    const watches = waits.tasks.size <= TASKS_MAX;
+    let hasNews = false;
+    const timers: CancelTimer[] = [];
+    const hear = () => {
+      hasNews = true;
+      wakeup.wake();
+    };
+    // Each read fetches all open steps, so wait briefly to collect several completions.
+    const listenSoon = () => {
+      if (!hasNews) timers.push(clock.after(TOGETHER_MS, hear));
+      hasNews = true;
+    };
+    const unsubscribe = this.#deps.news.listen(
+      keys,
+      watches ? waits.seenAt : undefined,
+      watches ? hear : listenSoon,
+    );
+    if (keys.length > 0)
+      timers.push(clock.after(rests && watches ? READ_RESTING_MS : READ_MS, hear));
+    const leftMs = Math.min(Math.max(0, until - clock.monotonic()), notifyMs, TIMER_MS_MAX);
+    await wakeup.waitFor(leftMs, clock, this.#deps.giveUp);
+    for (const cancel of timers) cancel();
+    unsubscribe();
+    return hasNews;
+  }
+
+  resume(): Promise<boolean> | undefined {
+    if (!this.#endRest) return undefined;
+    const regain = async () => {
+      // Rule 1: pausing a queue also stops handlers that are still in memory from resuming.
+      if (this.#deps.settings.of(this.#run.attempt.position.queue).record.paused) return false;
+      const hasSlot = (await this.#run.slot?.regain()) ?? true;
+      if (hasSlot) this.#endRest?.();
+      return hasSlot;
+    };
+    return regain();
+  }
+
+  beforeSleep(): Promise<{ readonly share?: number }> {
+    return this.#owner.journal.patiently(() => this.#progress.asleep(this.#steps));
+  }
+
+  onLateActivity(idleMs: number): void {
+    if (!this.#isLeftBehind)
+      this.#owner.options.wake(2 * Math.max(idleMs, this.#owner.options.patienceMs) + SLACK_MS);
+    this.#isLeftBehind = true;
+  }
+
+  /** Called when the attempt ends. */
+  close(): void {
+    this.#endRest?.();
+  }
+
+  get #steps(): Iterable<Step> {
+    return this.#owner.workflow?.steps.values() ?? [];
+  }
+
+  /** Releases the slot. The worker may evict the handler if too many are in memory. */
+  rest(): void {
+    if (this.#endRest) return;
+    this.#isEvicted = false;
+    const evict = () => {
+      this.#isEvicted = true;
+      this.#owner.workflow?.loop.wake();
+    };
+    const leave = this.#deps.awake.begin({ queue: this.#run.attempt.position.queue, evict });
+    this.#endRest = () => {
+      leave();
+      this.#endRest = undefined;
+    };
+    this.#run.slot?.lend();
+  }
+}

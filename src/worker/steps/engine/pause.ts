@@ -1,0 +1,92 @@
+/**
+ * Rule 13: a replay that throws at a point which an earlier call had passed pauses its workflow.
+ * The same code would have thrown there before, so the error comes from a deploy.
+ */
+import { nextTurn } from "../../../base/time/clock.ts";
+import type { Outcome } from "../../../broker/moves/finish.ts";
+import { failureOf, hintsOf } from "../../../task/failure.ts";
+import { stepOfRecord } from "../../../task/forgotten-steps.ts";
+import { compare, reachedBy } from "../../../task/history-position.ts";
+import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { CODE_FIX } from "../../../task/paused.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
+import { changed } from "./misuse.ts";
+import type { Engine } from "./step.ts";
+
+const BACKOFF_MS_MIN = 1_000;
+const BACKOFF_MS_MAX = 300_000;
+
+/** The part of a workflow that is needed to pause it. */
+export interface PausableWorkflow extends Engine {
+  readonly misuse: Error | undefined;
+  hasReturned: boolean;
+  close(continues: boolean): void;
+}
+
+/** The outcome that pauses a workflow, if this error does. Call it between two turns. */
+export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
+  if (!comesFromDeploy(flow, error)) return undefined;
+  const { attempt, runtime } = flow.host;
+  const now = runtime.clock.now();
+  // The delay is about as long as the pause has lasted, so it doubles.
+  const pausedMs = Math.min(now - (attempt.state.pausedAt ?? now), BACKOFF_MS_MAX);
+  const delayMs = Math.max(BACKOFF_MS_MIN, Math.ceil(pausedMs * (1 - runtime.random.next() / 4)));
+  // The broken code must leave no deadlines behind.
+  flow.journal.takeNotes();
+  flow.close(true);
+  flow.host.pauses?.(error);
+  return { kind: "snoozed", delayMs, waitsFor: CODE_FIX, pausedBy: failureOf(error) };
+}
+
+/** Like {@link pauseFor}, for an error that the handler has just thrown. */
+export async function pauseAfter(
+  flow: PausableWorkflow,
+  thrown: unknown,
+): Promise<Outcome | undefined> {
+  const error = flow.misuse ?? thrown;
+  if (!comesFromDeploy(flow, error)) return undefined;
+  // Other branches may still request their steps in this turn, as they did in the earlier call.
+  const { hasReturned } = flow;
+  flow.hasReturned = true;
+  await nextTurn(flow.host.runtime.clock);
+  flow.hasReturned = hasReturned;
+  return pauseFor(flow, error);
+}
+
+function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
+  const { attempt, spec, aborted, cancel } = flow.host;
+  if (aborted || cancel || spec.chunk || flow.isClosed) return false;
+  // Without an undo, a failure takes nothing back, and a retry continues after the fix.
+  if (flow.misuse && error === flow.misuse) return Boolean(attempt.state.undo) && hadPassed(flow);
+  return !hintsOf(error).final && flow.failuresIn(error).length === 0 && hadPassed(flow);
+}
+
+/** Whether an earlier call received a later event, or requested another step after the last one. */
+function hadPassed(flow: PausableWorkflow): boolean {
+  return comparableRecords(flow).some(([key, stored]) => {
+    const order = compare(reachedBy(stored), flow.history.last);
+    const { position, askedAfter } = stored.record;
+    // Without these fields, as from older versions, the order is only an estimate.
+    if (order > 0 && (position ?? askedAfter)) return true;
+    const stepKey = stepOfRecord(key);
+    if (order < 0 || isRaceKey(stepKey)) return false;
+    const step = flow.steps.get(stepKey);
+    if (!step) return true;
+    const { kind, of = key } = step.facts;
+    return key === stepKey && changed(step, stored, { kind, of }) !== undefined;
+  });
+}
+
+/** After a manual retry the same code may take another path, once a step runs again. */
+function comparableRecords({
+  host,
+  journal,
+  history,
+  open,
+}: PausableWorkflow): [string, StoredStep][] {
+  const { generation } = host.spec.ending ?? journal;
+  const isCurrent = ({ record }: StoredStep) => (record.generation ?? 1) >= generation;
+  const hasRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isCurrent);
+  const mayDiffer = history.turn > 0 && hasRerun;
+  return [...history.records].filter(([, stored]) => !mayDiffer || isCurrent(stored));
+}

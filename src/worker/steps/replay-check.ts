@@ -1,0 +1,88 @@
+/**
+ * In tests: compares a call of a handler with the call before it. After the same events, both must
+ * have requested the same steps, and given their tasks the same inputs.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { shortened } from "../../base/text/printable.ts";
+import { payloadOf } from "../../base/values/payload.ts";
+import { StepMisusedError } from "../../task/define/steps.ts";
+import type { Step } from "./engine/step.ts";
+import type { Workflow } from "./engine/workflow.ts";
+import { losersIn } from "./heuristics/late-branches.ts";
+
+const SHOWN_LENGTH_MAX = 200;
+
+interface Request {
+  readonly step: Step;
+  /** How many events the handler had received. */
+  readonly turn: number;
+  /** A copy; `undefined` if it is not JSON, such as a promise or an iterator. */
+  readonly input: { readonly value: unknown } | undefined;
+}
+
+/** The steps that one call of a handler requests. */
+export class CallTrace {
+  readonly #flow: Workflow;
+  readonly #requests = new Map<string, Request>();
+
+  constructor(flow: Workflow) {
+    this.#flow = flow;
+  }
+
+  /** Notes a request. */
+  add(step: Step, input: unknown): void {
+    const { call, history } = this.#flow;
+    // A replay need not read the source of a map again.
+    if (call) return;
+    const given = step.facts.kind === "tasks" ? Object(input).inputs : input;
+    this.#requests.set(step.key, { step, turn: history.turn, input: copyOf(given) });
+  }
+
+  /** The error for the first difference. Both calls must have ended, or wait only for steps. */
+  differenceFrom(earlier: CallTrace): StepMisusedError | undefined {
+    const { host } = this.#flow;
+    if (runOf(this.#flow) !== runOf(earlier.#flow)) return undefined;
+    const [difference] = this.#differences(earlier);
+    if (difference === undefined) return undefined;
+    return new StepMisusedError(
+      `The handler of ${host.spec.name} is not deterministic: a replay ${difference}. Read the ` +
+        "time, random values and outside state inside ctx.step, and use the step's result.",
+    );
+  }
+
+  *#differences(earlier: CallTrace): Generator<string, void> {
+    const { history } = this.#flow;
+    // A replay does not wait for the losers of a race.
+    const losers = losersIn(history);
+    for (const [key, { step, turn, input }] of earlier.#requests) {
+      if (step.isLost || losers.has(key)) continue;
+      const again = this.#requests.get(key);
+      if (!again && turn <= history.turn) yield `no longer requested the step ${step.name}`;
+      if (!input || !again?.input || isDeepStrictEqual(input, again.input)) continue;
+      const [now, before] = [textOf(again.input), textOf(input)];
+      yield `gave the step ${step.name} the input ${now} instead of ${before}`;
+    }
+    for (const [key, { step, turn }] of this.#requests) {
+      if (step.isLost || step.stored || earlier.#requests.has(key)) continue;
+      if (turn <= earlier.#flow.history.turn) yield `requested the new step ${step.name}`;
+    }
+  }
+}
+
+/** Another attempt, round or manual retry may take another path. */
+function runOf({ host: { spec, attempt } }: Workflow): string {
+  return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
+}
+
+/** Wraps the copy, so that a missing input can be compared, too. */
+function copyOf(input: unknown): { readonly value: unknown } | undefined {
+  try {
+    return { value: payloadOf(input, { what: "input", bytesMax: Number.POSITIVE_INFINITY }) };
+  } catch {
+    return undefined;
+  }
+}
+
+function textOf({ value }: { readonly value: unknown }): string {
+  return shortened(String(JSON.stringify(value)), SHOWN_LENGTH_MAX);
+}

@@ -1,0 +1,202 @@
+import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
+import { OrderedMap } from "../../../store/memory/ordered-map.ts";
+import { idlePrefix } from "../../../task/keys/ready-keys.ts";
+
+/** Longest timer. What is still blocked then gets another one. */
+const WAKE_MS_MAX = 86_400_000;
+/** Most pools opened in one turn of the event loop, which takes about 10 ms. */
+const OPENED_MAX = 2_048;
+/** The range of everything that is not idle. */
+const ORDINARY = { start: "", end: idlePrefix("") };
+
+/** Pools to be opened at the same time. */
+interface Alarm {
+  readonly pools: Set<string>;
+  readonly cancel: CancelTimer;
+}
+
+/** Items of a pool that may have a permit again, and the position of the first by then. */
+interface Freed<Waiting> {
+  readonly items: OrderedMap<Waiting>;
+  readonly at: string;
+}
+
+/**
+ * Items that wait for a permit, in order, by the pool that has none left. However many of them
+ * cannot start, they cost nothing when something else is taken.
+ */
+export class BlockedLines<Waiting> {
+  readonly #clock: Clock;
+  readonly #changed: () => void;
+  /** Items by pool that has no permit. */
+  readonly #lacking = new Map<string, OrderedMap<Waiting>>();
+  /** Items by pool that may have a permit again. */
+  readonly #opened = new Map<string, Freed<Waiting>>();
+  /** These pools by the position of their first item. It is outdated if that was removed since. */
+  #freed = new OrderedMap<string>();
+  /** By the time at which they open: a pause ends for many thousand pools at once. */
+  readonly #alarms = new Map<number, Alarm>();
+  /** The same time by pool. */
+  readonly #wakesAt = new Map<string, number>();
+  /** Pools still to be opened, after many may have got a permit. */
+  #toOpen: string[] = [];
+
+  /** `changed` is called when an item may start because time has passed. */
+  constructor(clock: Clock, changed: () => void) {
+    this.#clock = clock;
+    this.#changed = changed;
+  }
+
+  /** Number of pools that may have a permit again. */
+  get freed(): number {
+    return this.#freed.size;
+  }
+
+  /** Items of a pool that are not idle, in order. The pool must not change during the iteration. */
+  *ordinary(pool: string): Iterable<Waiting> {
+    for (const [, waiting] of this.#itemsOf(pool)?.within(ORDINARY) ?? []) yield waiting;
+  }
+
+  /** Whether items of this pool can start only when one of its permits is given back. */
+  waitsFor(pool: string): boolean {
+    return (this.#lacking.get(pool)?.size ?? 0) > 0;
+  }
+
+  /** Whether any item can start only when a permit is given back. */
+  get isShort(): boolean {
+    for (const [pool, { size }] of this.#lacking) {
+      // Items that wait for no pool are stored under an empty name.
+      if (pool !== "" && size > 0) return true;
+      // Nobody looks at an empty pool twice.
+      if (size === 0) this.#lacking.delete(pool);
+    }
+    return false;
+  }
+
+  /** Puts an item aside until its pool has room. Returns the map that contains it. */
+  put(pool: string, order: string, waiting: Waiting): OrderedMap<Waiting> {
+    const items = this.#itemsOf(pool) ?? new OrderedMap<Waiting>();
+    this.#close(pool);
+    this.#lacking.set(pool, items);
+    items.set(order, waiting);
+    return items;
+  }
+
+  /**
+   * Notes that a pool may have a permit again; `undefined`: any pool. Returns whether items wait.
+   */
+  room(pool: string | undefined): boolean {
+    if (pool !== undefined) {
+      const waits = this.#itemsOf(pool) !== undefined;
+      if (waits) this.#open(pool);
+      return waits;
+    }
+    // Pools are opened from the end, so the one that was put aside first comes first.
+    return this.#openAll([...this.#lacking.keys()].reverse());
+  }
+
+  /** Opens these pools, the last one first, in as many turns of the event loop as that takes. */
+  #openAll(pools: string[]): boolean {
+    const isUnderWay = this.#toOpen.length > 0;
+    this.#toOpen = pools;
+    const waits = pools.length > 0;
+    if (!isUnderWay) this.#openSome();
+    return waits;
+  }
+
+  #openSome(): void {
+    for (let opened = 0; opened < OPENED_MAX; opened += 1) {
+      const pool = this.#toOpen.pop();
+      if (pool === undefined) return;
+      this.#open(pool);
+    }
+    if (this.#toOpen.length === 0) return;
+    this.#clock.nextTurn(() => {
+      this.#openSome();
+      this.#changed();
+    });
+  }
+
+  /** The first item that may start again. */
+  get first(): readonly [order: string, waiting: Waiting] | undefined {
+    for (;;) {
+      const [at, pool] = this.#freed.first ?? [];
+      if (pool === undefined) return undefined;
+      const first = this.#itemsOf(pool)?.first;
+      if (first?.[0] === at) return first;
+      this.#open(pool);
+    }
+  }
+
+  #itemsOf(pool: string): OrderedMap<Waiting> | undefined {
+    return this.#lacking.get(pool) ?? this.#opened.get(pool)?.items;
+  }
+
+  /** Files a pool under its first item. An empty one is forgotten. */
+  #open(pool: string): void {
+    const items = this.#itemsOf(pool);
+    this.#close(pool);
+    this.#lacking.delete(pool);
+    const [at] = items?.first ?? [];
+    if (!items || at === undefined) return;
+    this.#freed.set(at, pool);
+    this.#opened.set(pool, { items, at });
+  }
+
+  #close(pool: string): void {
+    const known = this.#opened.get(pool);
+    if (!known) return;
+    this.#freed.delete(known.at);
+    this.#opened.delete(pool);
+  }
+
+  /** Opens a pool after `ms`, unless that is to happen at a time that is not later than `until`. */
+  wakeAt(pool: string, until: number, ms: number): void {
+    // An obstacle may end earlier than expected: a pause was ended, or a limit was raised.
+    const known = this.#wakesAt.get(pool);
+    if (known !== undefined && known <= until) return;
+    if (known !== undefined) this.#sleepOn(pool, known);
+    this.#wakesAt.set(pool, until);
+    const alarm = this.#alarms.get(until);
+    if (alarm) {
+      alarm.pools.add(pool);
+      return;
+    }
+    const cancel = this.#clock.after(Math.min(ms, WAKE_MS_MAX), () => this.#wake(until));
+    this.#alarms.set(until, { pools: new Set([pool]), cancel });
+  }
+
+  #wake(until: number): void {
+    const pools = [...(this.#alarms.get(until)?.pools ?? [])];
+    this.#alarms.delete(until);
+    for (const pool of pools) this.#wakesAt.delete(pool);
+    const waiting = pools.filter((pool) => this.#itemsOf(pool)).reverse();
+    if (waiting.length === 0) return;
+    this.#openAll([...this.#toOpen, ...waiting]);
+    this.#changed();
+  }
+
+  #sleepOn(pool: string, until: number): void {
+    const alarm = this.#alarms.get(until);
+    alarm?.pools.delete(pool);
+    if (alarm?.pools.size !== 0) return;
+    alarm.cancel();
+    this.#alarms.delete(until);
+  }
+
+  /** Forgets all items. */
+  clear(): void {
+    this.#lacking.clear();
+    this.#opened.clear();
+    this.#freed = new OrderedMap();
+    this.#toOpen = [];
+  }
+
+  /** Cancels all pending work. */
+  end(): void {
+    for (const { cancel } of this.#alarms.values()) cancel();
+    this.#alarms.clear();
+    this.#wakesAt.clear();
+    this.#toOpen = [];
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * Leaves the retry of a task that has failed in this worker to the other workers.
+ *
+ * The worker may be the cause, and would otherwise get every attempt, because a task keeps its
+ * shard. No record says whether another worker has room, but one that has takes the retry. So this
+ * worker waits for as long as the others need to find it, and only then takes it itself. Without
+ * another worker that can run the task, it does not wait.
+ *
+ * - In a **shard**, the retry is skipped meanwhile. The others find it by stealing, and look at
+ *   once when this worker's record says that it has left one.
+ * - In a **line or a strict queue**, the retry keeps its place and this worker takes nothing behind
+ *   it. All workers watch these, so the wait is short.
+ */
+
+import { remember } from "../../base/collections/remember.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Outcome } from "../../broker/moves/finish.ts";
+import type { ReadyEntry } from "../../broker/moves/take.ts";
+import type { Attempt } from "../../task/attempt.ts";
+
+/** How long a retry is left to the others, by where this worker has found it. */
+const WAIT_MS = { ownShard: 3_000, otherShard: 2_000, head: 500 };
+/** If nobody took the head, the others count as full for this long, so that waits do not add up. */
+const FULL_MS = 3_000;
+const FAILURES_MAX = 50_000;
+
+/** Dependencies of a {@link RetryHandoff}. */
+interface RetryHandoffDeps {
+  readonly clock: Clock;
+  /** Whether another live worker could run the task. */
+  hasPeerFor(entry: ReadyEntry): boolean;
+  /** Tells the other workers how many retries this one has left in its shards so far. */
+  announce(count: number): void;
+  /** Called when a wait at the head is over. */
+  wake(): void;
+}
+
+interface FailedAttempt {
+  /** The count of attempts in the ready entry of its retry. */
+  readonly attempt: number;
+  /** Set when the retry is first seen. */
+  leftUntil?: number;
+}
+
+/** The tasks whose last attempt has failed in one worker. */
+export class RetryHandoff {
+  readonly #deps: RetryHandoffDeps;
+  readonly #failures = new Map<string, FailedAttempt>();
+  #announced = 0;
+  #peersFullUntil = 0;
+
+  constructor(deps: RetryHandoffDeps) {
+    this.#deps = deps;
+  }
+
+  /** Notes how an attempt ends. Call it before the commit, which may make the retry ready. */
+  ending({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
+    const note = (count: number) => remember(this.#failures, id, { attempt: count }, FAILURES_MAX);
+    if (outcome.kind === "retry") note(attempt);
+    // A workflow that sleeps until the next try of a step uses no attempt.
+    else if (outcome.kind === "asleep" && outcome.failing) note(attempt - 1);
+    else this.#failures.delete(id);
+  }
+
+  /** For how much longer this worker leaves the task to the others; 0 if it may take it. */
+  waitMs(entry: ReadyEntry, place: "ownShard" | "otherShard" | "head"): number {
+    const { id, attempt } = entry.record;
+    const failure = attempt === undefined ? undefined : this.#failures.get(id);
+    if (!failure || failure.attempt !== attempt || !this.#deps.hasPeerFor(entry)) return 0;
+    const { clock, announce, wake } = this.#deps;
+    const now = clock.monotonic();
+    if (failure.leftUntil === undefined) {
+      if (place === "head" && now < this.#peersFullUntil) return 0;
+      failure.leftUntil = now + WAIT_MS[place];
+      if (place === "ownShard") announce(++this.#announced);
+      // Timers may fire a moment early.
+      if (place === "head") clock.after(WAIT_MS.head + 5, wake);
+    }
+    if (now < failure.leftUntil) return failure.leftUntil - now;
+    this.#failures.delete(id);
+    if (place === "head") this.#peersFullUntil = now + FULL_MS;
+    return 0;
+  }
+}

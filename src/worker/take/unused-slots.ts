@@ -1,0 +1,85 @@
+/**
+ * Reports why a worker leaves a slot free while a task waits, once that has lasted for a second.
+ *
+ * It checks whenever the worker has taken all it can and no take is under way. An obstacle is
+ * reported once, and withdrawn after there was none for {@link OVER_MS}: at a limit that is just
+ * reached, obstacles come and go all the time, and each change is written to the store.
+ *
+ * Beside a suspect, a worker does not even look for tasks to steal. So this obstacle is reported
+ * even if no waiting task is known.
+ */
+import type { CancelTimer } from "../../base/time/clock.ts";
+import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";
+import { NO_PERMIT, obstacleIn, obstacleTo, type StartObstacle } from "./may-start.ts";
+import type { PickerDeps } from "./picker.ts";
+
+const STOOD_MS = 1_000;
+const OVER_MS = 5_000;
+
+/** Context of {@link UnusedSlots}. */
+export interface UnusedSlotsDeps extends PickerDeps {
+  /** Called when the obstacle has changed; `undefined`: there is none any more. */
+  obstacle(reported: ObstacleRecord | undefined): void;
+}
+
+type SlotObstacle = Omit<ObstacleRecord, "at">;
+
+/** Looks for free slots beside waiting tasks. */
+export class UnusedSlots {
+  readonly #deps: UnusedSlotsDeps;
+  #cancelTimer: CancelTimer | undefined;
+  #now: SlotObstacle | undefined;
+  #since = 0;
+  /** Text of the last report. */
+  #reported: string | undefined;
+
+  constructor(deps: UnusedSlotsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Checks for an obstacle. */
+  look(): void {
+    const { clock } = this.#deps.runtime;
+    const found = this.#check();
+    if (found?.text !== this.#now?.text) {
+      this.#now = found;
+      this.#since = clock.monotonic();
+    }
+    if (found?.text === this.#reported || this.#cancelTimer) return;
+    const stoodMs = clock.monotonic() - this.#since;
+    const leftMs = (found ? STOOD_MS : OVER_MS) - stoodMs;
+    if (leftMs <= 0) {
+      this.#reported = found?.text;
+      this.#deps.obstacle(found && { ...found, at: clock.now() - Math.round(stoodMs) });
+      return;
+    }
+    this.#cancelTimer = clock.after(leftMs, () => {
+      this.#cancelTimer = undefined;
+      this.look();
+    });
+  }
+
+  /** Stops reporting. */
+  end(): void {
+    this.#cancelTimer?.();
+  }
+
+  #check(): SlotObstacle | undefined {
+    const { slots, probation, batches, followers, options } = this.#deps;
+    if (slots.free === 0) return undefined;
+    const [first = ""] = options.queues;
+    if (probation.suspect) return obstacleFrom(obstacleIn(first, this.#deps), first);
+    for (const { queue, window } of followers()) {
+      const { head } = window;
+      const found = head && obstacleTo(head, this.#deps, batches.fit(slots.free));
+      const reported = obstacleFrom(found ?? (window.lacksPermit ? NO_PERMIT : undefined), queue);
+      if (reported) return reported;
+    }
+    return undefined;
+  }
+}
+
+function obstacleFrom(found: StartObstacle | undefined, queue: string): SlotObstacle | undefined {
+  const code = OBSTACLE_CODES.find((each) => each === found?.code);
+  return found && code && { code, text: found.text(queue) };
+}

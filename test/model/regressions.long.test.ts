@@ -1,0 +1,28 @@
+/** Random programs on which the engine and the model once differed. */
+
+import { expect, test } from "vitest";
+import { check, type Mode } from "./check.ts";
+
+const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] = [
+  ["a sleep that is requested after a cancel does not start", "undo", 81000068],
+  ["a cancelled loop tells no sender that it has started over", "undo", 82500068],
+  ["the replay for an undo delivers no failure from after the cancel", "undo", 82500150],
+  ["a race that is decided after a cancel lets no catch see the cancel", "undo", 82500596],
+  ["an undo does not wait for a task whose failure a retry has kept", "undo", 82500198],
+  ["the timeout of a reopened race goes before a later signal", "undo", 83300938],
+  ["a retry after a success keeps the failed undo of a race", "undo", 83800524],
+  ["a plan lists the losers of a race that a forgotten failure had won", "from", 84300588],
+  ["a retry from a step forgets a collecting map that its race cancelled", "from", 91200736],
+  ["a reopened race ends directly after the old event that wins it", "from", 101200741],
+  ["a retry reopens a race that a failed Promise.any has won", "retry", 82401959],
+  ["a retry from a step renews the open waits of its race", "from", 83200376],
+  ["a function that has outlived its timeout dies with its worker", "undo", 82500415],
+  ["known events go before a further try that was cut off", "rollback", 83100609],
+  ["a race with nothing to undo need not move ctx.now()", "rollback", 82600680],
+  ["an empty map need not move ctx.now()", "rollback", 83100186],
+];
+
+test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
+  const { kind, report } = await check(seed, mode);
+  expect(kind, report()).toBe("same");
+});

@@ -1,0 +1,137 @@
+import type { NodeAnswer } from "../../src/client/index.ts";
+import { useAnswer } from "../answers.ts";
+import { shortId } from "../ids.ts";
+import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
+import { Ago, dateText } from "../parts/time.tsx";
+import { linkTo, may } from "../state.ts";
+import { DrainButtons } from "./agents.tsx";
+
+type Node = NodeAnswer["node"];
+
+/** One node with its calls, waiting tasks and permits. */
+export function NodePage({ name }: { readonly name: string }) {
+  const shown = useAnswer("node", { name });
+  return (
+    <>
+      <Heading>Node {name}</Heading>
+      <Answer of={shown}>
+        {({ node }) => (
+          <>
+            <Status of={node} />
+            <h2>Calls</h2>
+            <Calls calls={node.calls} />
+            <h2>Waiting tasks</h2>
+            <Waiting waiting={node.waiting} />
+            <p>
+              {node.moreWaiting && "More tasks may be waiting. "}
+              <a href={`#/tasks?agent=${encodeURIComponent(name)}`}>All tasks of this node</a>
+            </p>
+            <h2>Permits</h2>
+            <Permits permits={node.permits} />
+          </>
+        )}
+      </Answer>
+    </>
+  );
+}
+
+function Status({ of: node }: { readonly of: Node }) {
+  const { name, state, host, drain, unreachable } = node;
+  const labels = Object.entries(node.labels).map(([label, value]) => `${label}=${value}`);
+  return (
+    <>
+      <p>
+        The node is {state}. <span class="faint">{[host, ...labels].join(" · ")}</span>
+      </p>
+      {drain && (
+        <p class="note warn">
+          Drained <Ago at={drain.at} />
+          {drain.by && ` by ${drain.by}`}
+          {drain.reason && `: ${drain.reason}`}
+        </p>
+      )}
+      {unreachable && <p class="note bad">Workers cannot reach it. {unreachable}</p>}
+      {state === "off" && (
+        <p class="note">
+          If it will not return, cancel its tasks and free its permits:{" "}
+          <Command text={`etask agents forget ${name}`} />
+        </p>
+      )}
+      {may("pause") && node.recordsCalls && <DrainButtons of={node} />}
+    </>
+  );
+}
+
+function Calls({ calls }: Pick<Node, "calls">) {
+  if (calls.length === 0) return <p class="faint">No method is running.</p>;
+  return (
+    <>
+      <Table label="Calls" head={["Id", "Task", "State", "Call", "Started"]}>
+        {calls.map(({ id, name, state, status, startedAt }) => (
+          <tr key={id}>
+            <TaskCell id={id} />
+            <td>{name}</td>
+            <td>
+              <State of={state ?? "removed"} />
+            </td>
+            <td>{status}</td>
+            <td>
+              <Ago at={startedAt} />
+            </td>
+          </tr>
+        ))}
+      </Table>
+      {calls.some(({ status }) => status === "abandoned") && (
+        <p class="note warn">
+          An abandoned call keeps its slot until its method ends or the agent restarts.
+        </p>
+      )}
+    </>
+  );
+}
+
+function Waiting({ waiting }: Pick<Node, "waiting">) {
+  if (waiting.length === 0) return <p class="faint">No task is waiting.</p>;
+  return (
+    <Table label="Waiting tasks" head={["Id", "Task", "Priority", "Waiting"]}>
+      {waiting.map(({ id, name, priority, queue, waitsFor, dueAt }) => (
+        <tr key={id}>
+          <TaskCell id={id} />
+          <td>{name}</td>
+          <td>{priority}</td>
+          <td>
+            {waitsFor === "node" && "for the node"}
+            {waitsFor === "queue" && `in queue ${queue}`}
+            {dueAt && `until ${dateText(dueAt)}`}
+          </td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function Permits({ permits }: Pick<Node, "permits">) {
+  if (permits.length === 0) return <p class="faint">The node holds no permits.</p>;
+  return (
+    <Table label="Permits" head={["Taken by", "Limit", "Key", "Held until"]}>
+      {permits.map(({ limit, key, task, heldBy }) => (
+        <tr key={`${task} ${limit}`}>
+          <TaskCell id={task} />
+          <td>
+            <a href={linkTo("limit", limit)}>{limit}</a>
+          </td>
+          <td>{key}</td>
+          <td>{heldBy === "node" ? "the node is back or forgotten" : "the call ends"}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function TaskCell({ id }: { readonly id: string }) {
+  return (
+    <th scope="row">
+      <a href={linkTo("task", id)}>{shortId(id)}</a>
+    </th>
+  );
+}
