@@ -7,9 +7,11 @@
  * whatever the writing code believed.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeLog, decodeProgress } from "../../src/task/records/decode.ts";
+import type { ProgressRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Origin } from "../world/handlers.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
@@ -35,9 +37,11 @@ export class AttemptCheck {
   readonly #holders = new Map<string, Holder>();
   /** Tasks that sleep between two steps. */
   readonly #asleep = new Set<string>();
-  /** Tasks with a pending cancel. */
+  /** The last report of each task that has a late result. */
+  readonly #besideLateResult = new Map<string, ProgressRecord>();
   /** Takes of tasks whose definition has not been applied yet. */
   readonly #undefined = new Set<string>();
+  /** Tasks with a pending cancel. */
   readonly #wanted = new Set<string>();
   /** Every take by task and fence, and whether a handler was started for it. */
   readonly #takes = new Map<string, boolean>();
@@ -121,8 +125,9 @@ export class AttemptCheck {
     const { key, entry, modRevision } = event;
     const parsed = parseTaskKey(key);
     if (parsed?.part === "progress") {
-      const { attempt, detail, bySteps, late } = decodeProgress(entry.value);
-      if (late) return;
+      const progress = decodeProgress(entry.value);
+      if (this.#movesLateResult(parsed.id, progress)) return;
+      const { attempt, detail, bySteps } = progress;
       // While the task sleeps, its progress is written by those who end its steps.
       if (bySteps && this.#asleep.has(parsed.id)) return;
       const fence = (detail as { fence?: number } | undefined)?.fence;
@@ -135,6 +140,14 @@ export class AttemptCheck {
     const fence = SAYS.exec(text)?.[1];
     const said = { attempt, fence: fence === undefined ? undefined : Number(fence) };
     this.#expectHolder(modRevision, logged, "a log", said);
+  }
+
+  /** A late result shares the report's key. A retry removes it, and leaves the report as it was. */
+  #movesLateResult(id: string, { late, lateCall: _, ...report }: ProgressRecord): boolean {
+    const before = this.#besideLateResult.get(id);
+    if (late) this.#besideLateResult.set(id, report);
+    else this.#besideLateResult.delete(id);
+    return late !== undefined || isDeepStrictEqual(before, report);
   }
 
   #expectHolder(
