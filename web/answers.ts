@@ -82,8 +82,8 @@ function ended(error: unknown): void {
 export interface Shown<Answer> {
   readonly answer: Answer | undefined;
   readonly error: DashboardError | undefined;
-  /** Whether it answers a question for the tasks of an earlier page. */
-  readonly isOfSame?: boolean;
+  /** The tasks of an earlier page that it was asked for. */
+  readonly ids?: readonly string[] | undefined;
 }
 
 /** An answer that is kept up to date; one of the past never changes. Without a query: none. */
@@ -102,9 +102,9 @@ export function useAnswer<Each extends Name>(
     setLastSubject(subject);
     show(NOTHING);
   }
-  const isOfSame = asked !== undefined && "ids" in asked && asked.ids !== undefined;
-  useView(name, asked, (answer, error) => show({ answer: answer as Answer, error, isOfSame }));
-  return shown;
+  const { ids }: Pick<Shown<Answer>, "ids"> = Object(asked);
+  useView(name, asked, (answer, error) => show({ answer: answer as Answer, error, ids }));
+  return lastSubject === subject ? shown : NOTHING;
 }
 
 const NOTHING = { answer: undefined, error: undefined };
@@ -125,6 +125,7 @@ export function useView(name: Name, query: object | undefined, heard: Look["hear
 export function ask<Each extends Name>(
   name: Each,
   query: DashboardAnswers[Each][0],
+  stop?: AbortSignal,
 ): Promise<DashboardAnswers[Each][1]> {
-  return client.value.get(name, { ...query, at: past.value });
+  return client.value.get(name, { ...query, at: past.value }, stop);
 }

@@ -41,6 +41,7 @@ export class Output {
   needed = true;
   readonly #deps: OutputDeps;
   #json = false;
+  #status = "";
 
   constructor(deps: OutputDeps) {
     this.#deps = deps;
@@ -97,19 +98,34 @@ export class Output {
 
   /** Writes aligned columns under a line of titles. Without rows, notes `none` if given. */
   table(titles: readonly string[], rows: readonly (readonly string[])[], none?: string): void {
-    if (rows.length === 0) {
-      if (none !== undefined) this.note(none);
-      return;
-    }
-    const all = [titles, ...rows].map((row) => row.map(printable));
-    const widths = titles.map((_, column) =>
-      Math.max(...all.map((row) => (row[column] ?? "").length)),
-    );
-    for (const [index, row] of all.entries()) {
-      const cells = row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
-      const text = cells.join("  ").trimEnd();
-      this.paintedLine(index === 0 ? this.paint("faint", text) : text);
-    }
+    if (rows.length === 0 && none !== undefined) this.note(none);
+    this.growingTable()(titles, rows);
+  }
+
+  /** Returns a function that adds rows to one table. The titles come before the first row. */
+  growingTable(): (titles: readonly string[], rows: readonly (readonly string[])[]) => void {
+    let widths: readonly number[] = [];
+    return (titles, rows) => {
+      if (rows.length === 0) return;
+      const isFirst = widths.length === 0;
+      const all = (isFirst ? [titles, ...rows] : rows).map((row) => row.map(printable));
+      widths = titles.map((_, column) =>
+        Math.max(widths[column] ?? 0, ...all.map((row) => (row[column] ?? "").length)),
+      );
+      for (const [index, row] of all.entries()) {
+        const cells = row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
+        const text = cells.join("  ").trimEnd();
+        this.paintedLine(isFirst && index === 0 ? this.paint("faint", text) : text);
+      }
+    };
+  }
+
+  /** Replaces the progress line if stderr is a terminal. Clear it with "" before other output. */
+  status(text: string): void {
+    const { stderr } = this.#deps;
+    if (this.#json || stderr.isTTY !== true || text === this.#status) return;
+    stderr.write(`\r${printable(text).padEnd(this.#status.length)}\r`);
+    this.#status = text;
   }
 
   /** Writes a note to stderr; `facts` appear only in JSON, for programs. */

@@ -2,6 +2,7 @@
 
 import { byWhom } from "../base/text/by-whom.ts";
 import { shortened } from "../base/text/printable.ts";
+import { shellWord } from "../base/text/shell-word.ts";
 import { ageText, durationText } from "../base/time/duration.ts";
 import type { AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
@@ -55,14 +56,18 @@ function detailOf(task: TaskView, now: number): string {
 export function noneText(
   what: string,
   store: string,
-  { cursor, ...filters }: Readonly<Record<string, string | number | readonly string[] | undefined>>,
+  { cursor, ...filters }: Readonly<Record<string, unknown>>,
 ): string {
   if (cursor !== undefined) return `No more ${what}.`;
   const given = Object.entries(filters).flatMap(([name, value]) =>
-    value === undefined ? [] : [`--${name}`, ...[value].flat()],
+    value === undefined ? [] : [`--${name}`, ...wordsOf(value)],
   );
   const where = `No ${what} in ${redactStoreUrl(store)}`;
   return given.length === 0 ? `${where}.` : `${where} match ${given.join(" ")}.`;
+}
+
+function wordsOf(value: unknown): string[] {
+  return value === true ? [] : [value].flat().map((each) => shellWord(String(each)));
 }
 
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */

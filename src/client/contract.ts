@@ -119,8 +119,13 @@ export interface TaskList extends ShownMoment {
   readonly newer: number;
   /** If false, few of many tasks match: continue the search with `cursor`. */
   readonly complete: boolean;
-  /** For a `text`: how many tasks were looked at, and when the last of them was created. */
+  /** For a search: how many tasks were checked, and when the last of them was created. */
   readonly looked?: { readonly count: number; readonly backTo: string | undefined } | undefined;
+  /**
+   * For `recent`: too many ids have no time, so the list has started over by id. It may repeat the
+   * tasks of its sorted pages.
+   */
+  readonly unsorted?: true | undefined;
 }
 
 /** A task with all details, as from `app.tasks.get`. */

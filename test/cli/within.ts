@@ -42,6 +42,16 @@ export async function withinTerminal(
   return { code: await runCli(args, { ...cli, stdin }), ...said };
 }
 
+/** The same on a store; the command continues only after `onOutput` has seen what it wrote. */
+export async function withinWatched(
+  store: string,
+  args: readonly string[],
+  onOutput: (text: string) => void,
+): Promise<Said> {
+  const { cli, said } = createCli(systemClock, { ETASK_STORE: store }, false, onOutput);
+  return { code: await runCli(args, cli), ...said };
+}
+
 /** Every command with the words that call it, groups such as `etask tasks` included. */
 export function allCommands(): ReadonlyMap<string, Command> {
   const found = new Map<string, Command>();
@@ -58,12 +68,14 @@ function createCli(
   clock: Clock,
   env: Readonly<Record<string, string>> = {},
   isTTY = false,
+  onOutput?: (text: string) => void,
 ): { cli: Cli; said: { stdout: string; stderr: string } } {
   const said = { stdout: "", stderr: "" };
   const stream = (name: "stdout" | "stderr") => ({
     isTTY,
     write: (text: string, written?: () => void) => {
       said[name] += text;
+      onOutput?.(text);
       written?.();
       return true;
     },

@@ -55,6 +55,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "nodes",
     "query/dead-letter",
     "query/query",
+    "query/search",
     "progress",
     "read/as-of",
     "read/current-revision",

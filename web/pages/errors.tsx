@@ -43,13 +43,18 @@ export function ErrorsPage() {
       </form>
       <Answer
         of={errors}
-        isEmpty={() => standing.length === 0}
+        isEmpty={({ complete }) => standing.length === 0 && complete}
         empty={text ? "No failure matches." : "There are no failed tasks."}
       >
         {({ looked, complete }) => (
           <>
             {!complete && (
-              <p class="faint">Based on the first {looked.toLocaleString("en")} failed tasks.</p>
+              <p class="faint">
+                Based on the first {looked.toLocaleString("en")} failed tasks.{" "}
+                <a href={linkTo("tasks", undefined, { state: "failed", text })}>
+                  Search all of them
+                </a>
+              </p>
             )}
             <ul class="errors">
               {standing.map((each) => (

@@ -9,8 +9,8 @@ import { PauseButtons } from "../parts/pause-buttons.tsx";
 import { useStill } from "../parts/still.tsx";
 import { Ago, Since } from "../parts/time.tsx";
 import { linkTo, may, past } from "../state.ts";
+import { secondary } from "./loaded.ts";
 import { Plots } from "./overview.tsx";
-import { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
 import { Tasks } from "./tasks.tsx";
 
 type Queue = QueueList["rows"][number];
@@ -173,8 +173,12 @@ function QueueFacts({
           <Help of={reason} queue={name} />
         </p>
       ))}
-      <SettingsFacts of={of} />
-      <QueueSettings of={of} />
+      {typeof secondary.value === "object" && (
+        <>
+          <secondary.value.SettingsFacts of={of} />
+          <secondary.value.QueueSettings of={of} />
+        </>
+      )}
     </>
   );
 }

@@ -4,6 +4,7 @@ export { HealthPage } from "./health.tsx";
 export { KindPage, KindsPage } from "./kinds.tsx";
 export { LimitPage, LimitsPage } from "./limits.tsx";
 export { NodePage } from "./node.tsx";
+export { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
 export { Resolve } from "./resolve.tsx";
 export { RetryFrom } from "./retry-from.tsx";
 export { SchedulePage, SchedulesPage } from "./schedules.tsx";

@@ -2,7 +2,7 @@ import { useEffect, useRef } from "preact/hooks";
 import type { TaskRow, TaskTab } from "../../src/client/index.ts";
 import { meant } from "../names.ts";
 import { Answer, Command, Heading } from "../parts/basics.tsx";
-import { Filters, Looked, PerhapsGone, SEARCHED } from "../parts/filters.tsx";
+import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
 import { linkHere, route } from "../state.ts";
@@ -80,6 +80,10 @@ export function Tasks({
         empty={
           group ? (
             "No tasks are left in this group."
+          ) : cursor ? (
+            <>
+              No more tasks. <a href={linkHere({ cursor: undefined })}>First page</a>
+            </>
           ) : isFiltered ? (
             <>
               No task matches. <PerhapsGone text={text("text")} />{" "}
@@ -101,27 +105,38 @@ export function Tasks({
           )
         }
       >
-        {({ rows, cursor: next, complete, newer, looked }) => (
+        {({ rows, cursor: next, complete, newer, looked, unsorted }) => (
           <>
-            <TaskTable rows={rows} tab={tab} filter={filter}>
-              <Renew text={renewText(rows, newer, tab)} renew={list.renew} />
-            </TaskTable>
-            {looked ? (
-              <Looked of={looked} isAll={next === undefined} />
-            ) : complete ? null : (
-              <p class="faint">Not all tasks have been searched yet.</p>
+            {rows.length > 0 && (
+              <TaskTable rows={rows} tab={tab} filter={filter}>
+                <Renew text={renewText(rows, newer, tab)} renew={list.renew} />
+              </TaskTable>
+            )}
+            {unsorted && (
+              <p class="faint">
+                Too many ids have no timestamp, so older tasks are sorted by id. Those of earlier
+                pages may appear again.
+              </p>
+            )}
+            {!next && !complete && <p class="faint">Not all tasks have been searched.</p>}
+            {!next && !cursor && filter.text && looked && (
+              <p class="faint">All {tasksText(looked.count)} were searched.</p>
             )}
             <p class="more">
               {cursor && <a href={linkHere({ cursor: undefined })}>First page</a>}
-              {next && (
-                <a href={linkHere({ cursor: next })}>
-                  {complete ? "Next page" : "Continue searching"}
-                </a>
-              )}
+              {next && !list.isShort && <a href={linkHere({ cursor: next })}>Next page</a>}
             </p>
           </>
         )}
       </Answer>
+      <Searching of={list} isByTime={tab === "recent"} />
+      {list.answer?.looked && list.answer.rows.length === 0 && !list.isShort && (
+        <p class="more">
+          <button type="button" onClick={list.renew}>
+            Search again
+          </button>
+        </p>
+      )}
     </>
   );
 }

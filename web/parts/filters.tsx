@@ -1,9 +1,10 @@
 /** What selects tasks for a list, and what is said of a search. */
 import { useEffect, useState } from "preact/hooks";
-import type { TaskList, TaskTab } from "../../src/client/index.ts";
+import type { TaskTab } from "../../src/client/index.ts";
 import { TASK_STATES } from "../../src/task/records/state.ts";
 import { names, readNames } from "../names.ts";
 import { linkTo, route, setQuery } from "../state.ts";
+import type { StillTasks } from "./still.tsx";
 import { Ago, dateText, minuteText } from "./time.tsx";
 
 /** Lists with further filters. */
@@ -127,21 +128,37 @@ function Names({
   );
 }
 
-/** How far a search has come. */
-export function Looked({
-  of: { count, backTo },
-  isAll,
+/** How far a search has come, with the button that stops or continues it. */
+export function Searching({
+  of: { answer, isShort, stopped, setStopped },
+  isByTime,
 }: {
-  readonly of: NonNullable<TaskList["looked"]>;
-  readonly isAll: boolean;
+  readonly of: StillTasks;
+  readonly isByTime: boolean;
 }) {
-  const tasks = `${count.toLocaleString("en")} ${count === 1 ? "task" : "tasks"}`;
+  if (!answer || !isShort) return null;
+  const { count = 0, backTo } = answer.looked ?? {};
   return (
-    <p class="faint">
-      {isAll ? `All ${tasks} were searched.` : `${tasks} were searched, the oldest created `}
-      {!isAll && <Ago at={backTo} />}
+    <p class="note searching">
+      <span role="status">
+        {stopped ?? "Searching…"} {answer.rows.length} found in {tasksText(count)} so far
+        {isByTime && backTo && !answer.unsorted && (
+          <>
+            , the oldest created <Ago at={backTo} />
+          </>
+        )}
+        .
+      </span>
+      <button type="button" onClick={() => setStopped(stopped ? undefined : "Stopped.")}>
+        {stopped ? "Continue searching" : "Stop"}
+      </button>
     </p>
   );
+}
+
+/** A number of tasks, in words. */
+export function tasksText(count: number): string {
+  return `${count.toLocaleString("en")} ${count === 1 ? "task" : "tasks"}`;
 }
 
 /** The page of a task that is gone says what became of it. */

@@ -2,7 +2,7 @@
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { TaskList, TaskQuery, TaskRow } from "../../src/client/index.ts";
-import { type Shown, useAnswer } from "../answers.ts";
+import { ask, type Shown, useAnswer } from "../answers.ts";
 import { cameBack } from "../place.ts";
 import { past } from "../state.ts";
 
@@ -64,31 +64,74 @@ function remember(key: string, page: TaskList): void {
   if (oldest !== undefined && shownBefore.size > PAGES_MAX) shownBefore.delete(oldest);
 }
 
+/** A list of tasks, with the search that fills its page. */
+export interface StillTasks extends Shown<StillPage> {
+  readonly renew: () => void;
+  /** The page has room, and not all tasks have been searched. */
+  readonly isShort: boolean;
+  /** Why the search does not continue. */
+  readonly stopped: string | undefined;
+  /** Stops the search, or without a reason continues it. */
+  readonly setStopped: (why?: string) => void;
+}
+
+interface Held {
+  readonly key: string;
+  readonly page: TaskList;
+  readonly isOver?: boolean;
+  readonly stopped?: string | undefined;
+}
+
 /**
- * A page of a list of tasks: from its first answer on it has the same rows, each as it is now. Only
- * `renew` brings other ones, or opening the list anew.
+ * A page of a list of tasks. While it has room, the search continues and adds rows at its end. Rows
+ * keep their places, each as it is now, until `renew` or until the list is opened anew.
  */
-export function useStillTasks(query: TaskQuery): Shown<StillPage> & { readonly renew: () => void } {
+export function useStillTasks(query: TaskQuery & { readonly limit: number }): StillTasks {
   const key = JSON.stringify([query, past.value]);
-  const held = useSignal<
-    { readonly key: string; readonly page: TaskList; readonly isOver?: boolean } | undefined
-  >(undefined);
-  const before = cameBack() ? shownBefore.get(key) : undefined;
-  if (before && held.peek()?.key !== key) held.value = { key, page: before };
-  const own = held.value?.key === key ? held.value : undefined;
-  const ids = own && !own.isOver ? idsOf(own.page) : undefined;
-  const { answer, error, isOfSame = false } = useAnswer("tasks", { ...query, ids });
-  const isFirst = answer !== undefined && !isOfSame && ids === undefined;
-  useEffect(() => {
-    if (!isFirst || answer.rows.length === 0 || past.value !== undefined) return;
-    held.value = { key, page: answer };
-    remember(key, answer);
-  }, [answer, isFirst, key]);
-  const renew = () => {
-    if (own) held.value = { ...own, isOver: true };
+  const held = useSignal<Held | undefined>(undefined);
+  if (held.peek()?.key !== key) {
+    const page = cameBack() && shownBefore.get(key);
+    held.value = page ? { key, page } : undefined;
+  }
+  const own = held.value;
+  const ids = own?.page.rows.length && !own.isOver ? idsOf(own.page) : undefined;
+  const now = useAnswer("tasks", { ...query, ids });
+  const { answer, error } = now;
+  const hold = (page: TaskList) => {
+    held.value = { key, page };
+    if (page.rows.length > 0) remember(key, page);
   };
-  const shown = own && !isFirst ? heldPage(own.page, answer) : answer;
-  return { answer: shown, error, renew };
+  // An empty first page must not restart the search each time that it is sent.
+  const isNews = !own || own.isOver || answer?.rows.length || !answer?.cursor;
+  const first = isNews && !ids && !now.ids ? answer : undefined;
+  useEffect(() => first && hold(first), [first, key]);
+  const shown = first ?? (own && heldPage(own.page, now));
+  const isShort = shown?.cursor !== undefined && shown.rows.length < query.limit;
+  const change = (to: Partial<Held>) => {
+    if (held.value) held.value = { ...held.value, ...to };
+  };
+  useEffect(() => {
+    if (!own || !isShort || own.isOver || own.stopped) return undefined;
+    const stop = new AbortController();
+    ask("tasks", { ...query, cursor: own.page.cursor }, stop.signal).then(
+      (next) => held.peek() === own && hold(extended(own.page, next)),
+      ({ message }) => stop.signal.aborted || change({ stopped: `The search failed: ${message}` }),
+    );
+    return () => stop.abort();
+  }, [own]);
+  return {
+    ...{ answer: shown, error, isShort, stopped: own?.stopped },
+    renew: () => change({ isOver: true }),
+    setStopped: (stopped) => change({ stopped }),
+  };
+}
+
+function extended(page: TaskList, next: TaskList): TaskList {
+  const rows = new Map([...page.rows, ...next.rows].map((row) => [row.id, row]));
+  // An unsorted search has started over.
+  const before = page.unsorted === next.unsorted ? page.looked?.count : 0;
+  const count = (before ?? 0) + (next.looked?.count ?? 0);
+  return { ...next, rows: [...rows.values()], looked: { count, backTo: next.looked?.backTo } };
 }
 
 function idsOf({ rows }: Pick<TaskList, "rows">): readonly string[] {
@@ -96,13 +139,13 @@ function idsOf({ rows }: Pick<TaskList, "rows">): readonly string[] {
   return ids.filter((_, index) => ids.slice(0, index + 1).join().length <= IDS_LENGTH_MAX);
 }
 
-function heldPage(page: TaskList, now: TaskList | undefined): StillPage {
+function heldPage(page: TaskList, { answer: now, ids }: Shown<TaskList>): StillPage {
   if (!now) return page;
-  const { rows, cursor, complete, looked } = page;
-  const asked = new Set(idsOf({ rows }));
+  const { rows, cursor, complete, looked, unsorted } = page;
+  const asked = new Set(ids);
   const found = new Map(now.rows.map((row) => [row.id, row]));
   return {
-    ...{ ...now, cursor, complete, looked },
+    ...{ ...now, cursor, complete, looked, unsorted },
     rows: rows.map((row) => {
       const lost = asked.has(row.id) ? ("removed" as const) : row.state;
       return found.get(row.id) ?? { ...row, state: lost };

@@ -12,18 +12,12 @@ import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskView } from "../../index.ts";
 import { requireId } from "../../task/keys/names.ts";
-import {
-  cursorFrom,
-  type QueryPage,
-  queryTasks,
-  selectionOf,
-  type TaskOrder,
-} from "../../task/query/query.ts";
+import { cursorFrom, type QueryPage, selectionOf, type TaskOrder } from "../../task/query/query.ts";
+import { type Found, searchTasks } from "../../task/query/search.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { Forbidden } from "../refusal.ts";
-import { type Found, searchTasks } from "./search.ts";
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
@@ -82,8 +76,9 @@ export const TASKS: View = {
       isSearch && ids.length > 0
         ? { items: [], cursor: undefined }
         : await listTab(deps, tab, top ? { ...asked, cursor: top } : asked);
-    const { items: tasks, cursor, partial = false, looked } = found;
+    const { items: tasks, cursor, partial = false, looked, unsorted } = found;
     const [first] = tasks;
+    const isShort = cursor !== undefined && tasks.length < asked.limit;
     const latest = top && first ? (await listTab(deps, tab, asked)).items : [];
     const known = latest.findIndex(({ id }) => id === first?.id);
     const shown = ids.length === 0 ? tasks : await sameTasks(deps, ids, tasks);
@@ -98,7 +93,8 @@ export const TASKS: View = {
       top: tab === "recent" && first ? cursorFrom(first) : undefined,
       newer:
         ids.length === 0 ? (known === -1 ? latest.length : known) : othersIn(tasks, ids, asked),
-      looked,
+      looked: isSearch || asked.cursor || isShort ? looked : undefined,
+      unsorted,
       ...momentOf(deps),
     };
   },
@@ -148,7 +144,7 @@ const TABS = Object.keys(ORDERS) as readonly TaskTab[];
 const FILTERS = ["prefix", "queue", "name", "agent", "state", "error", "since", "until"];
 
 function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
-  const { store, clock, query } = deps;
+  const { store, clock, query, redact } = deps;
   if (tab === "failed" && query.has("group")) return inGroup(deps, asked);
   if (query.getAll("agent").some(Boolean) && !deps.payloads) {
     throw new Forbidden("The filter agent needs the right payloads.");
@@ -158,9 +154,7 @@ function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
     return values.length === 0 ? [] : [[name, values.length === 1 ? values[0] : values]];
   });
   const selection = selectionOf(Object.fromEntries(filter), clock.now());
-  const { text, limit, cursor } = asked;
-  const wanted = { store, clock, order: ORDERS[tab], ...selection, limit, cursor };
-  return text === undefined ? queryTasks(wanted) : searchTasks(deps, text, wanted);
+  return searchTasks({ store, clock, order: ORDERS[tab], ...selection, ...asked, redact });
 }
 
 /** The tasks in a group of errors, newest failure first. */

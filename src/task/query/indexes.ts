@@ -16,32 +16,18 @@ import {
   prefixEnd,
 } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import {
-  dueRange,
-  failedRange,
-  idOfDueKey,
-  mayHaveSteps,
-  parseFailedKey,
-} from "../keys/keyspace.ts";
+import { dueRange, failedKey, failedRange, idOfDueKey, parseFailedKey } from "../keys/keyspace.ts";
 import { linesRange } from "../keys/limit-keys.ts";
-import { rareRange, readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
+import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
-import { listHeld, listRunning } from "../read/running-view.ts";
-import { readOr, readTask } from "../read/task-reader.ts";
-import { decodeDue, decodeReady } from "../records/decode.ts";
-import { isFinal } from "../records/state.ts";
+import { readOr } from "../read/task-reader.ts";
+import { decodeReady } from "../records/decode.ts";
 import { readLetter } from "./dead-letter.ts";
+import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
 import { type IndexPart, inTimeOrder, type Listing, placeIn, wrongCursor } from "./listing.ts";
 
+/** Most queues whose failures are merged by time. */
 const QUEUES_MAX = 100;
-/** Most workflows that are read for a page. */
-const WORKFLOWS_MAX = 1_000;
-/**
- * Most scheduled tasks among which they are sought, the next ones first: the Beat looks after a
- * workflow that sleeps without a time at least once an hour.
- */
-const DUE_READS_MAX = 10_000;
-const DUE_PAGE = 1_000;
 
 /** Clocks of workers may be ahead. */
 const FUTURE_MS = 600_000;
@@ -129,15 +115,23 @@ async function* nextTakenFirst(listing: Listing): Parts {
   yield* inKeyOrder({ ...listing, cursor }, lines, readyId);
 }
 
-async function* newestFailureFirst({ store, clock, queue, limit, cursor }: Listing): Parts {
+/** With too many queues to merge, the order is that of `letters`, and a cursor is a key. */
+async function* newestFailureFirst(listing: Listing): Parts {
+  const { store, clock, queue, limit, cursor } = listing;
+  const byQueue = (after?: string) =>
+    inKeyOrder({ ...listing, cursor: after }, failedRange(), ({ key }) => parseFailedKey(key)?.id);
+  if (cursor !== undefined && inRange(failedRange(), cursor)) return yield* byQueue(cursor);
   const revision = await currentRevision(store);
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
+  if (queues.length > QUEUES_MAX) return yield* byQueue();
   for (let after = cursor; ; ) {
-    const until = (placeIn(after)?.ms ?? clock.now() + FUTURE_MS) + 1;
+    const last = placeIn(after) ?? { ms: clock.now() + FUTURE_MS, id: "" };
     const found = await inLanes(queues, (each) => {
-      const keyAt = (ms: number) => `${failedRange(each).start}${String(ms).padStart(13, "0")}/`;
-      const rangeOf = (from: number, to: number) => ({ start: keyAt(from), end: keyAt(to) });
-      return newestEntries(store, rangeOf, until, limit + 1);
+      const rangeOf = (from: number, to: number) => ({
+        start: failedKey(each, from, ""),
+        end: to > last.ms ? failedKey(each, last.ms, last.id) : failedKey(each, to, ""),
+      });
+      return newestEntries(store, rangeOf, last.ms + 1, limit + 1);
     });
     const letters = found.flat().flatMap(({ key }) => parseFailedKey(key) ?? []);
     const all = inTimeOrder(
@@ -151,57 +145,9 @@ async function* newestFailureFirst({ store, clock, queue, limit, cursor }: Listi
   }
 }
 
-async function* longestRunningFirst({ store, queue, cursor }: Listing): Parts {
-  const revision = await currentRevision(store);
-  const { tasks, complete } = await listRunning(store, queue === undefined ? {} : { queue });
-  const places = tasks.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
-  const listed = inTimeOrder(places, cursor, 1);
-  yield { listed, cursor: undefined, revision, keys: 0, partial: !complete };
-}
-
-/** Workflows in progress. Steps that have steps are found through their tasks. */
-async function* oldestWorkflowFirst({ store, cursor }: Listing): Parts {
-  const revision = await currentRevision(store);
-  const { ids, complete } = await openWorkflows(store);
-  const tasks = await inLanes(ids.slice(0, WORKFLOWS_MAX), (id) => readTask(store, id));
-  const places = tasks.flatMap((task) => {
-    if (task?.state?.steps !== 1 || task.spec.parent || isFinal(task.state.state)) return [];
-    return [{ id: task.id, ms: task.spec.createdAt, task }];
-  });
-  const partial = !complete || ids.length > WORKFLOWS_MAX;
-  yield { listed: inTimeOrder(places, cursor, 1), cursor: undefined, revision, keys: 0, partial };
-}
-
-/** The ids of tasks that may have open steps: those that sleep, run, or are about to go on. */
-async function openWorkflows(
-  store: Store,
-): Promise<{ readonly ids: readonly string[]; readonly complete: boolean }> {
-  const ids = new Set(await listHeld(store));
-  const due = pagesOf(new PageReader(store), dueRange(INSTANT_MS_MAX), { limit: DUE_PAGE });
-  let [looked, complete] = [0, false];
-  for await (const { entries, more } of due) {
-    for (const entry of entries) {
-      // What has not begun brings its spec.
-      if (!mayHaveSteps(entry.key) || readOr(entry, decodeDue)?.spec) continue;
-      ids.add(idOfDueKey(entry.key) ?? "");
-    }
-    looked += entries.length;
-    complete = !more;
-    if (looked >= DUE_READS_MAX) break;
-  }
-  const waiting = await inLanes(await queuesIn(store, readyRange()), (queue) =>
-    store.range(rareRange(queue), { limit: DUE_PAGE }),
-  );
-  for (const entry of waiting.flatMap(({ entries }) => entries)) {
-    const { id = "", parent } = readOr(entry, decodeReady) ?? {};
-    if (!parent) ids.add(id);
-  }
-  return { ids: [...ids].filter((id) => id !== ""), complete };
-}
-
 /** The queues that have entries in an index, found by skipping from one to the next. */
 async function queuesIn(store: Store, index: KeyRange): Promise<string[]> {
-  const firsts = await firstOfEach(store, index, QUEUES_MAX);
+  const firsts = await firstOfEach(store, index, QUEUES_MAX + 1);
   return firsts.flatMap(({ key }) => key.split("/")[1] ?? []);
 }
 
@@ -229,9 +175,18 @@ async function newestEntries(
       spanMs = Math.ceil(spanMs / SPAN_FACTOR);
       continue;
     }
-    found.push(...entries.toReversed());
+    const newest = more ? await lastEntries(store, rangeOf(since, until), limit) : entries;
+    found.push(...newest.toReversed());
     until = since;
     spanMs *= SPAN_FACTOR;
   }
   return found;
+}
+
+async function lastEntries(store: Store, range: KeyRange, limit: number): Promise<Entry[]> {
+  let last: Entry[] = [];
+  for await (const { entries } of pagesOf(store, range, { limit: SPAN_KEYS_MAX })) {
+    last = [...last, ...entries].slice(-limit);
+  }
+  return last;
 }

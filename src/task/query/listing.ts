@@ -14,6 +14,8 @@ export interface Listing extends Selection {
   readonly limit: number;
   /** Where the previous page ended. */
   readonly cursor: string | undefined;
+  /** Told how many tasks the index has ruled out without calling `fits`. */
+  readonly onSkipped?: (count: number) => void;
 }
 
 /** A task that may match, with whatever the index has read of it. */

@@ -1,0 +1,126 @@
+/** The commands that list tasks. They search until their page is full or all tasks are checked. */
+import { textField } from "../../app/operations/fields.ts";
+import type { OperationInput } from "../../app/operations/operation.ts";
+import { shortened } from "../../base/text/printable.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
+import { nextTurn } from "../../base/time/clock.ts";
+import { ageText } from "../../base/time/duration.ts";
+import { requireText } from "../../base/values/options.ts";
+import type { DeadLetter, ListOptions, Page } from "../../index.ts";
+import { pagingOf, selectionOf } from "../../task/query/query.ts";
+import { type Found, searchTasks } from "../../task/query/search.ts";
+import { storeAsOf } from "../../task/read/as-of.ts";
+import { storeUrlOf } from "../cli.ts";
+import { EXIT } from "../failure.ts";
+import { addFlags } from "../flags.ts";
+import { type CommandRun, type Presentations, perform, print } from "../operation-commands.ts";
+import { catchStopSignals } from "../stop-signal.ts";
+import { noneText, taskTable } from "../task-text.ts";
+
+const LIST_NOTES = `
+--since and --until take an age, such as 10m, or a timestamp with a time zone.
+
+If few tasks match, the search continues until the page is full, and prints matches as it finds
+them. Ctrl-C stops it with exit code 1, and prints the cursor to continue from.
+`;
+
+const CONTAINS = textField("text", "only tasks with this text in their id, tags, input or error");
+const TEXT_LENGTH_MAX = 1_000;
+const ERROR_SHOWN_MAX = 80;
+const UNSORTED_TEXT =
+  "Too many tasks have ids without a creation timestamp, so the following ones are sorted by id, " +
+  "and may repeat those of earlier pages. To sort all by time, add --prefix.";
+
+/** `etask tasks list` and `failed`. */
+export const LIST_COMMANDS: Presentations = {
+  list: {
+    notes: LIST_NOTES,
+    examples: [
+      "--latest",
+      "--latest --contains A-19",
+      "--latest --state failed expired --since 2h",
+      "--prefix node-7/ --until 2030-01-31T09:00Z",
+      "--state running --at 5m",
+      "--limit 1000 --json | jq -r .id",
+    ],
+    moreFlags: (command) => addFlags(command, { contains: CONTAINS }),
+    act: (run) => printMatches(run, "tasks", searchOf(run), taskTable),
+  },
+  failed: {
+    examples: ["--queue mail --reason timeout", "--error TimeoutError --json | jq -r .id"],
+    act: (run) => {
+      const step: Step<DeadLetter> = (page) =>
+        perform(run, "tasks.failed", { ...run.input, ...page });
+      return printMatches(run, "failed tasks", step, failedTable);
+    },
+  },
+};
+
+/** Reads the matches for `limit`, `cursor` and `at`. */
+type Step<Item> = (
+  page: OperationInput,
+) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "unsorted">>>;
+
+function searchOf({ cli: { clock }, app, input }: CommandRun) {
+  const { contains, latest } = input;
+  const text =
+    contains === undefined ? undefined : requireText("--contains", contains, TEXT_LENGTH_MAX);
+  const selection = selectionOf(input, clock.now());
+  const order = latest ? "latest" : "id";
+  return (page: ListOptions) => {
+    const store = storeAsOf(app.services.store, clock, page.at);
+    return searchTasks({ store, clock, order, ...selection, ...pagingOf(page), text });
+  };
+}
+
+async function printMatches<Item extends { readonly id: string }>(
+  run: CommandRun,
+  what: string,
+  step: Step<Item>,
+  tableOf: (items: readonly Item[], now: number) => [string[], string[][]],
+): Promise<void> {
+  const { cli, input } = run;
+  const { output, clock } = cli;
+  using stop = catchStopSignals(clock);
+  const addRows = output.growingTable();
+  const printed = new Set<string>();
+  let { limit: left, cursor } = pagingOf(input);
+  let [searched, isSorted] = [0, true];
+  let revision: number | undefined;
+  for (;;) {
+    const at = input.at === undefined ? undefined : (revision ?? input.at);
+    const page = await step({ limit: left, cursor, at }).finally(() => output.status(""));
+    if (page.unsorted && isSorted) {
+      output.note(UNSORTED_TEXT, { unsorted: true });
+      [searched, isSorted] = [0, false];
+    }
+    const items = page.items.filter(({ id }) => !printed.has(id) && printed.add(id));
+    print(run, { items }, () => addRows(...tableOf(items, clock.now())));
+    [left, cursor, revision] = [left - items.length, page.cursor, revision ?? page.revision];
+    searched += page.looked?.count ?? 0;
+    if (cursor === undefined || left === 0) break;
+    // An embedded store can answer without giving signal handlers a turn.
+    await nextTurn(clock);
+    if (stop.signal.aborted) break;
+    const among = searched > 0 ? ` in ${searched.toLocaleString("en")} tasks` : "";
+    output.status(`Searching: ${printed.size} found${among} so far. Ctrl-C stops.`);
+  }
+  if (cursor !== undefined) {
+    // A script must not take an interrupted search for a complete one.
+    if (left > 0) cli.exitCode = EXIT.failed;
+    const why = left > 0 ? "Not all tasks were searched" : "More results";
+    output.note(`${why}: add --cursor ${shellWord(cursor)}`, { cursor, revision });
+  } else if (printed.size === 0 && !output.json) {
+    const { latest: _order, limit: _size, at: _moment, ...filters } = input;
+    output.note(noneText(what, storeUrlOf(cli, run.given), filters));
+  }
+}
+
+function failedTable(letters: readonly DeadLetter[], now: number): [string[], string[][]] {
+  const rows = letters.map(({ id, name, queue, reason, attempt, error, failedAt }) => [
+    ...[id, name, queue, reason, String(attempt)],
+    ageText(now - failedAt.getTime()),
+    shortened(`${error.name}: ${error.message}`, ERROR_SHOWN_MAX),
+  ]);
+  return [["ID", "NAME", "QUEUE", "REASON", "ATTEMPT", "AGE", "ERROR"], rows];
+}
