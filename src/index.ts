@@ -169,6 +169,7 @@ export type {
   EnqueuedKind,
   Middleware,
   MoreHeaders,
+  MoreOptions,
 } from "./task/define/middleware.ts";
 export {
   type Again,
@@ -248,7 +249,7 @@ export { ChangedSinceError, type IfRevision } from "./task/if-revision.ts";
 export type { LimitKind, LimitNumber } from "./task/limit-record.ts";
 export type { LogLine, LogOptions, LogPage } from "./task/log.ts";
 export type { ManyOptions, ManyProgress, ManyReport } from "./task/query/act-on-many.ts";
-export type { ListOptions, TaskFilter } from "./task/query/filter.ts";
+export type { ListOptions, RootFilter, TaskFilter } from "./task/query/filter.ts";
 export type { AtOption, PastMoment } from "./task/read/as-of.ts";
 export type { NodePermit } from "./task/read/node-permits.ts";
 export type { Page } from "./task/read/page.ts";
@@ -263,6 +264,7 @@ export { SchemaVersionError } from "./task/records/meta.ts";
 export type { AttemptOutcome, FailReason } from "./task/records/records.ts";
 export type { FinalState, TaskState } from "./task/records/state.ts";
 export type { StepKind } from "./task/step-record.ts";
+export { TagMismatchError, type TagsOption } from "./task/tags.ts";
 export {
   MemoryLimitError,
   NotInRunnerError,

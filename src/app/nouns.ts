@@ -68,7 +68,9 @@ import {
   FILTERS,
   type ListOptions,
   prefixOf,
+  type RootFilter,
   requireFilter,
+  rootTestOf,
   selectionOf,
   type TaskFilter,
 } from "../task/query/filter.ts";
@@ -89,7 +91,7 @@ export interface TaskItems extends Page<TaskView> {
 }
 
 /** Which changes to follow. */
-export interface BackendWatchOptions {
+export interface BackendWatchOptions extends RootFilter {
   /** Only tasks whose id starts with this. */
   readonly prefix?: string;
   /**
@@ -233,8 +235,8 @@ export class Tasks {
   }
 
   /**
-   * Lists tasks by id, which for generated ids is the order of creation; with `latest`, newest
-   * first. To list and then follow, watch after the revision of the first page.
+   * Lists tasks by id, which for generated ids is the order of creation; with `latest` or `tag`,
+   * newest first. To list and then follow, watch after the revision of the first page.
    *
    * One call reads at most about 20,000 keys. So a page with few matches may be short or even
    * empty, although its cursor says that there is more.
@@ -251,16 +253,20 @@ export class Tasks {
   }
 
   /**
-   * Every change of the tasks whose id starts with `prefix`, in order and without gaps. To resume,
+   * Every change of the tasks that match the options, in order and without gaps. To resume,
    * pass `resumeAfter` of the last change as `after`. Ends without an error when `signal` aborts.
    *
    * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known.
    */
   async *watch(options: BackendWatchOptions = {}): AsyncGenerator<TaskChange, void> {
-    requireKnownKeys("watch", options, ["prefix", "after", "signal"]);
+    requireKnownKeys("watch", options, ["prefix", "tag", "roots", "after", "signal"]);
+    const wanted = rootTestOf(options);
     const prefix = prefixOf(options.prefix);
     const after = await watchStart(this.#services.store, options.after);
-    yield* awaited(watchTasks(this.#services.store, prefix, after, options.signal), options.signal);
+    yield* awaited(
+      watchTasks(this.#services.store, prefix, after, options.signal, wanted),
+      options.signal,
+    );
   }
 
   /** The log of a task, as far as it is kept. */

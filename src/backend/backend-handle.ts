@@ -28,7 +28,7 @@ import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import { requireSameName } from "../task/same-name.ts";
+import { type Named, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";
@@ -55,8 +55,8 @@ export interface HandleFacts {
   readonly revision: Revision;
   readonly created: boolean;
   readonly replaced?: boolean;
-  /** The task's name, if it was enqueued in a transaction. */
-  readonly deposited?: string;
+  /** The task, if it was enqueued in a transaction. */
+  readonly deposited?: Named;
 }
 
 /** A {@link TaskHandle} over a store. */
@@ -72,7 +72,7 @@ export class BackendHandle implements TaskHandle {
   /**
    * The name of a task from a transaction, until it was found. Another task may get its id first.
    */
-  #deposited: string | undefined;
+  #deposited: Named | undefined;
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
@@ -266,15 +266,15 @@ export class BackendHandle implements TaskHandle {
   async #arrived(store: Store, signal: AbortSignal | undefined): Promise<void> {
     const { id } = this;
     await untilDecided(store, id, signal);
-    const name = this.#deposited;
-    if (name === undefined) return;
+    const call = this.#deposited;
+    if (call === undefined) return;
     // An outage is for the caller to report, or to wait out.
     const read = store.get(taskKey(id, "spec")).catch(() => null);
     const there = await within(read, { signals: signal ? [signal] : [] });
     signal?.throwIfAborted();
     if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
     if (there === null) return;
-    requireSameName({ id, name }, there);
+    requireSameName(call, there);
     this.#deposited = undefined;
   }
 

@@ -25,7 +25,7 @@ import {
   taskRange,
   tasksRange,
 } from "../task/keys/keyspace.ts";
-import { prefixOf } from "../task/query/filter.ts";
+import { prefixOf, type RootFilter, rootTestOf } from "../task/query/filter.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { joinTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
@@ -53,6 +53,8 @@ export interface TaskChange {
   readonly task: TaskView | undefined;
 }
 
+type Wanted = (task: TaskView) => boolean;
+
 type Records = Map<string, Entry>;
 
 /** What one revision did to the records of one task. */
@@ -69,11 +71,12 @@ export async function* watchTasks(
   prefix: string,
   after: Revision,
   signal: AbortSignal | undefined,
+  wanted?: Wanted,
 ): AsyncGenerator<TaskChange, void> {
   const known = new Map<string, Records>();
   const options = signal ? { after, signal } : { after };
   for await (const { events } of store.watch(tasksRange(prefix), options)) {
-    yield* taskChanges(store, known, events);
+    yield* taskChanges(store, known, events, wanted);
   }
 }
 
@@ -93,11 +96,12 @@ export interface ChangePage {
  */
 export async function pollChanges(
   store: Store,
-  options: { readonly prefix?: string; readonly after?: Revision },
+  options: RootFilter & { readonly prefix?: string; readonly after?: Revision },
   ms: number,
   { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
 ): Promise<ChangePage> {
   const range = tasksRange(prefixOf(options.prefix));
+  const wanted = rootTestOf(options);
   let after = await watchStart(store, options.after);
   const newest = await currentRevision(store);
   if (after > newest) {
@@ -111,7 +115,7 @@ export async function pollChanges(
   const changes: TaskChange[] = [];
   for await (const batch of store.watch(tasksRange(""), { after, signal: limit.signal })) {
     const events = batch.events.filter(({ key }) => inRange(range, key));
-    for await (const change of taskChanges(store, new Map(), events)) {
+    for await (const change of taskChanges(store, new Map(), events, wanted)) {
       const isFull = changes.push(change) >= POLLED_MAX && change.resumeAfter === change.revision;
       if (isFull) return { changes, after: change.revision };
     }
@@ -131,15 +135,35 @@ async function* taskChanges(
   store: Store,
   known: Map<string, Records>,
   events: readonly WatchEvent[],
+  wanted: Wanted | undefined,
 ): AsyncGenerator<TaskChange, void> {
+  // A match is held until it is known whether another one of its revision follows.
+  let held: TaskChange | undefined;
   const changes = changesIn(events);
   for (const [index, change] of changes.entries()) {
     const { id, kind, revision } = change;
     const last = changes[index + 1]?.revision !== revision;
+    const before = wanted && kind === "removed" && (await taskBefore(store, known, change));
     if (kind === "removed") known.delete(id);
     const task = kind === "removed" ? undefined : await taskAfter(store, known, change);
-    yield { revision, resumeAfter: last ? revision : revision - 1, id, kind, task };
+    const judged = before || task;
+    if (!wanted || (judged && wanted(judged))) {
+      if (held) yield held;
+      held = { revision, resumeAfter: revision - 1, id, kind, task };
+    }
+    if (!last || !held) continue;
+    yield { ...held, resumeAfter: revision };
+    held = undefined;
   }
+}
+
+/** A removed task as it last was. @throws HistoryLostError if that is no longer known. */
+async function taskBefore(store: Store, known: Map<string, Records>, change: RecordChange) {
+  const { id } = change;
+  const past = { limit: TASK_KEYS_MAX, revision: change.revision - 1 };
+  const entries = known.get(id)?.values() ?? (await store.range(taskRange(id), past)).entries;
+  const task = joinTask([...entries], past.revision);
+  return task && viewOf(task);
 }
 
 /**

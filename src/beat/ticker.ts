@@ -52,8 +52,7 @@ import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
-import type { TaskHeaders } from "../task/define/headers.ts";
-import { aroundEnqueue } from "../task/define/middleware.ts";
+import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -220,9 +219,9 @@ class Ticker implements ActingSink {
     const call = callOf(stored);
     const asked = createDeferred<true>();
     let isAsked = false;
-    const enqueue = (headers: TaskHeaders) => {
+    const enqueue = (added: Additions) => {
       const facts = { sequence: this.#nextSequence(), now: clock.now() };
-      const part = runPart(stored, next, run, facts, headers);
+      const part = runPart(stored, next, run, facts, added);
       isAsked = true;
       asked.resolve(true);
       return this.#commit(part);

@@ -8,9 +8,13 @@ import type { PartResult, Store } from "../store/store.ts";
 import { claimOf } from "../task/claim.ts";
 import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { TaskHeaders } from "../task/define/headers.ts";
 import { refuseTransaction } from "../task/define/inputs.ts";
-import { aroundEnqueue, type EnqueuedKind, type Middleware } from "../task/define/middleware.ts";
+import {
+  type Additions,
+  aroundEnqueue,
+  type EnqueuedKind,
+  type Middleware,
+} from "../task/define/middleware.ts";
 import {
   type BeginNew,
   EnqueuedTally,
@@ -33,7 +37,7 @@ import {
   requireSource,
   requireTimes,
   takenRequest,
-  withHeaders,
+  withAdditions,
 } from "./enqueue/spec.ts";
 import { UsedLimits } from "./limits/declare-limits.ts";
 import type { SentSignal } from "./moves/signal.ts";
@@ -90,9 +94,9 @@ export class Producer {
       return await this.#sending(wait, async ({ store, one }) => {
         const { limits } = request.options.settings;
         if (limits) await store.until(() => this.#limits.use(limits));
-        const enqueue = (headers: TaskHeaders) => {
+        const enqueue = (added: Additions) => {
           const facts = { createdAt: this.#runtime.clock.now(), sequence };
-          const encoded = encodeSpec(withHeaders(taken, headers), facts);
+          const encoded = encodeSpec(withAdditions(taken, added), facts);
           return signal ? this.#enqueue(encoded, store, signal) : one(encoded);
         };
         return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
@@ -130,13 +134,13 @@ export class Producer {
       if (checked.some(({ tx }) => tx !== undefined)) {
         return (await this.#deposit(checked, store)).map((receipt) => handleOf(receipt));
       }
-      const enqueue = (headers: TaskHeaders) => {
+      const enqueue = (added: Additions) => {
         const deps = {
           sending: this.#sending,
           clock: this.#runtime.clock,
           nextSequence: this.#nextSequence,
           encode: (request: EnqueueRequest, sequence: string) =>
-            encodeSpec(withHeaders(request, headers), { createdAt, sequence }),
+            encodeSpec(withAdditions(request, added), { createdAt, sequence }),
           handleOf,
         };
         return enqueueMany(deps, checked, first);
@@ -158,17 +162,17 @@ export class Producer {
     wait?: WaitOptions,
   ): Promise<EnqueuedCount> {
     requireSource(requests, "next");
-    const encode = (headers: TaskHeaders) => (request: EnqueueRequest, index: number) => {
+    const encode = (added: Additions) => (request: EnqueueRequest, index: number) => {
       const taken = takenRequest(request, this.#payloadBytesMax, `[${index}]`);
       refuseTransaction(taken);
       const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
-      return encodeSpec(withHeaders(taken, headers), facts);
+      return encodeSpec(withAdditions(taken, added), facts);
     };
     const call = { ...kind, count: undefined };
     const summarize = ({ accepted }: EnqueuedCount) => ({ count: accepted });
     return this.#sending(wait, (first) => {
-      const enqueue = (headers: TaskHeaders) => {
-        const deps = { sending: this.#sending, encode: encode(headers) };
+      const enqueue = (added: Additions) => {
+        const deps = { sending: this.#sending, encode: encode(added) };
         return enqueueEach(deps, this.#limited(requests), first);
       };
       return aroundEnqueue(this.#middleware, call, enqueue, summarize, first.store.signal);
@@ -223,11 +227,11 @@ export class Producer {
       // applies; after a failure, the next enqueue stores it.
       if (limits) this.#limits.use(limits).catch(() => {});
     }
-    const enqueue = async (headers: TaskHeaders) => {
+    const enqueue = async (added: Additions) => {
       const createdAt = this.#runtime.clock.now();
       const tasks = requests.map((request) => {
         const sequence = this.#nextSequence();
-        return { ...encodeSpec(withHeaders(request, headers), { createdAt, sequence }), sequence };
+        return { ...encodeSpec(withAdditions(request, added), { createdAt, sequence }), sequence };
       });
       const receipts = await depositTasks(store, inbox, first.tx, tasks);
       for (const [at, { spec }] of tasks.entries())

@@ -19,6 +19,7 @@ import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { isTask } from "../task/define/task-module.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { STEPS_MAX } from "../task/step-record.ts";
+import { tagsFollowInput } from "../task/tags.ts";
 import { CanvasTask } from "./canvas-task.ts";
 import { schemaOfAll, schemaOfEach } from "./input-schema.ts";
 import { ownIn, type SharedOptions } from "./part.ts";
@@ -170,9 +171,10 @@ function requirePart(task: unknown): RegisteredTask {
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if its inputs cannot share a task. */
-function requireChunks({ name, isolate = "inline", limit }: RegisteredTask): void {
+function requireChunks({ name, isolate = "inline", limit, tags }: RegisteredTask): void {
   const why =
     (isolate !== "inline" && "runs isolated") ||
+    (tagsFollowInput(tags) && "has tags that depend on its input") ||
     (limitsFollowInput(limit) && "has a limit that depends on its input");
   if (why)
     throw new InvalidOptionsError(

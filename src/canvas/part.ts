@@ -10,6 +10,7 @@ import type { StoredRetryOptions } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import type { TimeoutOptions } from "../task/define/timeout.ts";
 import { changesOf, isListed, needsName } from "../task/define/variant.ts";
+import { tagsFollowInput } from "../task/tags.ts";
 
 /** A single task, with the options from its definition that its worker needs. */
 export interface TaskPlan {
@@ -25,7 +26,8 @@ export interface TaskPlan {
   readonly retry?: StoredRetryOptions;
   readonly timeout?: Duration | TimeoutOptions;
   readonly limit?: LimitsOption;
-  /** Its limit follows from its input, so only a worker that has its definition can start it. */
+  readonly tags?: readonly string[];
+  /** Its limit or tags follow from its input, so only a worker with its definition can start it. */
   readonly keyed?: true;
 }
 
@@ -62,9 +64,11 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
  */
 export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan {
   const changes = changesOf(task);
-  const { name, queue, priority, totalTimeout, expiresIn, limit } = task;
+  const { name, queue, priority, totalTimeout, expiresIn, limit, tags } = task;
   const keyed = limitsFollowInput(limit);
   if (keyed && changes?.limit && isListed(task)) throw needsName(task, "function in limit.key");
+  const tagged = tagsFollowInput(tags);
+  if (tagged && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
   // Workers take the policy and time limit of a listed task from their own definition.
   const policy = (option: "retry" | "timeout") =>
     changes?.[option] ?? (task[option] === undefined ? shared[option] : undefined);
@@ -81,6 +85,7 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
     ["retry", policy("retry")],
     ["timeout", policy("timeout")],
     keyed ? ["keyed", true] : ["limit", limit],
+    tagged ? ["keyed", true] : ["tags", tags],
   ]);
   DEFINITIONS.set(plan, task);
   return plan;

@@ -26,6 +26,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   UNKNOWN_TASK: usage("Check the task name and the module passed to --app."),
   TASK_UNBOUND: usage("The app module must export tasks, not call them at import time."),
   TASK_DUPLICATE: usage("Rename one of the two tasks in the app module."),
+  TAG_MISMATCH: usage("Run etask tasks get ID to see the tags of the existing task."),
   ID_TAKEN: usage("Use another id, or omit it. Run etask tasks get ID to see the existing task."),
   TASK_NOT_FOUND: failed("Run etask tasks list to see the existing tasks."),
   TASK_RUNNING: failed("Wait for the task to finish. Run etask tasks watch to follow it."),

@@ -19,6 +19,7 @@ import type { RegisteredTask } from "../task/define/task.ts";
 import { withChanges } from "../task/define/variant.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import { requireTaskName } from "../task/keys/names.ts";
+import { tagsOfDefinition, withTags } from "../task/tags.ts";
 import { parseCron } from "./cron.ts";
 import { nextTick, type RhythmRecord } from "./rhythm.ts";
 import { InvalidScheduleError } from "./schedule-errors.ts";
@@ -102,7 +103,7 @@ export async function resolveSchedule(
     ...(jitterMs === 0 ? undefined : { jitterMs }),
     overlap: requireOneOf("overlap", overlap, OVERLAPS),
     catchUp: resolveCatchUp(given.catchUp),
-    ...resolveTaskOptions(task, given, jitterMs),
+    ...withTags(resolveTaskOptions(task, given, jitterMs), tagsOfDefinition(task, parsed)),
     ...claims,
     ...(limits && { limits }),
     ...(given.limit === undefined ? undefined : { limitsGiven: 1 }),

@@ -2,13 +2,13 @@
 
 import { hash } from "../base/values/hash.ts";
 import { enqueuePart } from "../broker/enqueue/enqueue.ts";
-import { encodeSpec, withHeaders } from "../broker/enqueue/spec.ts";
+import { encodeSpec, withAdditions } from "../broker/enqueue/spec.ts";
 import type { Holder } from "../broker/moves/claim-holder.ts";
 import { debouncePart } from "../broker/moves/debounce.ts";
 import { keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
-import type { TaskHeaders } from "../task/define/headers.ts";
-import type { EnqueueCall } from "../task/define/middleware.ts";
+import type { Additions, EnqueueCall } from "../task/define/middleware.ts";
 import { ADMISSION_KEY, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
+import { mayJoin } from "../task/tags.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import {
   claimOfRuns,
@@ -53,12 +53,12 @@ export function runPart(
   next: ScheduleRecord,
   run: RunRecord,
   facts: RunFacts,
-  headers: TaskHeaders = {},
+  added: Additions = {},
 ): Part {
   const { definition } = record;
   const jitterMs = run.triggered ? 0 : jitterOf(name, run.tick, definition.jitterMs);
   const startAt = run.tick + jitterMs + (definition.debounce?.waitMs ?? 0);
-  const request = withHeaders(requestOf(name, definition, run, startAt), headers);
+  const request = withAdditions(requestOf(name, definition, run, startAt), added);
   const { spec, bytes } = encodeSpec(request, {
     sequence: facts.sequence,
     createdAt: facts.now,
@@ -93,14 +93,16 @@ export function advancePart(
 
 /**
  * Merges an instant of the schedule into the waiting task of a debounce, like any other call.
- * `undefined` if the claim is not held by a debounce.
+ * `undefined` if the claim is not held by a debounce, or by a task with other tags.
  */
 export function joinPart(
-  { definition: { debounce, input, limits, priority } }: ScheduleRecord,
+  { definition }: ScheduleRecord,
   { task }: Holder,
   now: number,
 ): Part | undefined {
-  return task && debounce && debouncePart(task, { input, limits, priority, how: debounce }, now);
+  const { debounce, input, limits, priority } = definition;
+  if (!task || !debounce || !mayJoin(definition, task.spec)) return undefined;
+  return debouncePart(task, { input, limits, priority, tagged: definition, how: debounce }, now);
 }
 
 /** Adds a run to the record. If there are too many, those that have ended are dropped first. */

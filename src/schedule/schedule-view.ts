@@ -148,7 +148,7 @@ export function redactedSchedule(
 ): ScheduleView {
   const { name, task, queue, priority, createdAt, nextRun = createdAt, revision } = schedule;
   const spec = {
-    ...{ id: name, name: task, queue, priority, headers: schedule.headers },
+    ...{ id: name, name: task, queue, priority, headers: schedule.headers, tags: schedule.tags },
     ...(schedule.input !== undefined && { input: schedule.input }),
     schedule: { name, tick: nextRun.getTime() },
     createdAt: createdAt.getTime(),

@@ -16,8 +16,7 @@ import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
-import type { TaskHeaders } from "../task/define/headers.ts";
-import { aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
+import { type Additions, aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import type { IfRevision } from "../task/if-revision.ts";
 import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
@@ -216,7 +215,7 @@ export class Schedules {
     requireNoOptions("trigger", extra);
     const stored = await readSchedule(this.#store, requireScheduleName(name));
     if (!stored) throw new ScheduleNotFoundError(name);
-    const trigger = (headers: TaskHeaders) => this.#trigger(stored, headers);
+    const trigger = (added: Additions) => this.#trigger(stored, added);
     const summarize = ({ id }: TaskHandle) => ({ id, count: 1 });
     return aroundEnqueue(this.#app.middleware, callOf(stored), trigger, summarize);
   }
@@ -262,7 +261,7 @@ export class Schedules {
     return datesOf(definition.rhythm, Math.max(now, lastTick), count);
   }
 
-  async #trigger(seen: StoredSchedule, headers: TaskHeaders): Promise<TaskHandle> {
+  async #trigger(seen: StoredSchedule, added: Additions): Promise<TaskHandle> {
     const { name } = seen;
     let known: StoredSchedule | undefined = seen;
     const sequence = this.#nextSequence();
@@ -276,19 +275,20 @@ export class Schedules {
       if (stored.record.runs.some(({ id }) => id === run.id)) {
         return this.#app.handle({ id: run.id, revision: stored.revision, created: true });
       }
-      const part = runPart(stored, withRun(stored.record, run), run, { sequence, now }, headers);
+      const part = runPart(stored, withRun(stored.record, run), run, { sequence, now }, added);
       const [result] = await this.#store.commit([part]);
       const changed = result?.reads[1]?.modRevision !== stored.revision;
       if (!result || (!result.applied && changed && !result.reads[0])) return AGAIN;
       const claim = result.reads[0] ? undefined : result.reads[3];
       if (!claim) {
-        const { task, queue } = stored.record.definition;
-        const receipt = { ...receiptOf({ id: run.id, name: task }, result), created: true };
+        const { task, queue, ...settings } = stored.record.definition;
+        const own = { ...settings, id: run.id, name: task };
+        const receipt = { ...receiptOf(own, result), created: true };
         publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
         return this.#app.handle(receipt);
       }
       const holder = await holderOf(this.#store, claim, now);
-      if (holder) await requireJoinable(this.#store, holder);
+      if (holder) await requireJoinable(this.#store, holder, stored.record.definition);
       const join = holder && joinPart(stored.record, holder, now);
       const [joined = result] = join ? await this.#store.commit([join]) : [];
       if (join && !joined.applied) return AGAIN;

@@ -57,7 +57,7 @@ export function partBytes(part: Part): number {
 
 /** @throws InvalidCommitError (`INVALID_COMMIT`) unless `key` can be written. */
 export function checkKey(key: string): void {
-  if (key.length > KEY_BYTES_MAX || !KEY_PATTERN.test(key)) {
+  if (!isKey(key)) {
     const shown = JSON.stringify(key.length > 80 ? `${key.slice(0, 77)}...` : key);
     throw new InvalidCommitError(
       `A key must have 1 to ${KEY_BYTES_MAX} characters of printable ASCII; got ${key.length} ` +
@@ -183,4 +183,9 @@ function checkWrittenOnce({ writes }: Part): void {
 
 function writtenTwice(key: string): InvalidCommitError {
   return new InvalidCommitError(`The key ${key} is written twice in one commit.`);
+}
+
+/** Whether a store accepts it as a key. */
+export function isKey(key: unknown): boolean {
+  return typeof key === "string" && key.length <= KEY_BYTES_MAX && KEY_PATTERN.test(key);
 }

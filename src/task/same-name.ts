@@ -3,14 +3,16 @@ import { IdTakenError } from "./define/enqueuer.ts";
 import { readOr } from "./read/task-reader.ts";
 import { decodeSpec } from "./records/decode.ts";
 import type { SpecRecord } from "./records/records.ts";
+import { type Tagged, tagMismatch } from "./tags.ts";
 
-type Named = Pick<SpecRecord, "id" | "name">;
+/** What decides whether a call may join the task with its id. */
+export type Named = Pick<SpecRecord, "id" | "name"> & Tagged;
 
-/** The error for a task whose id belongs to the spec `there`, unless that has the same name. */
-export function clashWith({ id, name }: Named, there: Entry): IdTakenError | undefined {
-  const other = readOr(there, decodeSpec)?.name;
-  if (other === undefined || other === name) return undefined;
-  return idTakenError({ id, name }, other);
+/** The error for a task whose id belongs to the spec `there`, unless it may join that. */
+export function clashWith(task: Named, there: Entry): Error | undefined {
+  const other = readOr(there, decodeSpec);
+  if (!other) return undefined;
+  return other.name === task.name ? tagMismatch(task, other) : idTakenError(task, other.name);
 }
 
 /** The error for a task whose id belongs to a task with the name `other`. */
@@ -21,7 +23,7 @@ export function idTakenError({ id, name }: Named, other: string): IdTakenError {
   );
 }
 
-/** @throws IdTakenError (`ID_TAKEN`) from {@link clashWith}. */
+/** @throws IdTakenError or TagMismatchError from {@link clashWith}. */
 export function requireSameName(task: Named, there: Entry): void {
   const clash = clashWith(task, there);
   if (clash) throw clash;

@@ -23,7 +23,7 @@ export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskStep
 }
 
 const CONTEXT = [
-  ...["id", "name", "queue", "priority", "headers", "attempt", "fence"],
+  ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence"],
   ...["signal", "progress", "advance", "log", "store", "app"],
 ];
 
@@ -66,6 +66,7 @@ export async function runHandler(
     const context: TaskContext = {
       ...place,
       headers: {},
+      tags: [],
       fence: 1,
       advance: () => {},
       log: () => {},

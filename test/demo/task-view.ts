@@ -22,6 +22,7 @@ export function taskView(rest: Partial<TaskView> = {}): TaskView {
     attempts: [],
     input: { node: "n1", disk: "sda" },
     headers: {},
+    tags: [],
     progress: undefined,
     worker: rest.attempts?.at(-1)?.worker,
     result: undefined,

@@ -160,6 +160,7 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
   totalTimeout: field("duration", "time limit for the whole task, including waiting and retries"),
   expiresIn: field("duration", "expire the task if it has not started within this time"),
   expiresAt: field("time", "expire the task if it has not started by this time"),
+  tags: field("json", "a list of tags, in addition to those of the definition"),
   headers: field("json", "an object of short texts that the handler reads from ctx.headers"),
   timeout: field("json", "time limit per attempt: a duration, or { soft, hard }"),
   retry: field("json", "{ attempts, backoff, delay, max, jitter, noRetry }"),

@@ -7,6 +7,7 @@ import { isOtherRequest, TaskCancellingError } from "../../task/cancelling.ts";
 import { claimOf } from "../../task/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
+import { TagMismatchError, tagMismatch } from "../../task/tags.ts";
 import { EnqueuedTally, type EnqueueReceipt, enqueuePart, receiptOf } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
@@ -71,6 +72,11 @@ export class EnqueueBatch {
 
   /** Sends all tasks that are not confirmed. */
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
+    for (const { spec } of this.#specs) {
+      const first = this.#spec(this.#firstOfId.get(spec.id) as number);
+      const error = first !== spec && tagMismatch(spec, first);
+      if (error) return { error };
+    }
     return (await this.#sendTogether(deps)) ?? (await this.#sendSingly(deps));
   }
 
@@ -101,7 +107,7 @@ export class EnqueueBatch {
         this.#unknown.delete(index);
       } catch (error) {
         failure ??= { error };
-        if (error instanceof TaskCancellingError) return;
+        if (error instanceof TaskCancellingError || error instanceof TagMismatchError) return;
         this.#note(index, error instanceof StoreError ? error.applied : "unknown");
       }
     });

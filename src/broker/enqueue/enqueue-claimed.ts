@@ -71,7 +71,7 @@ async function join(
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
   const holder = await holderOf(store, entry, now);
   if (!holder) return undefined;
-  await requireJoinable(store, holder);
+  await requireJoinable(store, holder, spec);
   const { id, task } = holder;
   if (!debounce || !task) {
     const part = task && raisedPart(task, spec.priority, now);
@@ -81,7 +81,7 @@ async function join(
   }
   const { input, limits, priority } = spec;
   const [moved] = await store.commit([
-    debouncePart(task, { input, limits, priority, how: debounce }, now),
+    debouncePart(task, { input, limits, priority, tagged: spec, how: debounce }, now),
   ]);
   if (!moved?.applied) return AGAIN;
   const replaced = debounce.payload === "last";

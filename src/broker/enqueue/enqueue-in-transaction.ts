@@ -23,6 +23,7 @@ import { formOf } from "../../task/records/form.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { clashWith, requireSameName } from "../../task/same-name.ts";
+import { tagWrites } from "../../task/tag-index.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
@@ -101,8 +102,8 @@ export async function depositTasks(
     throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
   });
   return tasks.map((task) => {
-    const { id, name } = task.spec;
-    return { id, revision, created: fresh.has(task), deposited: name };
+    const { id, name, tags = [], definedTags = [] } = task.spec;
+    return { id, revision, created: fresh.has(task), deposited: { id, name, tags, definedTags } };
   });
 }
 
@@ -145,5 +146,6 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
   const state = finalState(from, "failed", now, failedMs, { error: failureOf(failure) });
   const key = taskKey(failed.id, "spec");
   const own = [put(key, formOf(failed).encode(failed)), ...moveWrites(failed, from, state)];
+  own.push(...tagWrites(failed));
   await store.commit([{ guards: [...guards, keyAbsent(key)], writes: [...writes, ...own] }]);
 }

@@ -15,7 +15,8 @@ import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { requireSameName } from "../../task/same-name.ts";
+import { type Named, requireSameName } from "../../task/same-name.ts";
+import { tagWrites } from "../../task/tag-index.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
 const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
@@ -34,13 +35,13 @@ export interface EnqueueReceipt {
   readonly created: boolean;
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
-  /** The task's name, if it was enqueued in a transaction; it is created after `revision`. */
-  readonly deposited?: string;
+  /** The task, if it was enqueued in a transaction; it is created after `revision`. */
+  readonly deposited?: Named;
 }
 
 /**
- * Creates a task: its spec, its entry in the ready or due index, the entries for its deadlines, and
- * its claim.
+ * Creates a task: its spec, its entry in the ready or due index, the entries for its deadlines and
+ * tags, and its claim.
  *
  * It applies if no task has this id, the store has room, and no task holds the claim; `claimSeen`
  * is the revision of an obsolete entry to replace. Most tasks need two writes. The spec is a
@@ -60,6 +61,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
     for (const expected of expectedEntry(spec, undefined))
       writes.push(put(expected.key, expected.value()));
   }
+  if (spec.tags) writes.push(...tagWrites(spec));
   return {
     guards: [keyAbsent(key), keyAbsent(ADMISSION_KEY), ...claim.guards],
     writes,
@@ -75,7 +77,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
  * @throws IdTakenError (`ID_TAKEN`) when the id belongs to a task of another name.
  */
 export function receiptOf(
-  spec: Pick<SpecRecord, "id" | "name">,
+  spec: Named,
   { applied, revision, reads: [there] }: PartResult,
 ): EnqueueReceipt {
   const { id } = spec;

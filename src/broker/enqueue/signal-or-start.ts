@@ -33,6 +33,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeSteps } from "../../task/remove-steps.ts";
 import { idTakenError } from "../../task/same-name.ts";
+import { requireSameTags, tagsAfter } from "../../task/tags.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { restartPart } from "../moves/restart.ts";
 import { keyOfSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
@@ -113,6 +114,7 @@ export async function signalOrStart(
 function requireAddressee(spec: SpecRecord, { spec: there }: StoredTask): void {
   if (there.name !== spec.name) throw idTakenError(spec, there.name);
   if (there.parent) throw new TaskHasParentError(there.id, there.parent.id);
+  requireSameTags(spec, there);
 }
 
 /** Creates or restarts the task; `undefined` if it has to be read again. */
@@ -132,7 +134,8 @@ async function startPart(
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
   const signals = await readStartSignals(store, id, readRevision);
   if (task) {
-    const part = await restartPart(store, deps, task, { ...given, signalsRead: signals.read });
+    const next = { ...given, ...tagsAfter(task.spec, given), signalsRead: signals.read };
+    const part = await restartPart(store, deps, task, next);
     // The removal has taken some of its signals and their ids already, so it must be completed.
     if (!part) await finishRemoval(store, task);
     return part;

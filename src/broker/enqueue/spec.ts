@@ -4,10 +4,12 @@ import { shown } from "../../base/values/options.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { type TaskHeaders, withOwnHeaders } from "../../task/define/headers.ts";
+import { withOwnHeaders } from "../../task/define/headers.ts";
+import type { Additions } from "../../task/define/middleware.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { withTags } from "../../task/tags.ts";
 
 /** A task's spec, and its encoded record. */
 export interface EncodedSpec {
@@ -76,12 +78,20 @@ export function requireSource(given: unknown, by: typeof Symbol.iterator | "next
   );
 }
 
-/** Adds headers to a request; its own headers of the same names win. */
-export function withHeaders(request: EnqueueRequest, added: TaskHeaders): EnqueueRequest {
-  if (Object.keys(added).length === 0) return request;
+/** Adds the headers and tags of middleware to a request; its own headers of the same names win. */
+export function withAdditions(
+  request: EnqueueRequest,
+  { headers, tags }: Additions,
+): EnqueueRequest {
   const { options } = request;
-  const headers = withOwnHeaders(added, options.settings.headers);
-  return { ...request, options: { ...options, settings: { ...options.settings, headers } } };
+  let { settings } = options;
+  if (tags?.length) settings = withTags(settings, { tags });
+  if (headers && Object.keys(headers).length > 0) {
+    settings = { ...settings, headers: withOwnHeaders(headers, settings.headers) };
+  }
+  return settings === options.settings
+    ? request
+    : { ...request, options: { ...options, settings } };
 }
 
 /**

@@ -27,6 +27,7 @@ import { decodePermit } from "../../task/records/decode-limit.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { requireSameTags, type Tagged } from "../../task/tags.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its
@@ -68,10 +69,11 @@ export async function holderOf(
   return holds(kind, task) ? { id, task } : undefined;
 }
 
-/** @throws TaskCancellingError or RecordMalformedError when a request must not join the holder. */
+/** @throws TaskCancellingError, TagMismatchError or RecordMalformedError if `call` cannot join. */
 export async function requireJoinable(
   store: Store,
   { id, task, unreadable }: Holder,
+  call: Tagged,
 ): Promise<void> {
   if (unreadable) {
     throw new RecordMalformedError(
@@ -80,7 +82,9 @@ export async function requireJoinable(
     );
   }
   const when = task ? "it has ended and released its key" : "the period of its throttle is over";
-  requireNotCancelling(task ?? (await readRecords(store, id)).task, `Enqueue again when ${when}.`);
+  const held = task ?? (await readRecords(store, id)).task;
+  if (held) requireSameTags(call, held.spec);
+  requireNotCancelling(held, `Enqueue again when ${when}.`);
 }
 
 /**

@@ -7,6 +7,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { type Tagged, tagsAfter } from "../../task/tags.ts";
 import { specWith } from "./edit.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
@@ -17,6 +18,7 @@ export interface DebouncedCall {
   /** The limits, which may depend on the input. */
   readonly limits: SpecRecord["limits"];
   readonly priority: number;
+  readonly tagged?: Tagged;
   readonly how: ResolvedDebounce;
 }
 
@@ -29,7 +31,7 @@ export interface DebouncedCall {
  */
 export function debouncePart(
   task: StoredTask,
-  { input, limits, priority, how }: DebouncedCall,
+  { input, limits, priority, tagged = {}, how }: DebouncedCall,
   now: number,
 ): Part {
   const current = requireWaiting(task);
@@ -38,7 +40,9 @@ export function debouncePart(
   const due = Math.min(at + how.waitMs, task.spec.debounce?.latestAt ?? at);
   const { limits: _before, ...rest } = task.spec;
   const given =
-    how.payload === "first" ? task.spec : { ...specWith(rest, input), ...(limits && { limits }) };
+    how.payload === "first"
+      ? task.spec
+      : { ...specWith(rest, input), ...(limits && { limits }), ...tagsAfter(rest, tagged) };
   const spec = dueSpec(given, due);
   const { kept, ...counts } = current;
   // With another input, permits that the task has kept may belong to another key.

@@ -16,6 +16,7 @@ import { currentState } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { RetryChoice } from "../../task/retry-decision.ts";
+import { type Tagged, tagsAfter } from "../../task/tags.ts";
 import { withInputSince, withOwnLimits } from "./inherit-permits.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
@@ -31,6 +32,8 @@ export interface NewInput {
   readonly value: unknown;
   /** All limits of the task. Default: they stay. */
   readonly limits?: readonly LimitRecord[] | undefined;
+  /** Tags to add. */
+  readonly tagged?: Tagged | undefined;
   /** Default: unknown until a worker computes it. */
   readonly agent?: string | undefined;
   /** As in the spec: a worker has to complete the limits. */
@@ -149,6 +152,7 @@ export function editedSpec(spec: SpecRecord, { input }: Edit): SpecRecord {
     ...(limits.length > 0 && { limits }),
     ...(agent !== undefined && { agent }),
     ...(byName && { byName }),
+    ...(input.tagged && tagsAfter(spec, input.tagged)),
   };
 }
 

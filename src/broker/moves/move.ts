@@ -15,6 +15,7 @@ import { formOf } from "../../task/records/form.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { tagWrites } from "../../task/tag-index.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { moveWrites } from "./move-writes.ts";
@@ -63,6 +64,7 @@ export function movePart(
     writes: [
       ...(spec === task ? [] : [put(taskKey(id, "spec"), formOf(spec).encode(spec))]),
       ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
+      ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
       ...(news?.writes ?? []),
       // From now on, none of its steps can start, and Beat ends the remaining ones.
       ...(leavesSteps ? overWrites(id, to.at) : []),

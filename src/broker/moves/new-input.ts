@@ -8,6 +8,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import type { NewInput } from "./edit.ts";
 import { withOwnLimits } from "./inherit-permits.ts";
@@ -25,6 +26,8 @@ export async function resolveNewInput(
 ): Promise<NewInput> {
   const { name, limits = [] } = withOwnLimits(spec);
   const checked = await parseWith(definition?.input, `input of ${name}`, value);
+  if (spec.inputTags && !isDeepStrictEqual(value, spec.input))
+    requireTagsStay(spec, definition, checked);
   // A canvas leaves the limits to the tasks that it starts.
   if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
   const agent = definition?.agentOf?.(checked as never);
@@ -38,6 +41,18 @@ export async function resolveNewInput(
   const others = limits.filter((limit) => !declared.includes(limit.name));
   const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
   return { value, agent, limits: [...others, ...computed] };
+}
+
+function requireTagsStay(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
+  const next = definition && tagsOfDefinition(definition, input);
+  if (next && mayJoin(next, spec)) return;
+  const has = `Task ${spec.id} has the tags ${JSON.stringify(spec.definedTags)} from its input`;
+  throw new TagMismatchError(
+    next
+      ? `${has}, but the new input gives ${JSON.stringify(next.tags)}. Enqueue a new task instead.`
+      : `${has}, and this app lacks the tags function of ${spec.name} to check a new input. ` +
+          "Change the input from an app that lists the task, or enqueue a new task.",
+  );
 }
 
 /** A limit that no definition declares stays, because no worker could add it again. */

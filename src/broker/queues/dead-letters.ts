@@ -2,9 +2,10 @@ import { type Clock, systemClock } from "../../base/time/clock.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
+import { unwritten } from "../../store/inbox.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { type DeadLetter, readLetter } from "../../task/query/dead-letter.ts";
-import { selectionOf } from "../../task/query/filter.ts";
+import { type RootFilter, selectionOf } from "../../task/query/filter.ts";
 import type { Listed } from "../../task/query/listing.ts";
 import {
   matchOf,
@@ -14,12 +15,14 @@ import {
   queryIndex,
 } from "../../task/query/query.ts";
 import type { AtOption } from "../../task/read/as-of.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { failedEntry } from "../../task/records/index-entries.ts";
 import type { FailReason } from "../../task/records/records.ts";
 
 export type { DeadLetter };
 
 /** Selects failed tasks. All given conditions must hold. */
-export interface DeadLetterFilter {
+export interface DeadLetterFilter extends RootFilter {
   /** The queue in which they waited last. */
   readonly queue?: string;
   readonly reason?: FailReason;
@@ -56,10 +59,10 @@ export interface DeadLetterPage {
 
 /** The options of {@link DeadLetterFilter}. */
 export const FILTER_OPTIONS: readonly string[] = [
-  ...["queue", "reason", "error", "name", "prefix", "since", "until", "agent"],
+  ...["queue", "reason", "error", "name", "prefix", "since", "until", "agent", "tag", "roots"],
 ];
 
-/** Lists failed tasks by queue, the oldest failure first. Only `agent` makes it read the tasks. */
+/** Lists failed tasks by queue, the oldest failure first. With a tag, the newest task is first. */
 export async function listDeadLetters(
   store: Store,
   clock: Clock,
@@ -67,9 +70,9 @@ export async function listDeadLetters(
 ): Promise<DeadLetterPage> {
   requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
   const query = { store, clock, ...selectionOf(options, clock.now()), ...pagingOf(options) };
-  const { items, cursor, revision } = await (options.agent === undefined
-    ? lettersOf(query)
-    : checkedLettersOf(query));
+  const needsTasks = options.agent !== undefined || options.roots;
+  const read = query.tag ? taggedLettersOf : needsTasks ? checkedLettersOf : lettersOf;
+  const { items, cursor, revision } = await read(query);
   return { letters: items, cursor, revision };
 }
 
@@ -90,6 +93,19 @@ function lettersOf(
   const letterOf = ({ entry }: Listed) =>
     entry && entry.modRevision <= until ? readLetter(entry) : undefined;
   return queryIndex({ ...query, order: "letters" }, letterOf, 0);
+}
+
+/** The same from the index of a tag. */
+function taggedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
+  const letterOf = async (listed: Listed) => {
+    const task = await readTask(query.store, listed.id);
+    if (task?.state?.state !== "failed" || task.state.at > query.untilMs) return undefined;
+    const { key, value } = failedEntry(task.spec, task.state);
+    return (
+      (await matchOf(query, { ...listed, task })) && readLetter(unwritten({ key, value: value() }))
+    );
+  };
+  return queryIndex({ ...query, order: "letters" }, letterOf);
 }
 
 /** The same for a filter that needs the whole task. */

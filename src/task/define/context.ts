@@ -67,6 +67,8 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
   readonly queue: string;
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;
+  /** Its tags, including those of its workflow. A `delay` in the handler inherits none of them. */
+  readonly tags: readonly string[];
   /** The number of this attempt, from 1. */
   readonly attempt: number;
   /**

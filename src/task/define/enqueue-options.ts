@@ -23,6 +23,7 @@ import type {
   TaskSettings,
   TimeoutRecord,
 } from "../records/records.ts";
+import { requireTags, type TagsOption, tagsFollowInput } from "../tags.ts";
 import { requireTaskHeaders, type TaskHeaders } from "./headers.ts";
 import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
 import type { LimitOptions, LimitsOption } from "./limit-options.ts";
@@ -43,6 +44,11 @@ export interface KeyedOptions<In = never> extends ClaimOptions<In> {
    * 3 limits, which all apply.
    */
   readonly limit?: LimitsOption<In>;
+  /**
+   * Up to 8 texts of up to 200 characters by which tasks are listed and erased, such as
+   * `"tenant:acme"`: a list, or a function of the input.
+   */
+  readonly tags?: TagsOption<In>;
 }
 
 /** Options for a task's definition or a single enqueue. The enqueue's options take precedence. */
@@ -120,6 +126,8 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   readonly debounce?: DebounceOptions & { readonly key: string };
   /** Replaces the definition's limits; `false` means none. */
   readonly limit?: FixedLimit | readonly FixedLimit[] | false;
+  /** Tags in addition to those of the definition; at most 8 in all. */
+  readonly tags?: readonly string[];
   /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
@@ -174,6 +182,14 @@ export const OPTION_TABLE = {
     for: ["delay", "schedule", "step"],
     stored: "headers",
     check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
+  },
+  tags: {
+    for: ["definition", "delay", "schedule", "step"],
+    stored: "tags",
+    check: (given: unknown): readonly string[] | undefined => {
+      const tags = requireTags(given);
+      return tags.length > 0 ? tags : undefined;
+    },
   },
   totalTimeout: {
     for: ["definition", "delay", "schedule", "step"],
@@ -348,6 +364,8 @@ function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSett
 export function checkTaskOptions(definition: TaskOptions): void {
   resolveDelayOptions(definition);
   checkClaims(definition);
+  const { tags } = definition;
+  if (tags !== undefined && !tagsFollowInput(tags)) requireTags(tags);
   if (definition.retry !== undefined) resolveRetry(definition.retry);
   if (definition.timeout !== undefined) resolveTimeout(definition.timeout);
   resolveIsolate(definition.isolate);

@@ -1,6 +1,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { resolveClaim } from "../claim.ts";
 import { inputOf } from "../read/task-payloads.ts";
+import { tagsOfDefinition, withTags } from "../tags.ts";
 import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { parseWith } from "./input.ts";
@@ -44,7 +45,8 @@ export function requestOf(
     const scoped = scope ? { ...claim, key: `${scope}/${claim.key}` } : claim;
     const own = resolveLimits(name, task.limit, delay.limit, checked);
     const limits = withOnceMore(name, scoped, own);
-    const limited = limits ? { ...options.settings, limits } : options.settings;
+    const tagged = withTags(options.settings, tagsOfDefinition(task, checked));
+    const limited = limits ? { ...tagged, limits } : tagged;
     const settings = delay.limit === undefined ? limited : { ...limited, limitsGiven: 1 };
     const alone = { name, input: stored, options: { ...options, settings }, claim: scoped };
     const request = delay.tx === undefined ? alone : { ...alone, tx: delay.tx };

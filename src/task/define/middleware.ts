@@ -2,21 +2,33 @@
  * Middleware around every enqueue and every attempt of all tasks, for tenants, request ids, error
  * reports or traces.
  *
- * A middleware can observe, add headers and refuse. It cannot change the outcome, which counts as
+ * A middleware can observe, add headers and tags, and refuse. It cannot change the outcome, which counts as
  * soon as it is known, so no middleware can lose or delay a task.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { shown } from "../../base/values/options.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { givenUp } from "../../store/bounded-store.ts";
 import type { AttemptEnding } from "../records/statistics.ts";
+import { requireTags } from "../tags.ts";
 import type { TaskContext } from "./context.ts";
 import { addedHeaders, type TaskHeaders } from "./headers.ts";
 
 /** Headers to add; those with the value `undefined` are skipped. */
 export type MoreHeaders = Readonly<Record<string, string | undefined>>;
+
+/** What a middleware adds to an enqueue besides headers. */
+export interface MoreOptions {
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** What all middleware have added to an enqueue. */
+export interface Additions {
+  readonly headers?: TaskHeaders;
+  readonly tags?: readonly string[];
+}
 
 /** The name and queue of tasks that one call enqueues. */
 export interface EnqueuedKind {
@@ -73,10 +85,13 @@ export interface AttemptReport {
 export interface Middleware {
   /**
    * Runs around each call that enqueues tasks, also by a schedule. `next(headers)` continues;
-   * headers that a task has already are not replaced. It rejects as the call does. To refuse the
-   * call, throw without calling `next`.
+   * headers that a task has already are not replaced. `next(headers, { tags })` also adds tags. It
+   * rejects as the call does. To refuse the call, throw without calling `next`.
    */
-  enqueue?(call: EnqueueCall, next: (headers?: MoreHeaders) => Promise<Enqueued>): unknown;
+  enqueue?(
+    call: EnqueueCall,
+    next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<Enqueued>,
+  ): unknown;
   /**
    * Runs around each attempt. `next(headers)` starts it; these headers replace those of the same
    * names in `ctx.headers`. It resolves when the outcome is recorded, and never rejects. If the
@@ -106,7 +121,7 @@ export function requireMiddleware(
 export function aroundEnqueue<Result>(
   middleware: readonly Middleware[],
   call: EnqueueCall,
-  action: (headers: TaskHeaders) => Promise<Result>,
+  action: (added: Additions) => Promise<Result>,
   summarize: (result: Result) => Enqueued,
   signal?: AbortSignal,
 ): Promise<Result> {
@@ -120,11 +135,16 @@ export function aroundEnqueue<Result>(
   // A middleware that does not await `next()` must not cause an unhandled rejection.
   ended.catch(() => {});
   const forget = signal && onAbort(signal, () => result.reject(givenUp(signal)));
+  const tags: string[] = [];
+  const pass = (_headers: MoreHeaders, options: MoreOptions = {}) => {
+    requireKnownKeys("next", options, ["tags"]);
+    if (options.tags !== undefined) tags.push(...requireTags(options.tags, " of a middleware"));
+  };
   const enqueue = (headers: MoreHeaders) => {
     forget?.();
-    return action(addedHeaders(headers));
+    return action({ headers: addedHeaders(headers), tags });
   };
-  enter({ layers, ended, result, action: enqueue }, 0, {});
+  enter({ layers, ended, result, action: enqueue, pass }, 0, {});
   return result.promise;
 }
 
@@ -147,14 +167,14 @@ export function aroundAttempt<Result>(
   return result.promise;
 }
 
-type Layer<End> = (next: (headers?: MoreHeaders) => Promise<End>) => unknown;
+type Layer<End> = (next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<End>) => unknown;
 
 interface Passage<Result, End> {
   readonly layers: readonly Layer<End>[];
   readonly ended: Promise<End>;
   readonly result: Deferred<Result>;
   readonly action: (headers: MoreHeaders) => Promise<Result>;
-  readonly pass?: (headers: MoreHeaders) => void;
+  readonly pass: (headers: MoreHeaders, options?: MoreOptions) => void;
 }
 
 /**
@@ -174,11 +194,11 @@ function enter<Result, End>(
     return;
   }
   let passed = false;
-  const next = (more?: MoreHeaders) => {
+  const next = (more?: MoreHeaders, options?: MoreOptions) => {
     if (passed) return ended;
     passed = true;
     try {
-      passage.pass?.(more ?? {});
+      passage.pass(more ?? {}, options);
       enter(passage, index + 1, { ...headers, ...more });
     } catch (error) {
       result.reject(error);

@@ -1,5 +1,6 @@
 import type { LimitRecord } from "../limit-record.ts";
 import { inputOf } from "../read/task-payloads.ts";
+import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
 import { parseWith } from "./input.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
@@ -10,6 +11,8 @@ export interface TakenInput {
   readonly input?: unknown;
   /** Its limits, if they depend on the input. */
   readonly limits?: readonly LimitRecord[];
+  /** The tags of its definition, if they depend on the input. */
+  readonly tagged?: Tagged | undefined;
   /** The agent that it will call, if that is known. */
   readonly agent?: string;
 }
@@ -31,7 +34,10 @@ export function takeInput(
   const taken = (value: unknown, checked: unknown): TakenInput => {
     const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at);
     const agent = task.agentOf?.(checked as never);
-    const routed = agent === undefined ? { input } : { input, agent };
+    const own = tagsFollowInput(task.tags)
+      ? { input, tagged: tagsOfDefinition(task, checked) }
+      : { input };
+    const routed = agent === undefined ? own : { ...own, agent };
     if (!limitsFollowInput(limit)) return routed;
     const limits = resolveLimits(name, limit, undefined, checked);
     return { ...routed, ...(limits && { limits }) };

@@ -73,6 +73,7 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly throttle?: NonNullable<TaskOptions["throttle"]>;
   readonly debounce?: NonNullable<TaskOptions["debounce"]>;
   readonly limit?: NonNullable<TaskOptions["limit"]>;
+  readonly tags?: NonNullable<TaskOptions["tags"]>;
   readonly batch?: BatchLimits;
   /** @internal */
   readonly callsAgent?: true;

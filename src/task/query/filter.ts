@@ -2,7 +2,12 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import { momentMs } from "../../base/time/moment.ts";
-import { requireKnownKeys, requireOneOf, requireText } from "../../base/values/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireOneOf,
+  requireText,
+} from "../../base/values/options.ts";
 import type { TaskFailure } from "../failure.ts";
 import { requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
@@ -11,9 +16,18 @@ import type { StoredTask } from "../read/task-reader.ts";
 import type { TaskView } from "../read/view.ts";
 import { FAIL_REASONS, type FailReason } from "../records/records.ts";
 import { TASK_STATES, type TaskState } from "../records/state.ts";
+import { requireTag } from "../tags.ts";
+
+/** Selects top-level tasks. */
+export interface RootFilter {
+  /** Only top-level tasks with this tag. Lists are then newest first. `undefined` is refused. */
+  readonly tag?: string;
+  /** Only top-level tasks, no steps. Default false. */
+  readonly roots?: boolean;
+}
 
 /** Selects the tasks that meet all given conditions. */
-export interface TaskFilter {
+export interface TaskFilter extends RootFilter {
   /** Only tasks whose id starts with this. */
   readonly prefix?: string;
   /** Only tasks of this queue, or one of these: where they wait, or waited last. */
@@ -62,6 +76,7 @@ export interface Selection {
   readonly queue: string | undefined;
   readonly states: readonly TaskState[] | undefined;
   readonly untilMs: number;
+  readonly tag?: string | undefined;
   matches(facts: FilteredFacts): boolean;
   /** The same for a whole task, with the conditions that only it can answer. */
   fits(task: StoredTask, view: TaskView): boolean;
@@ -70,6 +85,7 @@ export interface Selection {
 /** The fields of {@link TaskFilter}. */
 export const FILTERS: readonly string[] = [
   ...["prefix", "queue", "name", "state", "error", "reason", "since", "until", "agent"],
+  ...["tag", "roots"],
 ];
 
 /**
@@ -84,6 +100,7 @@ export function selectionOf(
 ): Selection {
   const { since, until } = filter;
   const prefix = prefixOf(filter.prefix);
+  const isRoot = rootTestOf(filter);
   const queues = listOf("queue", filter.queue, requireQueue);
   const names = listOf("name", filter.name, (name) => requireTaskName(name, "name"));
   const agents = listOf("agent", filter.agent, (agent) => requireTaskName(agent, "agent"));
@@ -108,8 +125,26 @@ export function selectionOf(
   const fits = (task: StoredTask, view: TaskView) =>
     matches(factsOf(task, view)) &&
     (agents?.includes(agentOfTask(task) ?? "") ?? true) &&
+    (isRoot?.(view) ?? true) &&
     also(task, view);
-  return { prefix, queue, states, untilMs, matches, fits };
+  return { prefix, queue, states, untilMs, tag: filter.tag, matches, fits };
+}
+
+/**
+ * Validates a {@link RootFilter}, and returns its test; `undefined` if it selects all tasks.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) also for `tag: undefined`.
+ */
+export function rootTestOf(filter: RootFilter): ((task: TaskView) => boolean) | undefined {
+  const roots = requireBoolean("roots", filter.roots ?? false);
+  if (!("tag" in filter)) return roots ? ({ parent }) => !parent : undefined;
+  if (filter.tag === undefined) {
+    throw new InvalidOptionsError(
+      "tag is undefined, which would select the tasks of every tag. Pass a tag, or omit the field.",
+    );
+  }
+  const tag = requireTag(filter.tag);
+  return ({ parent, tags }) => !parent && tags.includes(tag);
 }
 
 /**
@@ -120,7 +155,10 @@ export function selectionOf(
  */
 export function requireFilter(filter: TaskFilter): TaskFilter {
   requireKnownKeys("filter", filter, FILTERS);
-  const given = Object.entries(filter).filter(([, value]) => value !== undefined);
+  rootTestOf(filter);
+  const given = Object.entries(filter).filter(([name, value]) =>
+    name === "roots" ? value : value !== undefined,
+  );
   if (given.length > 0) return Object.fromEntries(given);
   throw new InvalidOptionsError(
     `filter needs at least one of ${FILTERS.join(", ")}. Use prefix: "" to select all tasks.`,

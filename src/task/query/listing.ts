@@ -24,6 +24,8 @@ export interface Listed {
   /** Continues after this task. */
   readonly cursor: string;
   readonly entry?: Entry;
+  /** A task with this id that was created after this revision is another one. */
+  readonly existedAt?: Revision;
   readonly task?: StoredTask;
 }
 

@@ -11,6 +11,7 @@ import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
 import { byId } from "./by-id.ts";
+import { byTag } from "./by-tag.ts";
 import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { latestFirst } from "./latest.ts";
 import type { Listed, Listing, TaskIndex } from "./listing.ts";
@@ -59,11 +60,18 @@ export function queryTasks(query: Query): Promise<QueryPage> {
 /** The task as it is now, if it matches. */
 export async function matchOf(
   { store, fits }: Pick<Query, "store" | "fits">,
-  listed: Pick<Listed, "id" | "task">,
+  listed: Pick<Listed, "id" | "task" | "existedAt">,
 ): Promise<TaskView | undefined> {
   const task = listed.task ?? (await readTask(store, listed.id));
+  if (task && task.createRevision > (listed.existedAt ?? task.createRevision)) return undefined;
   const view = task && viewOf(task);
   return view && fits(task, view) ? view : undefined;
+}
+
+/** The index of a tag replaces the general orders. That of a state only filters by the tag. */
+function indexOf({ order, tag }: Query): TaskIndex {
+  const isGeneral = order === "id" || order === "latest" || order === "letters";
+  return tag !== undefined && isGeneral ? byTag : INDEXES[order];
 }
 
 /** A page of what `pick` returns; it spends `cost` on a task that the index has not read. */
@@ -75,7 +83,7 @@ export async function queryIndex<Item>(
   const items: Item[] = [];
   let revision: Revision | undefined;
   let spent = 0;
-  for await (const { listed, ...part } of INDEXES[query.order](query)) {
+  for await (const { listed, ...part } of indexOf(query)(query)) {
     revision ??= part.revision;
     spent += part.keys;
     let next = 0;

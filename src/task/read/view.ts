@@ -28,17 +28,20 @@ export interface SettingsView {
   /** Set if it runs even if its node is drained. */
   readonly whileDrained?: true;
   readonly headers: Readonly<Record<string, string>>;
+  /** Its tags; a step also has those of its workflow. */
+  readonly tags: readonly string[];
 }
 
 /** Fills in the defaults. */
 export function settingsView(settings: TaskSettings): SettingsView {
-  const { when = "always", preempt = false, headers = {} } = settings;
+  const { when = "always", preempt = false, headers = {}, tags = [] } = settings;
   return {
     when,
     preempt,
     ...(settings.atMostOnce && { atMostOnce: true }),
     ...(settings.whileDrained && { whileDrained: true }),
     headers,
+    tags,
   };
 }
 

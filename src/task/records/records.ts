@@ -54,6 +54,14 @@ export const SETTINGS = {
   queue: "queue",
   priority: "priority",
   headers: "textsByName?",
+  /** All its tags. */
+  tags: "texts?",
+  /** How many of them, from the first on, are those of its parent. */
+  parentTags: "whole?",
+  /** Those that its definition gave it. */
+  definedTags: "texts?",
+  /** 1: the definition computed them from the input. */
+  inputTags: "number?",
   /** How long the task may take in all. */
   totalMs: "number?",
   /** The task runs only on a host that has room; absent: on any host. */

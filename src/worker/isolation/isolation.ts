@@ -172,9 +172,20 @@ export class Isolation {
     input: unknown,
     context: TaskContext,
   ): Promise<unknown> {
-    const { id, queue, priority, headers, attempt, fence, signal } = context;
+    const { id, queue, priority, headers, tags, attempt, fence, signal } = context;
     const { resultBytesMax } = this.#deps;
-    const call = { id, queue, priority, headers, attempt, fence, input, resultBytesMax, ...place };
+    const call = {
+      id,
+      queue,
+      priority,
+      headers,
+      tags,
+      attempt,
+      fence,
+      input,
+      resultBytesMax,
+      ...place,
+    };
     using _listening = this.#forwardAborts(runner, signal);
     return resultOf(await runner.run(call, (report) => pass(report, context)));
   }

@@ -33,6 +33,7 @@ export interface RunCall extends TaskPlace {
   readonly queue: string;
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;
+  readonly tags: readonly string[];
   readonly attempt: number;
   readonly fence: number;
 }

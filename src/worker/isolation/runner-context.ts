@@ -61,7 +61,7 @@ export class RunnerContext {
 
   /** The context for the handler. */
   of(call: RunCall, abort: AttemptAbort): TaskContext {
-    const { id, name, queue, priority, headers, attempt, fence } = call;
+    const { id, name, queue, priority, headers, tags, attempt, fence } = call;
     const missing = (member: string, what: string): never => {
       throw new NotInRunnerError(
         `ctx.${member} is not available in an isolated runner. Open ${what} in the handler of ` +
@@ -69,7 +69,7 @@ export class RunnerContext {
       );
     };
     return {
-      ...{ id, name, queue, priority, headers, attempt, fence },
+      ...{ id, name, queue, priority, headers, tags, attempt, fence },
       get signal() {
         return abort.signal;
       },

@@ -29,6 +29,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   readonly queue: string;
   readonly priority: number;
   headers: TaskHeaders;
+  readonly tags: readonly string[];
   readonly attempt: number;
   readonly fence: Revision;
   readonly store: Store;
@@ -41,13 +42,18 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   #workflow: Workflow | undefined;
   #methods: TaskSteps | undefined;
 
-  constructor(run: AttemptRun, { name, headers = NO_HEADERS }: SpecRecord, deps: ContextDeps) {
+  constructor(
+    run: AttemptRun,
+    { name, headers = NO_HEADERS, tags }: SpecRecord,
+    deps: ContextDeps,
+  ) {
     const { id, fence, state, position } = run.attempt;
     this.id = id;
     this.name = name;
     this.queue = position.queue;
     this.priority = run.spec?.ending?.priority ?? position.priority;
     this.headers = headers === NO_HEADERS ? headers : { ...headers };
+    this.tags = tags ? [...tags] : NO_TAGS;
     this.attempt = state.attempt;
     this.fence = fence;
     this.store = deps.store;
@@ -197,4 +203,5 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   }
 }
 
+const NO_TAGS: readonly string[] = Object.freeze([]);
 const NO_HEADERS: TaskHeaders = Object.freeze({});

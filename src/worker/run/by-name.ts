@@ -14,6 +14,7 @@ import { resolveLimits } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { tagsFollowInput, tagsOfDefinition, withTags } from "../../task/tags.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
 
@@ -21,7 +22,7 @@ import { checkedInput } from "./call-handler.ts";
 export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {
   // A task that a node already has cannot wait again.
   if ((spec && !spec.byName) || attempt.accepted) return false;
-  return LATE.some((option) => task?.[option]);
+  return task?.tags !== undefined || LATE.some((option) => task?.[option]);
 }
 
 /**
@@ -39,7 +40,8 @@ export async function definedSpec(
   if (!set || spec.inherited) return undefined;
   const task = run.task as RegisteredTask;
   const { settings, expiresInMs } = resolveDelayOptions(task);
-  const input = task.limit && (await checkedInput(task, spec, copyJson(spec.input)));
+  const needsInput = task.limit || tagsFollowInput(task.tags);
+  const input = needsInput && (await checkedInput(task, spec, copyJson(spec.input)));
   const own = resolveLimits(
     spec.name,
     task.limit,
@@ -65,7 +67,9 @@ export async function definedSpec(
       !set.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
     ...(totalMs && !spec.totalMs && { totalMs, deadlineAt: readyAt + totalMs }),
   };
-  return Object.keys(added).length > 0 ? { ...spec, ...added } : undefined;
+  const tagged = spec.definedTags ? undefined : tagsOfDefinition(task, input);
+  if (!tagged && Object.keys(added).length === 0) return undefined;
+  return withTags({ ...spec, ...added }, tagged);
 }
 
 /** Keeps the age of a task for an agent, which decides whether it was for a forgotten node. */

@@ -26,6 +26,7 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
     queue: "default",
     priority: 5,
     headers: {},
+    tags: [],
     attempt: 1,
     fence: 7,
     signal: controller.signal,

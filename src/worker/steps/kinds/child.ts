@@ -1,11 +1,11 @@
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
-import { encodeSpec, withHeaders } from "../../../broker/enqueue/spec.ts";
+import { encodeSpec, withAdditions } from "../../../broker/enqueue/spec.ts";
 import type { Write } from "../../../store/part.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { limitsFollowInput } from "../../../task/define/limit-options.ts";
-import { aroundEnqueue } from "../../../task/define/middleware.ts";
+import { type Additions, aroundEnqueue } from "../../../task/define/middleware.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
@@ -14,6 +14,7 @@ import type { TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
+import { tagsFollowInput, withParentTags, withTags } from "../../../task/tags.ts";
 import type { NewTask, StepsHost } from "../engine/host.ts";
 import type { StepState } from "../engine/step-state.ts";
 import { parentRecord } from "./held-above.ts";
@@ -52,6 +53,13 @@ export function childDraft(
         "the chunk option.",
     );
   }
+  const computesTags = tagsFollowInput(task.tags);
+  if (isChunk && computesTags) {
+    throw new InvalidOptionsError(
+      `Task ${task.name} has tags that depend on its input, so it cannot be chunked. Remove the ` +
+        "chunk option, or its tags: a step has those of its workflow anyway.",
+    );
+  }
   if (isChunk && (options.atMostOnce ?? task.atMostOnce)) {
     throw new InvalidOptionsError(
       `Task ${task.name} has atMostOnce, so each input needs its own task. Remove the chunk ` +
@@ -63,23 +71,26 @@ export function childDraft(
     wrap: undefined,
     agentOf: undefined,
     ...(follows && { limit: undefined }),
+    ...(computesTags && { tags: undefined }),
   };
   const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
   const urgent = task.priority === undefined && { priority };
   const own = withMembers(task, { ...unclaimed, ...none, ...urgent });
   const made = requestOf(own, undefined, 0, withChanges(task, options));
   // Not a promise, because there is no schema.
-  return { ...(made as EnqueueRequest), parent: parentRecord(host) };
+  const draft = made as EnqueueRequest;
+  const settings = withParentTags(draft.options.settings, host.spec);
+  return { ...draft, options: { ...draft.options, settings }, parent: parentRecord(host) };
 }
 
-/** Completes a {@link childDraft} with the id, the input and the input's limits and agent. */
+/** Completes a {@link childDraft} with the id, the input and the input's limits, tags and agent. */
 export function childRequest(
   draft: EnqueueRequest,
   id: string,
-  { input, limits, agent }: TakenInput,
+  { input, limits, tagged, agent }: TakenInput,
 ): EnqueueRequest {
   const { options } = draft;
-  const settings = limits ? { ...options.settings, limits } : options.settings;
+  const settings = withTags(limits ? { ...options.settings, limits } : options.settings, tagged);
   return { ...draft, input, options: { ...options, id, settings }, ...(agent && { agent }) };
 }
 
@@ -91,15 +102,14 @@ function withMembers(task: RegisteredTask, others: Record<string, unknown>): Reg
   });
 }
 
-/** Calls the enqueue middleware once for `count` tasks. Returns the request with its headers. */
+/** Calls the enqueue middleware once for `count` tasks. Returns the completed request. */
 export function surrounded(
   { middleware }: StepsHost,
   request: EnqueueRequest,
   count: number,
 ): Promise<EnqueueRequest> {
   const call = { name: request.name, queue: request.options.settings.queue, count };
-  const enqueue = async (headers: Parameters<typeof withHeaders>[1]) =>
-    withHeaders(request, headers);
+  const enqueue = async (added: Additions) => withAdditions(request, added);
   return aroundEnqueue(middleware, call, enqueue, () => ({ count }));
 }
 

@@ -28,13 +28,13 @@ export function redriveChild(
   host: StepsHost,
   stepKey: string,
   task: StoredTask,
-  { input, limits, agent }: TakenInput,
+  { input, limits, tagged, agent }: TakenInput,
   { options: { expiresAt } }: EnqueueRequest,
   askedAfter?: Position,
 ): Promise<Revision> {
   const { store, runtime, giveUp } = host;
   // A canvas leaves the limits to the task that it starts.
-  const own = kindOf(task.spec.name) === task.spec.name ? { limits, agent } : undefined;
+  const own = kindOf(task.spec.name) === task.spec.name ? { limits, tagged, agent } : undefined;
   // A loop continues in its round if the handler's input is the same. A failed undo comes first.
   const continues = task.spec.origin === digestOf([input]) || isUndoing(task.state);
   const { retried } = host.spec;

@@ -22,6 +22,7 @@ import { failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import type { Joined } from "../../../task/records/records.ts";
 import { isFinal } from "../../../task/records/state.ts";
+import { ownTags, tagsFollowInput } from "../../../task/tags.ts";
 import type { Started } from "../engine/host.ts";
 import type { Draft, TaskRead } from "../engine/journal.ts";
 import type { Engine, Reading, Step, StepWork } from "../engine/step.ts";
@@ -237,6 +238,7 @@ export class TaskWork implements StepWork {
       return this.#saw(NOT_READ);
     }
     const { input: schema, wrap, limit } = this.#task;
+    if (!input && tagsFollowInput(this.#task.tags)) return;
     if (!input && (schema || wrap || limitsFollowInput(limit) || this.#request)) return;
     const draft = this.#draft?.() as EnqueueRequest;
     await new PermitsAbove(host).requireRoom(childRequest(draft, this.#id, input ?? {}));
@@ -276,6 +278,8 @@ export class TaskWork implements StepWork {
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
     // The worker that ends the step before may be too old to store it in its form.
     if (spec.atMostOnce) return false;
+    // Or too old to index its tags.
+    if (ownTags(spec).length > 0) return false;
     // Or too old to read this workflow's state. And an undo is recorded before its step starts.
     if (host.spec.round || host.attempt.state.undo || this.step.hasUndo) return false;
     const { kind: _kind, of: _of, ...asked } = this.step.facts;

@@ -1,0 +1,87 @@
+/**
+ * The cleanup index: keys that belong to a task, but that the commit which removes it leaves behind.
+ * That commit has no room for them, and may come from a version that does not know them.
+ *
+ * An entry is written with its task's spec, or later under a guard that the task exists. So its
+ * task is gone once the spec was absent at a later revision, whoever has the id now. Its name and
+ * the keys that it lists must differ from those of any other task with the id.
+ *
+ * Every deletion is guarded by the entry, which goes last. So any number of processes may clean up
+ * at once, and one that dies leaves the rest to the Beat (`beat/cleaner.ts`).
+ */
+import { inLanes } from "../base/async/lanes.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
+import { deleteRange } from "../store/delete-range.ts";
+import { isKey, PART_OPS_MAX } from "../store/limits.ts";
+import { del, keyUnchanged, type Part, put, type Write } from "../store/part.ts";
+import { pagesOf, prefixRange } from "../store/range.ts";
+import { getSince, readingSince } from "../store/read-since.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { cleanupKey, cleanupRange, idOfCleanupKey } from "./keys/cleanup-keys.ts";
+import { taskKey } from "./keys/keyspace.ts";
+import { readOr } from "./read/task-reader.ts";
+import { type Decoder, decoder, isListOf } from "./records/record-members.ts";
+import { encodeRecord } from "./records/records.ts";
+
+/** What to delete once a task is gone. */
+export interface CleanupRecord {
+  /** At most 31. */
+  readonly keys?: readonly string[];
+  /** All keys that begin with this. */
+  readonly prefix?: string;
+}
+
+const KINDS = {
+  key: isKey,
+  keys: (value: unknown) => isListOf(value, isKey) && (value as string[]).length < PART_OPS_MAX,
+};
+const CLEANUP = { keys: "keys?", prefix: "key?" } as const;
+const decodeCleanup: Decoder<CleanupRecord> = decoder<
+  { key: string; keys: readonly string[] },
+  typeof CLEANUP,
+  CleanupRecord
+>(KINDS, CLEANUP);
+
+/** Adds an entry for a task. */
+export function cleanupWrite(id: string, name: string, record: CleanupRecord): Write {
+  return put(cleanupKey(id, name), encodeRecord(record));
+}
+
+/** Cleans up after tasks: ids, each with a revision at which no task had it. */
+export async function cleanUpAfter(
+  store: Store,
+  gone: ReadonlyMap<string, Revision>,
+): Promise<void> {
+  const found = await inLanes([...gone], async ([id, at]) => {
+    const own: Entry[] = [];
+    for await (const { entries } of pagesOf(readingSince(store, at), cleanupRange(id))) {
+      own.push(...entries.filter(({ modRevision }) => modRevision <= at));
+    }
+    return own;
+  });
+  await carryOut(store, found.flat());
+}
+
+/** Reads the tasks of some entries, and cleans up after those that are gone. */
+export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): Promise<void> {
+  const orphans = await inLanes(entries, async (entry) => {
+    const id = idOfCleanupKey(entry.key);
+    if (id === undefined) return [];
+    const spec = await getSince(store, taskKey(id, "spec"), entry.modRevision);
+    return spec && spec.createRevision <= entry.modRevision ? [] : [entry];
+  });
+  await carryOut(store, orphans.flat());
+}
+
+async function carryOut(store: Store, entries: readonly Entry[]): Promise<void> {
+  const parts: Part[] = [];
+  for (const entry of entries) {
+    const record = readOr(entry, decodeCleanup);
+    if (!record) continue;
+    const { keys = [], prefix } = record;
+    const guards = [keyUnchanged(entry.key, entry.modRevision)];
+    if (prefix) await deleteRange(store, prefixRange(prefix), guards);
+    parts.push({ guards, writes: [...new Set([entry.key, ...keys])].map(del) });
+  }
+  if (parts.length > 0) await commitEach(store, parts);
+}

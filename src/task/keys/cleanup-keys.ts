@@ -1,0 +1,17 @@
+/** The keys of the cleanup index; see `task/cleanup.ts`. */
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+
+/** `cleanup/{id}#{name}`: what to delete once the task is gone. */
+export function cleanupKey(id: string, name: string): string {
+  return `cleanup/${id}#${name}`;
+}
+
+/** The entries of one id, or all. */
+export function cleanupRange(id?: string): KeyRange {
+  return prefixRange(id === undefined ? "cleanup/" : cleanupKey(id, ""));
+}
+
+/** The id in such a key; `undefined` for other keys. */
+export function idOfCleanupKey(key: string): string | undefined {
+  return /^cleanup\/([^#]+)#/.exec(key)?.[1];
+}

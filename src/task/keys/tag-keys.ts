@@ -1,0 +1,28 @@
+/** The keys of the tag index. No stored tag contains `#`, so no tag's keys begin with another's. */
+import { storedKey } from "./key-text.ts";
+
+const STORED_LENGTH_MAX = 128;
+const MS_MAX = 9_999_999_999_999;
+const DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+
+/** `tag/{tag}#`, followed by a {@link tagPlace}: the top-level tasks with a tag. */
+export function tagPrefix(tag: string): string {
+  return `tag/${storedKey("tag", tag, STORED_LENGTH_MAX)}#`;
+}
+
+/** `step-tag/{tag}#`, followed by `{id}#{sequence}`: steps with a tag that their parent lacks. */
+export function stepTagPrefix(tag: string): string {
+  return `step-${tagPrefix(tag)}`;
+}
+
+/** `{milliseconds}/{sequence}`, both inverted, because stores only read in ascending order. */
+export function tagPlace(createdAt: number, sequence: string): string {
+  let inverted = "";
+  for (const digit of sequence) inverted += DIGITS[31 - DIGITS.indexOf(digit)] ?? "0";
+  return `${String(MS_MAX - Math.floor(createdAt)).padStart(13, "0")}/${inverted}`;
+}
+
+/** Whether it is a {@link tagPlace}. */
+export function isTagPlace(text: unknown): boolean {
+  return typeof text === "string" && /^\d{13}\/[0-9A-Z]{1,64}$/.test(text);
+}

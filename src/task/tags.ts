@@ -1,0 +1,138 @@
+/**
+ * Tags name what a task is about, such as a tenant or an order. A task never loses one. Those from
+ * its definition also decide which calls may join it, so that tenants never mix.
+ */
+import { EtaskError, InvalidOptionsError, messageOf } from "../base/errors.ts";
+import { shown } from "../base/values/options.ts";
+import type { SpecRecord, TaskSettings } from "./records/records.ts";
+
+const TAGS_MAX = 8;
+const TAG_LENGTH_MAX = 200;
+
+/** The tags of a definition: a list, or a function of the validated input. */
+export type TagsOption<In = never> = readonly string[] | ((input: In) => readonly string[]);
+
+/** The tags of a task or a call, and where they came from. */
+export type Tagged = Pick<TaskSettings, "tags" | "definedTags" | "inputTags" | "parentTags">;
+
+/** A call or a new input has other tags than the task that it would change. Nothing was written. */
+export class TagMismatchError extends EtaskError {
+  readonly code = "TAG_MISMATCH";
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a tag. */
+export function requireTag(given: unknown, option = "tag"): string {
+  const fits = (text: string) =>
+    text.length <= TAG_LENGTH_MAX ||
+    (text.length <= 2 * TAG_LENGTH_MAX && [...text].length <= TAG_LENGTH_MAX);
+  if (typeof given === "string" && given !== "" && fits(given)) return given;
+  throw new InvalidOptionsError(
+    `${option} must be a string of 1 to ${TAG_LENGTH_MAX} characters, such as "tenant:acme"; ` +
+      `got ${shown(given)}.`,
+  );
+}
+
+/** Copies a list of tags without repetitions. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function requireTags(given: unknown, of = ""): readonly string[] {
+  if (!Array.isArray(given)) {
+    throw new InvalidOptionsError(
+      `tags${of} must be a list of strings, such as ["tenant:acme"]; got ${shown(given)}.`,
+    );
+  }
+  const tags = [...new Set(Array.from(given, (tag, at) => requireTag(tag, `tags[${at}]${of}`)))];
+  requireFew(tags);
+  return tags;
+}
+
+function requireFew(tags: readonly string[]): void {
+  if (tags.length <= TAGS_MAX) return;
+  throw new InvalidOptionsError(
+    `A task can have at most ${TAGS_MAX} tags, including those of its definition and of ` +
+      `middleware; got ${tags.length}, and the ninth is ${shown(tags[TAGS_MAX])}. Remove some, ` +
+      "or move them to headers.",
+  );
+}
+
+/** Whether the tags can only be computed from an input. */
+export function tagsFollowInput(tags: TagsOption | undefined): boolean {
+  return typeof tags === "function";
+}
+
+/** The tags that a definition gives an input. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function tagsOfDefinition(
+  { name, tags }: { readonly name: string; readonly tags?: TagsOption },
+  input: unknown,
+): Tagged | undefined {
+  if (tags === undefined) return undefined;
+  let given: unknown = tags;
+  try {
+    if (typeof tags === "function") given = tags(input as never);
+  } catch (cause) {
+    const message = `The tags function of task ${name} threw: ${messageOf(cause)}`;
+    throw new InvalidOptionsError(message, { cause });
+  }
+  // An async function is refused below, and its rejection must not end the process.
+  if (given instanceof Promise) given.catch(() => {});
+  const definedTags = requireTags(given, ` of task ${name}`);
+  return { tags: definedTags, definedTags, ...(tagsFollowInput(tags) && { inputTags: 1 }) };
+}
+
+/**
+ * Adds tags. Those of the parent come first, and then those of the definition.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if they become too many.
+ */
+export function withTags<T extends Tagged>(task: T, added: Tagged | undefined): T {
+  if (!added?.tags) return task;
+  const { tags: had = [], parentTags = 0 } = task;
+  const first = [...had.slice(0, parentTags), ...(added.definedTags ?? [])];
+  const tags = [...new Set([...first, ...had, ...added.tags])];
+  requireFew(tags.slice(parentTags));
+  return { ...task, ...added, tags };
+}
+
+/** Adds the tags of a step's workflow, which do not count towards its limit. */
+export function withParentTags<T extends Tagged>(step: T, { tags = [] }: Tagged): T {
+  if (tags.length === 0) return step;
+  return { ...step, tags: [...new Set([...tags, ...(step.tags ?? [])])], parentTags: tags.length };
+}
+
+/** The tags that a task has not inherited. */
+export function ownTags({ tags = [], parentTags = 0 }: Tagged): readonly string[] {
+  return tags.slice(parentTags);
+}
+
+/** The tags of a task whose input a call replaces: its own, and as many of the call's as fit. */
+export function tagsAfter(task: Tagged, call: Tagged): Tagged {
+  if (!task.tags && !call.tags) return {};
+  const { definedTags, inputTags } = task.definedTags ? task : call;
+  const all = new Set([...(task.tags ?? []), ...(call.tags ?? [])]);
+  const tags = [...all].slice(0, (task.parentTags ?? 0) + TAGS_MAX);
+  return { tags, ...(definedTags && { definedTags }), ...(inputTags && { inputTags }) };
+}
+
+/**
+ * Whether each has the tags that the other got from its definition. A task without any may be older
+ * than the definition's tags, so it accepts every call.
+ */
+export function mayJoin(call: Tagged, task: Tagged): boolean {
+  const covers = ({ tags }: Tagged, { definedTags = [] }: Tagged) =>
+    definedTags.every((tag) => tags?.includes(tag));
+  return !task.tags || (covers(call, task) && covers(task, call));
+}
+
+/** The error unless {@link mayJoin}. It omits the task's tags, which may name another tenant. */
+export function tagMismatch(call: Tagged, task: SpecRecord): TagMismatchError | undefined {
+  if (mayJoin(call, task)) return undefined;
+  return new TagMismatchError(
+    `Task ${task.id} has the same id or key as this call, but other tags than ` +
+      `${JSON.stringify(call.tags ?? [])}. Nothing was enqueued. Make the tenant part of the id ` +
+      "or key. A call by name must pass the tags of the definition.",
+  );
+}
+
+/** @throws TagMismatchError (`TAG_MISMATCH`) from {@link tagMismatch}. */
+export function requireSameTags(call: Tagged, task: SpecRecord): void {
+  const mismatch = tagMismatch(call, task);
+  if (mismatch) throw mismatch;
+}
