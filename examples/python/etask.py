@@ -85,6 +85,15 @@ class Client:
     def get(self, id):
         return self._send("tasks.get", {"id": id}, repeat=True)
 
+    def tasks(self, **filters):
+        """Yields all tasks that match, such as those with tag="tenant:acme", page by page."""
+        while True:
+            page = self._send("tasks.list", filters, repeat=True)
+            yield from page["items"]
+            if "cursor" not in page:
+                return
+            filters["cursor"] = page["cursor"]
+
     def result(self, id, timeout=None):
         """Returns the task's result. Raises TaskFailed, or TimeoutError, also during an outage."""
         end = math.inf if timeout is None else time.monotonic() + _seconds("timeout", timeout)
@@ -113,14 +122,15 @@ class Client:
         fields = {"id": id, "signal": signal, **_given(value=value), **options}
         return self._send("tasks.ask", fields, repeat=bool(options.get("signalId"))).get("answer")
 
-    def watch(self, prefix, after):
+    def watch(self, prefix="", after=None, **filters):
         """Yields every change after a revision, such as that of a "tasks.list", without end.
 
+        The filters are tag and roots. Without `after`, it starts at its first request.
         To resume later, pass the "resumeAfter" of the last change that you have handled.
         """
         while True:
             fields = {"prefix": prefix, "after": after, "timeout": timedelta(seconds=POLL_SECONDS)}
-            page = self._send("tasks.changes", fields, repeat=True)
+            page = self._send("tasks.changes", {**fields, **filters}, repeat=True)
             yield from page["changes"]
             after = page["after"]
 

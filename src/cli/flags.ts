@@ -1,8 +1,8 @@
 /** Turns the fields of an operation into flags, and the values of these into its input. */
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { Field, FieldType } from "../app/operations/fields.ts";
 import type { OperationInput } from "../app/operations/operation.ts";
-import { durationArgument, readInput, wholeNumber } from "./arguments.ts";
+import { collectOption, durationArgument, readInput, wholeNumber } from "./arguments.ts";
 import type { Cli } from "./cli.ts";
 
 /** The options of a command, as commander has parsed them. */
@@ -30,6 +30,7 @@ export type FlagFields = Readonly<Record<string, FlagField>>;
 /** What help calls the value of each type, and how it is read. */
 const TYPES: Readonly<Record<FieldType, readonly [label: string, read?: Reader]>> = {
   text: ["text"],
+  texts: ["text"],
   integer: ["n", (text, flag) => wholeNumber(flag, text)],
   boolean: [""],
   duration: ["duration", durationArgument],
@@ -78,12 +79,20 @@ export function addFlags(
 
 function optionOf(
   flag: string,
-  { type, help, label = TYPES[type][0], list, choices }: Field,
+  { type, help, label = TYPES[type][0], list, choices, scope }: Field,
 ): Option {
   const value = type === "boolean" ? "" : ` <${label}${list ? "..." : ""}>`;
   const option = new Option(
     flag + value,
     help + (type === "json" ? "; JSON, @FILE, or - for stdin" : list ? "; takes several" : ""),
   );
+  if (type === "texts") option.argParser(collectOption).description += "; repeatable";
+  if (scope) option.argParser(onlyOnce);
   return choices ? option.choices(choices) : option;
+}
+
+/** Otherwise the last value would win, and select tasks that the first was meant to exclude. */
+function onlyOnce(text: string, before: string | undefined): string {
+  if (before === undefined) return text;
+  throw new InvalidArgumentError("Pass this option only once.");
 }

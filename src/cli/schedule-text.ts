@@ -5,7 +5,7 @@ import { durationText } from "../base/time/duration.ts";
 import type { ScheduleView } from "../index.ts";
 import type { Cli } from "./cli.ts";
 import type { Facts } from "./output.ts";
-import { hostText, jsonText } from "./task-text.ts";
+import { hostText, jsonText, tagWords } from "./task-text.ts";
 
 /** When a schedule runs, in short. */
 export function whenText({ every, cron, at, timeZone }: ScheduleView): string {
@@ -34,6 +34,7 @@ function factsOf(schedule: ScheduleView): Facts {
     name: schedule.name,
     task: schedule.task,
     input: jsonText(schedule.input),
+    tags: tagWords(schedule.tags),
     when: whenText(schedule),
     dst: dst && `missing times ${dst.missing}, repeated times ${dst.repeated}`,
     jitter: jitter === 0 ? undefined : durationText(jitter),

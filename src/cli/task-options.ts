@@ -14,7 +14,7 @@ const FLAGS: FlagFields = {
     "duration",
     "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
   ),
-  ...onlyFields(DELAY_FIELDS, ["expiresIn"]),
+  ...onlyFields(DELAY_FIELDS, ["expiresIn", "tags"]),
   unique: textField(
     "key",
     "deduplication key: create no task while another with this key is unfinished",
@@ -23,7 +23,7 @@ const FLAGS: FlagFields = {
 
 /** Adds the options of a task, whether it is enqueued once or by a schedule. */
 export function addTaskOptions(command: Command): FlagReader {
-  const read = addFlags(command, FLAGS);
+  const read = addFlags(command, FLAGS, { tags: "--tag" });
   const help = "header that the handler reads from ctx.headers; repeatable";
   command.option("--header <key=value>", help, collectOption);
   return async (given, cli) => {

@@ -9,7 +9,7 @@ import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
 import type { Facts, Output } from "./output.ts";
 
-/** A table of tasks, at most {@link TABLE_WIDTH} characters wide unless ids are long. */
+/** A table of tasks, at most {@link TABLE_WIDTH} characters wide unless ids or tags are long. */
 export function taskTable(tasks: readonly TaskView[], now: number): [string[], string[][]] {
   const titles = ["ID", "NAME", "QUEUE", "STATE", "AGE"];
   const rows = tasks.map((task) => [
@@ -25,11 +25,20 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
   const used = widths.reduce((sum, width) => sum + width + 2, 0);
   const room = Math.max(DETAIL_WIDTH_MIN, TABLE_WIDTH - used);
   const details = tasks.map((task) => shortened(detailOf(task, now), room));
-  return [[...titles, "DETAIL"], rows.map((row, index) => [...row, details[index] ?? ""])];
+  const tags = tasks.map((task) => shortened(tagWords(task.tags).join(" "), TAGS_WIDTH_MAX));
+  const last = tags.some(Boolean) ? ["DETAIL", "TAGS"] : ["DETAIL"];
+  const whole = rows.map((row, index) => [...row, details[index] ?? "", tags[index] ?? ""]);
+  return [[...titles, ...last], whole.map((row) => row.slice(0, titles.length + last.length))];
+}
+
+/** Tags as words that can be pasted after `--tag`. */
+export function tagWords(tags: readonly string[] = []): string[] {
+  return tags.map(shellWord);
 }
 
 const TABLE_WIDTH = 100;
 const DETAIL_WIDTH_MIN = 24;
+const TAGS_WIDTH_MAX = 60;
 const LABEL_WIDTH = 11;
 
 /** The most useful detail for a task's state: why it failed, its progress, or when it runs. */
@@ -120,6 +129,7 @@ function orderOf(task: TaskView): Facts {
   const { headers, schedule, throttle, debounce } = task;
   return {
     input: jsonText(task.input),
+    tags: tagWords(task.tags),
     headers: Object.keys(headers).length === 0 ? undefined : jsonText(headers),
     queue: task.queue,
     priority: String(task.priority),

@@ -50,6 +50,7 @@ export interface TaskRow {
   readonly attempt: number;
   /** The agent that runs it, or ran it last. */
   readonly agent?: string | undefined;
+  readonly tags?: readonly string[] | undefined;
   readonly idle: boolean;
   /** In percent. */
   readonly progress: number | undefined;
@@ -79,7 +80,11 @@ export interface TaskQuery {
   readonly queue?: string | readonly string[] | undefined;
   readonly name?: string | readonly string[] | undefined;
   readonly agent?: string | readonly string[] | undefined;
-  /** Only tasks with this text in their id, input or error; of many, some are looked at. */
+  /** Only top-level tasks with this tag. An empty or `undefined` one is refused. */
+  readonly tag?: string;
+  /** Only top-level tasks: no steps of workflows. */
+  readonly roots?: boolean | undefined;
+  /** Only tasks with this text in their id, tags, input or error. */
   readonly text?: string | undefined;
   readonly state?: TaskState | undefined;
   readonly prefix?: string | undefined;
@@ -113,7 +118,7 @@ export interface TaskList extends ShownMoment {
   readonly rows: readonly TaskRow[];
   /** The cursor of the next page; absent on the last one. */
   readonly cursor: string | undefined;
-  /** For `recent`: keeps the list in place, see {@link TaskQuery}. */
+  /** For `recent` without a tag: keeps the list in place, see {@link TaskQuery}. */
   readonly top: string | undefined;
   /** Number of tasks added since `top` or among those of `ids`, up to one page. */
   readonly newer: number;
@@ -344,6 +349,7 @@ export type Act =
       readonly queue?: string | undefined;
       readonly in?: string | undefined;
       readonly id?: string | undefined;
+      readonly tags?: readonly string[] | undefined;
       readonly at?: string | undefined;
       readonly priority?: number | undefined;
     }

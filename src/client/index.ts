@@ -209,7 +209,7 @@ export class DashboardClient {
     const response = await this.#send(operation, undefined, {
       method: "POST",
       headers: { "content-type": "application/json", "x-etask": "1" },
-      body: JSON.stringify(input),
+      body: JSON.stringify(withTagKept(input)),
     });
     return (await response.json()) as Result;
   }
@@ -233,13 +233,23 @@ export class DashboardClient {
   }
 }
 
+/** JSON drops `tag: undefined`, which would select all tasks. The server refuses `null`. */
+function withTagKept(input: { readonly tag?: unknown; readonly filter?: unknown }): object {
+  if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
+  const filter = withTagKept(input.filter as object);
+  return { ...input, filter, ...("tag" in input && { tag: input.tag ?? null }) };
+}
+
 /** Encodes a query for the address; a list becomes repeated parameters. */
 function textOf(query: object = {}): string {
-  const pairs = Object.entries(query).flatMap(([key, value]) =>
-    [value]
-      .flat()
-      .filter((each) => each !== undefined && each !== "")
-      .map((each): [string, string] => [key, String(each)]),
+  const pairs = Object.entries(query).flatMap(([key, value]): [string, string][] =>
+    // The server refuses an empty tag. Without one, it would select all tasks.
+    key === "tag"
+      ? [[key, typeof value === "string" ? value : ""]]
+      : [value]
+          .flat()
+          .filter((each) => each !== undefined && each !== "")
+          .map((each): [string, string] => [key, String(each)]),
   );
   return new URLSearchParams(pairs).toString();
 }

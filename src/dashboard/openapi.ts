@@ -12,6 +12,7 @@ const TEXT_OR_INTEGER = { anyOf: [{ type: "string" }, INTEGER] };
 
 const SCHEMAS: Readonly<Record<FieldType, object>> = {
   text: { type: "string" },
+  texts: { type: "array", items: { type: "string" } },
   integer: INTEGER,
   boolean: { type: "boolean" },
   duration: { ...TEXT_OR_INTEGER, examples: ["30s"] },
@@ -93,8 +94,10 @@ function objectOf(fields: InputFields): object {
   };
 }
 
-function schemaOf({ type, help, choices, list, itemsMax, nullable, fields }: Field): object {
-  const one = fields ? objectOf(fields) : { ...SCHEMAS[type], ...(choices && { enum: choices }) };
+function schemaOf({ type, help, choices, list, itemsMax, nullable, scope, fields }: Field): object {
+  const one = fields
+    ? objectOf(fields)
+    : { ...SCHEMAS[type], ...(choices && { enum: choices }), ...(scope && { minLength: 1 }) };
   const several = { type: "array", items: one, ...(itemsMax && { maxItems: itemsMax }) };
   if (list) return { description: help, ...(fields ? several : { anyOf: [one, several] }) };
   const mayBeNull = nullable && type !== "json";

@@ -115,3 +115,27 @@ for state in ("down", "silent"):
   },
   PROCESSES_MS,
 );
+
+test(
+  "python client: tasks are tagged, listed and watched by tag, and None is no tag",
+  async () => {
+    await using api = await serveDashboard();
+    const program = `import etask
+client = etask.Client("${api.url}")
+start = client.call("tasks.list")["revision"]
+for id, tag in [("a", "other"), ("b", "x, y"), ("c", "x, y")]:
+    client.enqueue("t", id=id, queue="q", tags=[tag])
+print(sorted(task["id"] for task in client.tasks(tag="x, y", limit=1)))
+print(next(client.watch(after=start, tag="x, y"))["id"])
+for found in (client.tasks(tag=None), client.watch(after=start, tag=None)):
+    try: print(next(found))
+    except etask.EtaskError as error: print(error.code)`;
+    expect(await python("-c", program)).toEqual([
+      "['b', 'c']",
+      "b",
+      "INVALID_OPTIONS",
+      "INVALID_OPTIONS",
+    ]);
+  },
+  PROCESSES_MS,
+);

@@ -103,9 +103,9 @@ function Enqueue({ name, isKnown }: { readonly name: string; readonly isKnown: b
   const fields: readonly Field[] = [
     { name: "input", label, type: JSON_VALUE, empty: "none" },
     ...(isKnown ? [] : [{ name: "queue", label: "Into queue", type: TEXT }]),
+    { name: "tags", label: 'Tags (JSON, such as ["order:A-19"])', type: JSON_VALUE, empty: "none" },
   ];
-  const save = ({ input, queue }: Values) =>
-    actOrSay({ action: "enqueue", name, input, queue: queue as string | undefined }, "enqueued");
+  const save = (values: Values) => actOrSay({ action: "enqueue", name, ...values }, "enqueued");
   return (
     <details class="edit">
       <summary>Enqueue a task</summary>

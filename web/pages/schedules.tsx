@@ -5,6 +5,7 @@ import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Json } from "../parts/json.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
+import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, dateText, durationText } from "../parts/time.tsx";
 import { linkTo, may, past } from "../state.ts";
 
@@ -99,6 +100,7 @@ export function SchedulePage({ name }: { readonly name: string }) {
               {schedule.declared && ` Declared by the app ${schedule.declared.app}`}
               {schedule.declared?.droppedAt && ", whose code no longer declares it: remove it"}
               {schedule.declared && "."}
+              <Tags of={schedule.tags} />
             </p>
             {schedule.paused && (
               <p class="note warn">

@@ -10,6 +10,7 @@ import { Help, ReasonText } from "../parts/help.tsx";
 import { Json } from "../parts/json.tsx";
 import { Log } from "../parts/log.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
+import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, durationText, Since } from "../parts/time.tsx";
 import { Workflow } from "../parts/workflow.tsx";
 import { linkTo, may, past } from "../state.ts";
@@ -56,6 +57,7 @@ export function TaskPage({
             a step of <a href={linkToTask(task.parent)}>{shortId(task.parent)}</a>
           </>
         )}
+        <Tags of={task?.tags} />
       </p>
       <Answer of={answer}>
         {({ task: found, cut, inputRedacted = false, why }) => (

@@ -46,11 +46,14 @@ export function Tasks({
   const { query } = route.value;
   const text = (name: string) => query.get(name) ?? undefined;
   const tab = group ? "failed" : ((text("tab") ?? (queue ? "waiting" : "recent")) as TaskTab);
+  const tag = text("tag");
   const filter = {
     ...{ tab, group },
     queue: queue ?? meant("queues", text("queue")),
     name: name ?? meant("kinds", text("name")),
     agent: text("agent"),
+    ...(tag !== undefined && { tag }),
+    roots: text("roots") === "true" || undefined,
     ...(SEARCHED.includes(tab) && {
       state: text("state") as TaskRow["state"] | undefined,
       prefix: text("prefix"),
@@ -93,6 +96,8 @@ export function Tasks({
                   queue: undefined,
                   name: undefined,
                   agent: undefined,
+                  tag: undefined,
+                  roots: undefined,
                 })}
               >
                 Clear the filter

@@ -1,4 +1,5 @@
 /** The actions on selected tasks, or on all that match. */
+import { printable } from "../../src/base/text/printable.ts";
 import type { Act, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { act, actOnAll, notice, skippedText, tryOut } from "../acting.ts";
 import { shortId } from "../ids.ts";
@@ -64,7 +65,7 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
 }
 
-async function actOnMatching(filter: object, request: Deed): Promise<void> {
+async function actOnMatching(filter: { readonly tag?: string }, request: Deed): Promise<void> {
   const { action, label, done } = request;
   const asked: Act = { action, filter, ...request.options };
   const would = await tryOut(asked);
@@ -78,7 +79,8 @@ async function actOnMatching(filter: object, request: Deed): Promise<void> {
   const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
   const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
   const some = would.ids.slice(0, 3).map(shortId).join(", ");
-  const text = `All matching tasks, such as ${some}.${skippedText(would)}`;
+  const whose = filter.tag ? ` with the tag “${printable(filter.tag)}”` : "";
+  const text = `All matching tasks${whose}, such as ${some}.${skippedText(would)}`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
   const words = {
     ...wordsFor(request),
@@ -100,7 +102,7 @@ export function Bulk({
 }) {
   const deeds = DEEDS.filter(({ right, tabs }) => may(right) && tabs.includes(tab));
   // Without a filter, "all" would mean every task that ever existed. A group has its own button.
-  const isSome = Object.values({ ...filter, tab: undefined }).some(Boolean);
+  const isSome = Object.values({ ...filter, tab: undefined, roots: undefined }).some(Boolean);
   // Nor can the server act on what was found by a text.
   const isFound = ["group", "text"].some((key) => (filter as Record<string, unknown>)[key]);
   const canMeanAll = !isFound && tab !== "workflows" && (!SEARCHED.includes(tab) || isSome);

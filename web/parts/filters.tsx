@@ -25,6 +25,7 @@ export function Filters({
   const fields = [
     ...(withQueue ? [["queue", "Queue"]] : []),
     ...(withName ? [["name", "Task"]] : []),
+    ["tag", "Tag"],
     // The page of a node links here.
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
     ...(searches
@@ -61,6 +62,16 @@ export function Filters({
           </select>
         </label>
       )}
+      <label>
+        <input
+          type="checkbox"
+          checked={query.get("roots") === "true"}
+          onChange={({ currentTarget: { checked } }) =>
+            setQuery({ roots: checked ? "true" : undefined, cursor: undefined })
+          }
+        />
+        Top-level only
+      </label>
       {searches && <Between since={query.get("since")} until={query.get("until")} />}
     </form>
   );
@@ -71,8 +82,9 @@ function Field({ name, label }: { readonly name: string; readonly label: string 
   const set = route.value.query.get(name) ?? "";
   const [field, change] = useState({ set, typed: set });
   if (field.set !== set) change({ set, typed: set });
+  // Spaces can be part of a tag.
   const apply = (value: string) =>
-    setQuery({ [name]: value.trim() || undefined, cursor: undefined });
+    setQuery({ [name]: (name === "tag" ? value : value.trim()) || undefined, cursor: undefined });
   return (
     <label>
       {label}
@@ -84,7 +96,7 @@ function Field({ name, label }: { readonly name: string; readonly label: string 
         onInput={({ currentTarget: { value } }) => change({ set, typed: value })}
         onChange={({ currentTarget: { value } }) => apply(value)}
         onKeyDown={({ key, currentTarget: { value } }) => {
-          if (key === "Enter" && value.trim() !== set) apply(value);
+          if (key === "Enter" && field.typed !== set) apply(value);
         }}
       />
     </label>

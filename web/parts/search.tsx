@@ -1,9 +1,11 @@
-/** One field that leads to everything: by its name, by its id, or by what is in it. */
+/** One field that leads to everything: by its name, by its id, by a tag, or by what is in it. */
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
+import type { TaskList, TaskQuery } from "../../src/client/index.ts";
 import { ask } from "../answers.ts";
 import { names, namesWith, readNames } from "../names.ts";
 import { linkTo } from "../state.ts";
+import { linkToTag } from "./tags.tsx";
 
 interface Choice {
   readonly text: string;
@@ -14,6 +16,7 @@ interface Choice {
 
 /** Most names of each sort, and most ids, that are offered. */
 const OFFERED = 4;
+const TAG_LENGTH_MAX = 200;
 const PAUSE_MS = 150;
 const ID = /^[a-z\d][\w.:@/-]*$/i;
 
@@ -29,21 +32,21 @@ export function Search() {
   const field = useRef<HTMLInputElement>(null);
   const typed = useSignal("");
   const chosen = useSignal(-1);
-  const ids = useSignal<readonly string[]>([]);
+  const stored = useSignal<readonly Choice[]>([]);
   const text = typed.value.trim();
   useEffect(() => {
-    ids.value = [];
+    stored.value = [];
     let isOver = false;
     const timer = setTimeout(async () => {
-      const found = await idsWith(text);
-      if (!isOver) ids.value = found;
+      const found = await storedFor(text);
+      if (!isOver) stored.value = found;
     }, PAUSE_MS);
     return () => {
       isOver = true;
       clearTimeout(timer);
     };
   }, [text]);
-  const choices = text === "" ? [] : choicesFor(text, ids.value);
+  const choices = text === "" ? [] : choicesFor(text, stored.value);
   const type = (value: string) => {
     typed.value = value;
     chosen.value = -1;
@@ -56,11 +59,10 @@ export function Search() {
   const submit = async (event: Event) => {
     event.preventDefault();
     if (text === "") return;
-    const known = choices[chosen.value] ?? choices.find((each) => each.text === text);
-    go(
-      known?.link ??
-        ((await idsWith(text)).includes(text) ? linkTo("task", text) : linkToText(text)),
-    );
+    const isExact = (each: Choice) => each.text === text;
+    const known =
+      choices[chosen.value] ?? choices.find(isExact) ?? (await storedFor(text)).find(isExact);
+    go(known?.link ?? linkToText(text));
   };
   const press = (event: KeyboardEvent) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
@@ -82,7 +84,7 @@ export function Search() {
           role="combobox"
           list={undefined}
           placeholder="Find an order, a customer, a queue…"
-          aria-label="Find tasks by id or input, and everything else by name"
+          aria-label="Find tasks by id, tag or input, and everything else by name"
           aria-expanded={choices.length > 0}
           aria-controls="choices"
           aria-activedescendant={chosen.value < 0 ? undefined : `choice${chosen.value}`}
@@ -115,7 +117,7 @@ export function Search() {
   );
 }
 
-function choicesFor(text: string, ids: readonly string[]): readonly Choice[] {
+function choicesFor(text: string, stored: readonly Choice[]): readonly Choice[] {
   const named = SORTS.flatMap(([sort, is]) =>
     namesWith(names.value?.[sort] ?? [], text)
       .slice(0, OFFERED)
@@ -125,12 +127,11 @@ function choicesFor(text: string, ids: readonly string[]): readonly Choice[] {
         link: linkTo(is, name),
       })),
   );
-  const tasks = ids.map((id) => ({ text: id, is: "task", link: linkTo("task", id) }));
   const inErrors = linkTo("errors", undefined, { text });
   return [
     ...named,
-    ...tasks,
-    { text: `“${text}”`, is: "in inputs and errors of tasks", link: linkToText(text) },
+    ...stored,
+    { text: `“${text}”`, is: "in tags, inputs and errors of tasks", link: linkToText(text) },
     { text: `“${text}”`, is: "in error groups", link: inErrors },
   ];
 }
@@ -139,12 +140,18 @@ function linkToText(text: string): string {
   return linkTo("tasks", undefined, { text });
 }
 
-/** The first ids that begin with this; a whole id is the first of them. */
-async function idsWith(prefix: string): Promise<readonly string[]> {
-  if (!ID.test(prefix)) return [];
-  const query = { tab: "all", prefix, limit: OFFERED } as const;
-  return ask("tasks", query).then(
-    ({ rows }) => rows.map(({ id }) => id),
-    () => [],
-  );
+/** The first ids that begin with the text, and the tag if a task has it. */
+async function storedFor(text: string): Promise<readonly Choice[]> {
+  const [tagged, begun] = await Promise.all([
+    text && [...text].length <= TAG_LENGTH_MAX ? listOf({ tag: text, limit: 1 }) : undefined,
+    ID.test(text) ? listOf({ tab: "all", prefix: text, limit: OFFERED }) : undefined,
+  ]);
+  return [
+    ...(begun?.rows ?? []).map(({ id }) => ({ text: id, is: "task", link: linkTo("task", id) })),
+    ...(tagged?.rows.length || tagged?.cursor ? [{ text, is: "tag", link: linkToTag(text) }] : []),
+  ];
+}
+
+function listOf(query: TaskQuery): Promise<TaskList | undefined> {
+  return ask("tasks", query).catch(() => undefined);
 }

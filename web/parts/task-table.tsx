@@ -9,6 +9,7 @@ import { Bar, State, Table } from "./basics.tsx";
 import { besideOnClick, openTask, showBeside } from "./beside.tsx";
 import { Bulk, retryTasks } from "./bulk.tsx";
 import type { StillRow } from "./still.tsx";
+import { Tags } from "./tags.tsx";
 import { Ago, Since } from "./time.tsx";
 
 /** The id of the task whose row has the focus, or which is shown beside the list. */
@@ -141,6 +142,7 @@ function Row({
       </td>
       <td class="name" title={name}>
         {name}
+        <Tags of={row.tags} />
       </td>
       <th scope="row" class="id">
         <a href={linkTo("task", id)} title={id} onClick={besideOnClick(id)}>

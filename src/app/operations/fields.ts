@@ -6,10 +6,10 @@ import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
 
 /**
  * What a field takes. `time` is an instant, `age` an instant or how long ago it was, and `moment`
- * an age or a revision.
+ * an age or a revision. `texts` is always an array, and a repeatable flag.
  */
 export type FieldType =
-  "text" | "integer" | "boolean" | "duration" | "time" | "age" | "moment" | "json";
+  "text" | "texts" | "integer" | "boolean" | "duration" | "time" | "age" | "moment" | "json";
 
 /** A field of an operation's input. It yields a flag of the command and a schema in OpenAPI. */
 export interface Field {
@@ -24,6 +24,8 @@ export interface Field {
   readonly itemsMax?: number;
   /** `null` is a value. Otherwise it is the same as no value. */
   readonly nullable?: true;
+  /** It says whose tasks are meant, so an empty or repeated value is refused, never dropped. */
+  readonly scope?: true;
   /** It is an object with these fields. */
   readonly fields?: InputFields;
   /** A right that giving it needs, besides that of the operation. */
@@ -90,8 +92,15 @@ export const BULK: InputFields = {
   cursor: textField("cursor", "continue from the cursor of an earlier run"),
 };
 
-const NAMED: InputFields = {
+/** Selects the tasks whose changes are watched. */
+export const WATCH_FILTER: InputFields = {
   prefix: textField("prefix", "only ids with this prefix"),
+  tag: textField("tag", "only top-level tasks with this tag", { scope: true }),
+  roots: field("boolean", "only top-level tasks, without the steps of workflows"),
+};
+
+const NAMED: InputFields = {
+  ...WATCH_FILTER,
   queue: textField("queue", "only tasks in this queue", { list: true }),
   name: textField("task", "only tasks with this name", { list: true }),
   agent: textField("name", "only tasks for this agent", { list: true, right: "payloads" }),
@@ -160,7 +169,7 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
   totalTimeout: field("duration", "time limit for the whole task, including waiting and retries"),
   expiresIn: field("duration", "expire the task if it has not started within this time"),
   expiresAt: field("time", "expire the task if it has not started by this time"),
-  tags: field("json", "a list of tags, in addition to those of the definition"),
+  tags: field("texts", "tags to add to those of the definition", { label: "tag" }),
   headers: field("json", "an object of short texts that the handler reads from ctx.headers"),
   timeout: field("json", "time limit per attempt: a duration, or { soft, hard }"),
   retry: field("json", "{ attempts, backoff, delay, max, jitter, noRetry }"),

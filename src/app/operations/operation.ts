@@ -3,7 +3,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Right } from "../../base/security/rights.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
+import { requireBoolean, requireKnownKeys, shown } from "../../base/values/options.ts";
 import type { ManyProgress } from "../../task/query/act-on-many.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import type { App } from "../app.ts";
@@ -75,7 +75,12 @@ export function knownInput(name: string, operation: Operation, given: unknown): 
 function knownIn(what: string, fields: InputFields, given: unknown): OperationInput {
   requireKnownKeys(what, given as object, Object.keys(fields));
   const entries = Object.entries(given as object).flatMap(([name, value]) => {
-    const { type, nullable, list, fields: inner } = fields[name] as InputFields[string];
+    const { type, nullable, list, scope, fields: inner } = fields[name] as InputFields[string];
+    if (scope && (value ?? "") === "") {
+      throw new InvalidOptionsError(
+        `${name} must not be empty; got ${shown(value)}. Pass a ${name}, or leave it out.`,
+      );
+    }
     if (value === undefined || (value === null && !nullable)) return [];
     if (type === "boolean") requireBoolean(name, value);
     if (!inner) return [[name, value]];

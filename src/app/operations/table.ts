@@ -22,6 +22,7 @@ import type { AskOptions, TaskHandle } from "../../task/define/handle.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId } from "../../task/keys/names.ts";
 import { redactedLetter } from "../../task/query/dead-letter.ts";
+import type { TaskFilter } from "../../task/query/filter.ts";
 import type { Page } from "../../task/read/page.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import {
@@ -41,6 +42,7 @@ import {
   TASK_FILTER,
   taskFields,
   textField,
+  WATCH_FILTER,
 } from "./fields.ts";
 import type { CallContext, Operation } from "./operation.ts";
 
@@ -56,10 +58,11 @@ export interface TaskOperations {
   /** The task once it has ended, or as it is after the timeout. */
   wait(id: string, options?: PollOptions): Promise<TaskView>;
   /**
-   * The next changes of the tasks with a prefix; pass `after` on to miss none. See also `watch`.
+   * The next changes of the matching tasks; pass `after` on to miss none. See also `watch`.
    */
   changes(
-    options?: PollOptions & { readonly prefix?: string; readonly after?: Revision },
+    options?: PollOptions &
+      Pick<TaskFilter, "prefix" | "tag" | "roots"> & { readonly after?: Revision },
   ): Promise<ChangePage>;
 }
 
@@ -152,7 +155,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Waits for the next changes of tasks, and returns them in order and without gaps.",
     right: "read",
     options: {
-      prefix: textField("prefix", "only ids with this prefix"),
+      ...WATCH_FILTER,
       after: field("integer", "start after this revision (default: now)", { label: "revision" }),
       ...POLL,
     },

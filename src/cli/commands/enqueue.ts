@@ -24,7 +24,7 @@ Examples:
   $ etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/
   $ etask enqueue report.build --input @report.json --app tasks.ts --wait --wait-timeout 5m
   $ etask enqueue mail.send --each mails.jsonl --queue mail
-  $ etask enqueue disk.scan --unique sdb
+  $ etask enqueue disk.scan --unique sdb --tag rack:7 --tag ticket:81
   $ etask enqueue mail.send --in 2h --expires-in 1d --timeout 30s --total-timeout 1h
   $ etask enqueue disk.scrub --when idle --preempt --queue slow --id ticket-82
   $ etask enqueue report.build --at 2030-01-31T09:00:00Z

@@ -37,6 +37,7 @@ export const LIST_COMMANDS: Presentations = {
     notes: LIST_NOTES,
     examples: [
       "--latest",
+      "--tag tenant:acme --state failed",
       "--latest --contains A-19",
       "--latest --state failed expired --since 2h",
       "--prefix node-7/ --until 2030-01-31T09:00Z",

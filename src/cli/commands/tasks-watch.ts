@@ -1,4 +1,6 @@
 import type { Command } from "commander";
+import { WATCH_FILTER } from "../../app/operations/fields.ts";
+import { knownInput, type OperationInput } from "../../app/operations/operation.ts";
 import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
@@ -11,10 +13,11 @@ import {
   storeUrlOf,
   withApp,
 } from "../cli.ts";
+import { addFlags } from "../flags.ts";
+import { operationOf } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 
 interface WatchArguments extends GlobalOptions {
-  readonly prefix?: string;
   readonly after?: string;
 }
 
@@ -26,22 +29,26 @@ the revision to continue from with --after. Several changes may share a revision
 
 Examples:
   $ etask tasks watch --prefix node-7/
+  $ etask tasks watch --tag tenant:acme
   $ etask tasks watch --after 1042 --json
 `;
 
 /** Adds `etask tasks watch`. */
 export function addTasksWatch(tasks: Command, cli: Cli): void {
-  tasks
-    .command("watch")
-    .description("Streams task changes as they happen.")
-    .option("--prefix <prefix>", "only ids with this prefix")
+  const command = tasks.command("watch").description("Streams task changes as they happen.");
+  const readFilter = addFlags(command, WATCH_FILTER);
+  command
     .option("--after <revision>", "start after this revision (default: now)")
     .addHelpText("after", EXAMPLES)
-    .action((_options, command: Command) => watch(cli, command.optsWithGlobals<WatchArguments>()));
+    .action(async () => {
+      const given = command.optsWithGlobals();
+      const filter = await readFilter(given, cli);
+      await watch(cli, given, knownInput("tasks watch", operationOf("tasks.changes"), filter));
+    });
 }
 
-async function watch(cli: Cli, options: WatchArguments): Promise<void> {
-  const { prefix, after, ...global } = await storeAlone(cli, options);
+async function watch(cli: Cli, options: WatchArguments, filter: OperationInput): Promise<void> {
+  const { after, ...global } = await storeAlone(cli, options);
   const { output } = cli;
   const given = after === undefined ? undefined : wholeNumber("--after", after);
   using stop = catchStopSignals(cli.clock);
@@ -50,11 +57,7 @@ async function watch(cli: Cli, options: WatchArguments): Promise<void> {
   await withApp(cli, global, async (app) => {
     let revision = given ?? (await currentRevision(app.store));
     output.note(`Watching changes after revision ${revision}.`, { revision });
-    const changes = app.tasks.watch({
-      after: revision,
-      signal: stop.signal,
-      ...(prefix !== undefined && { prefix }),
-    });
+    const changes = app.tasks.watch({ ...filter, after: revision, signal: stop.signal });
     // After the signal, the rest of a revision still comes, so that the last one is complete.
     for await (const change of changes) {
       revision = change.revision;

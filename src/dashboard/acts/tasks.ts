@@ -1,4 +1,5 @@
 /** The page's actions on selected tasks, on all that match a filter, and on a group of errors. */
+import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
@@ -21,7 +22,7 @@ import { CHANGED_MAX, operate, type Requester } from "../operate.ts";
 
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
-const FILTERS = ["tab", "state", "queue", "name", "prefix", "error", "since", "until", "agent"];
+const FILTERS = ["tab", ...Object.keys(TASK_FILTER)];
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   recent: undefined,
@@ -43,10 +44,13 @@ export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted 
   };
 }
 
-/** The fields that have a value. Forms send an empty text for none, but that is an input. */
+/** Fields that are passed on even if they are empty: such an input is valid, such a tag an error. */
+const KEPT = ["input", "tag", "tags"];
+
+/** The fields that have a value. Forms send an empty text for none. */
 export function withValues(given: object): OperationInput {
   const hasValue = ([name, value]: [string, unknown]) =>
-    value !== undefined && (name === "input" || (value !== null && value !== ""));
+    value !== undefined && (KEPT.includes(name) || (value !== null && value !== ""));
   return Object.fromEntries(Object.entries(given).filter(hasValue));
 }
 
@@ -175,10 +179,10 @@ function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
     );
   }
   const selection = withValues({ ...others, state: ofTab ?? state });
-  if (Object.keys(selection).length > 0) return selection;
+  if (Object.values(selection).some((value) => value !== false)) return selection;
   throw new InvalidOptionsError(
     "filter must select tasks by tab (waiting, scheduled, running, failed), " +
-      "state, queue, name, prefix or error.",
+      "state, queue, name, tag, prefix or error.",
   );
 }
 

@@ -14,6 +14,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
   return {
     ...{ id, name, queue, priority, state, attempt, worker, revision },
     agent: task.agent,
+    tags: task.tags?.length ? task.tags : undefined,
     idle: task.when === "idle",
     progress: task.progress?.percent,
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),

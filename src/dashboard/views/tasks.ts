@@ -10,10 +10,17 @@ import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { viewWork } from "../../broker/queues/work-view.ts";
 import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
-import type { DeadLetter, TaskView } from "../../index.ts";
+import type { DeadLetter, TaskFilter, TaskView } from "../../index.ts";
 import { requireId } from "../../task/keys/names.ts";
-import { cursorFrom, type QueryPage, selectionOf, type TaskOrder } from "../../task/query/query.ts";
-import { type Found, searchTasks } from "../../task/query/search.ts";
+import {
+  cursorFrom,
+  matchOf,
+  type Query,
+  type QueryPage,
+  selectionOf,
+  type TaskOrder,
+} from "../../task/query/query.ts";
+import { type Found, isOpenWorkflow, searchTasks } from "../../task/query/search.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
@@ -69,7 +76,8 @@ export const TASKS: View = {
     };
     const ids = requireIds(query.getAll("ids"));
     const isSearch = asked.text !== undefined;
-    const isTop = tab === "recent" && !isSearch && !asked.cursor && ids.length === 0;
+    const hasTop = tab === "recent" && !query.has("tag");
+    const isTop = hasTop && !isSearch && !asked.cursor && ids.length === 0;
     const top = isTop ? text("top") : undefined;
     // Nobody looks through thousands of tasks again for rows that are there already.
     const found: TabPage & Partial<Found> =
@@ -90,7 +98,7 @@ export const TASKS: View = {
       }),
       cursor,
       complete: cursor === undefined ? !partial : tasks.length >= asked.limit / 2,
-      top: tab === "recent" && first ? cursorFrom(first) : undefined,
+      top: hasTop && first ? cursorFrom(first) : undefined,
       newer:
         ids.length === 0 ? (known === -1 ? latest.length : known) : othersIn(tasks, ids, asked),
       looked: isSearch || asked.cursor || isShort ? looked : undefined,
@@ -141,24 +149,44 @@ const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
   ...({ workflows: "workflows", failed: "failed", all: "id" } as const),
 };
 const TABS = Object.keys(ORDERS) as readonly TaskTab[];
-const FILTERS = ["prefix", "queue", "name", "agent", "state", "error", "since", "until"];
+const FILTERS = ["prefix", "queue", "name", "agent", "state", "error", "since", "until", "tag"];
+
+/** The tabs that take the tasks of a tag from its index, each with the test for its own. */
+const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
+  waiting: (_, { state }) => state === "pending",
+  scheduled: (_, { state }) => state === "scheduled",
+  failed: (_, { state }) => state === "failed",
+  workflows: isOpenWorkflow,
+};
 
 function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
   const { store, clock, query, redact } = deps;
-  if (tab === "failed" && query.has("group")) return inGroup(deps, asked);
-  if (query.getAll("agent").some(Boolean) && !deps.payloads) {
+  const inTab = query.has("tag") ? IN_TAB[tab] : undefined;
+  const selection = selectionOf(filterOf(deps), clock.now(), inTab);
+  if (tab === "failed" && query.has("group")) return inGroup(deps, asked, selection.fits);
+  const order = inTab ? "latest" : ORDERS[tab];
+  return searchTasks({ store, clock, order, ...selection, ...asked, redact });
+}
+
+function filterOf({ query, payloads }: ViewDeps): TaskFilter {
+  if (query.getAll("agent").some(Boolean) && !payloads) {
     throw new Forbidden("The filter agent needs the right payloads.");
   }
-  const filter = FILTERS.flatMap((name) => {
-    const values = query.getAll(name).filter(Boolean);
+  const given = FILTERS.flatMap((name) => {
+    // An empty tag is kept, so that it is refused.
+    const values = query.getAll(name).filter((value) => value !== "" || name === "tag");
     return values.length === 0 ? [] : [[name, values.length === 1 ? values[0] : values]];
   });
-  const selection = selectionOf(Object.fromEntries(filter), clock.now());
-  return searchTasks({ store, clock, order: ORDERS[tab], ...selection, ...asked, redact });
+  const roots = requireOneOf("roots", query.get("roots") || "false", ["true", "false"]);
+  return { ...Object.fromEntries(given), roots: roots === "true" };
 }
 
 /** The tasks in a group of errors, newest failure first. */
-async function inGroup(deps: ViewDeps, { cursor, limit }: Asked): Promise<TabPage> {
+async function inGroup(
+  deps: ViewDeps,
+  { cursor, limit }: Asked,
+  fits: Query["fits"],
+): Promise<TabPage> {
   const { letters, complete } = await readFailures(deps.store);
   const groups = await groupFailures(deps.store, letters, deps);
   const placeOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
@@ -167,11 +195,8 @@ async function inGroup(deps: ViewDeps, { cursor, limit }: Asked): Promise<TabPag
     .filter(({ place }) => cursor === undefined || place < cursor)
     .toSorted((a, b) => (a.place < b.place ? 1 : -1));
   const page = places.slice(0, limit);
-  const tasks = await sameTasks(
-    deps,
-    page.map(({ id }) => id),
-    [],
-  );
+  const read = await inLanes(page, (each) => matchOf({ store: deps.store, fits }, each));
+  const tasks = read.filter((task) => task !== undefined);
   const next = places.length > limit ? page.at(-1)?.place : undefined;
   return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
 }

@@ -59,7 +59,7 @@ async function filtered(query: Query): Promise<Found & QueryPage> {
   });
   // Each step of a list by time also reads tasks of other times.
   const [since, until] = [page.cursor, query.cursor].map((cursor) =>
-    query.order === "latest" ? placeIn(cursor)?.ms : undefined,
+    query.order === "latest" && !query.tag ? placeIn(cursor)?.ms : undefined,
   );
   const own = [...createdAt.values()].filter((ms) => ms >= (since ?? 0) && ms <= (until ?? ms));
   const backTo = since === undefined ? undefined : new Date(since).toISOString();
@@ -97,8 +97,10 @@ function hasText({ text = "", redact = (task) => task }: Search) {
   // In JSON, quotes and line breaks are written otherwise.
   const inJson = JSON.stringify(wanted).slice(1, -1);
   return (task: TaskView): boolean => {
-    const { id, input, error } = redact(task);
-    const searched = [id, error?.name, error?.code, error?.message].join("\n").toLowerCase();
+    const { id, tags = [], input, error } = redact(task);
+    const searched = [id, ...tags, error?.name, error?.code, error?.message]
+      .join("\n")
+      .toLowerCase();
     return searched.includes(wanted) || jsonOf(input).includes(inJson);
   };
 }
