@@ -125,6 +125,7 @@ export type {
   ThrottleOptions,
   UniqueOptions,
 } from "./task/claim.ts";
+export { type Codec, type CodecContext, DecodeFailedError } from "./task/codec/codec.ts";
 export {
   type BatchContext,
   type BatchDefinition,

@@ -11,6 +11,13 @@ import { type DeclaredSchedule, requireDeclared } from "../schedule/define-sched
 import { requireStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreConfig } from "../store/store-url.ts";
+import {
+  CODEC_LAYOUT,
+  type Codec,
+  requireCodec,
+  requireRoomToEncode,
+} from "../task/codec/codec.ts";
+import { Coder } from "../task/codec/coder.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
@@ -52,21 +59,19 @@ export interface AppOptions {
   readonly telemetry?: Telemetry;
   /** Functions that wrap every enqueue and every attempt, outermost first. */
   readonly middleware?: readonly Middleware[];
+  /** Encodes the data of tasks before it is stored, such as `encrypt(…)` from `etask/codec`. */
+  readonly codec?: Codec | undefined;
   /** The clock, for tests. */
   readonly clock?: Clock;
   /** The source of random numbers, for tests. */
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
-  /** @internal */ readonly [LAYOUT_NEEDS]?: readonly LayoutNeed[];
   /** @internal The options of the app that a test has moved. */
   readonly [DEFINITION]?: AppOptions | undefined;
 }
 
 /** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
 export const WATCHED: unique symbol = Symbol.for("etask.watched");
-
-/** @internal The option that lists the features of an app which need a layout above 1. */
-export const LAYOUT_NEEDS: unique symbol = Symbol.for("etask.layoutNeeds");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -87,6 +92,7 @@ const OPTIONS = [
   "logger",
   "telemetry",
   "middleware",
+  "codec",
   "clock",
   "random",
 ];
@@ -110,6 +116,7 @@ export interface AppPlan {
   readonly middleware: readonly Middleware[];
   readonly clock: Clock;
   readonly random: Random;
+  readonly coder: Coder;
   readonly watched: boolean;
   /** A feature whose records older releases would damage adds itself here, in `appPlanOf`. */
   readonly layoutNeeds: readonly LayoutNeed[];
@@ -140,8 +147,21 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const store = definition.store ?? storeOfEnvironment();
   const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
   const runtime = { clock, random, payloadBytesMax, beat, middleware, definition, isReal };
-  const layoutNeeds = options[LAYOUT_NEEDS] ?? [];
-  return { ...runtime, name, schedules, registry, telemetry, given, logger, watched, layoutNeeds };
+  const coder = new Coder(requireCodec(options.codec), clock);
+  if (coder.encodes) requireRoomToEncode(payloadBytesMax);
+  const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
+  return {
+    ...runtime,
+    coder,
+    name,
+    schedules,
+    registry,
+    telemetry,
+    given,
+    logger,
+    watched,
+    layoutNeeds,
+  };
 }
 
 const TELEMETRY = ["enqueue", "run", "observe"];

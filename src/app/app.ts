@@ -6,6 +6,7 @@ import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
+import { runTicker } from "../beat/ticker.ts";
 import { LayoutGuard } from "../broker/layout-guard.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
@@ -18,6 +19,8 @@ import { openSharedStore } from "../store/shared-store.ts";
 import type { Store } from "../store/store.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
 import type { StoreConfig } from "../store/store-url.ts";
+import { decodingStore } from "../task/codec/decoding-store.ts";
+import { encodingStore } from "../task/codec/encoding-store.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
 import { addHost, bindComing } from "../task/define/bindings.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
@@ -52,6 +55,8 @@ declare module "../task/define/app-definition.ts" {
 }
 
 const OBSERVED_MS_MAX = 5_000;
+/** How long a call waits for a codec that fails, as it would for a store that is away. */
+const CODEC_PATIENCE_MS = 9_000;
 
 /** The members of an app that reach its store. */
 const ON_STORE = [
@@ -64,6 +69,7 @@ type Release = (inUse?: Promise<unknown>) => Promise<void>;
 
 /** The entry point: tasks connected with a store. Close it after use, or use `await using`. */
 export class App implements AsyncDisposable {
+  /** Its records are as they are stored, so a codec does not apply. */
   readonly store: Store;
   /** Show, cancel, edit and retry tasks. */
   readonly tasks: Tasks & TaskOperations;
@@ -106,12 +112,14 @@ export class App implements AsyncDisposable {
     this.#runtime = { clock, random };
     this.#release = release;
     this.#layout = layout;
-    const guarded = new LayoutGuard(store, layout);
+    const decoded = withCodec(store, plan);
+    const guarded = new LayoutGuard(decoded, layout);
     this.queues = new Queues(store, this.#runtime);
     this.limits = new Limits(store, this.#runtime);
     const workforce = new Workforce(guarded, clock);
     this.#workforce = workforce;
-    this.services = new TaskServices(store, this.#runtime, payloadBytesMax, {
+    this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
+      codec: { coder: plan.coder, stored: store },
       registry,
       middleware,
       begin: workforce.enqueue,
@@ -187,6 +195,7 @@ export class App implements AsyncDisposable {
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     const parts = {
       store: this.store,
+      coder: this.#plan.coder,
       runtime: this.#runtime,
       registry: this.registry,
       layout: this.#layout,
@@ -213,13 +222,16 @@ export class App implements AsyncDisposable {
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
-    const { beat: options, middleware } = this.#plan;
+    const { beat: options, middleware, coder } = this.#plan;
+    // A schedule from before the codec has a plain input. Its next run encodes it.
+    const ticker: typeof runTicker = (beat, signal) =>
+      runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
     const beat = new Beat(
       this.store,
       this.#runtime,
       options,
       middleware,
-      { logFindings },
+      { logFindings, ticker },
       this.#layout,
     );
     this.#workforce.addBeat(beat);
@@ -340,7 +352,14 @@ async function openApp(plan: AppPlan): Promise<App> {
     await declareLimits(store, registry.tasks, plan.watched);
     if (schedules.length > 0) {
       const find = (task: string) => registry.find(task);
-      await declareSchedules(store, { clock, random }, name, schedules, find, plan.watched);
+      await declareSchedules(
+        withCodec(store, plan),
+        { clock, random },
+        name,
+        schedules,
+        find,
+        plan.watched,
+      );
     }
     app = new App(store, plan, release, layout);
     observed = telemetry?.observe?.(app);
@@ -349,6 +368,11 @@ async function openApp(plan: AppPlan): Promise<App> {
     await (app ? app.close() : release()).catch(() => {});
     throw error;
   }
+}
+
+function withCodec(store: Store, { coder, clock, random }: AppPlan): Store {
+  const patience = { ms: CODEC_PATIENCE_MS, runtime: { clock, random } };
+  return decodingStore(encodingStore(store, coder, { patience }), coder);
 }
 
 function openStoreAt(

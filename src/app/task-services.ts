@@ -9,6 +9,7 @@ import type { BeginNew } from "../broker/enqueue/enqueue.ts";
 import { Producer } from "../broker/producer.ts";
 import { TaskEditor } from "../broker/task-editor.ts";
 import type { Store } from "../store/store.ts";
+import { Coder } from "../task/codec/coder.ts";
 import type { TaskControl } from "../task/define/control.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
@@ -19,6 +20,8 @@ interface ServiceOptions {
   readonly middleware?: readonly Middleware[] | undefined;
   readonly begin?: BeginNew | undefined;
   readonly writer?: Store;
+  /** With a codec: its coder, and the store below it. */
+  readonly codec?: { readonly coder: Coder; readonly stored: Store };
   readonly workers?: (() => Iterable<OwnWorker>) | undefined;
   /** Performs the actions of handles. Default: the editor. */
   readonly control?: TaskControl;
@@ -26,6 +29,7 @@ interface ServiceOptions {
 
 /** The state that `app.tasks`, `task.delay` and the handles of one app share. */
 export class TaskServices {
+  /** With a codec, it encodes what is written and decodes what is read. */
   readonly store: Store;
   /** The same store, for writes that may put a task into a queue. It wakes the app's workers. */
   readonly writer: Store;
@@ -48,9 +52,10 @@ export class TaskServices {
     this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry);
     this.consumer = new Consumer(writer, runtime, bytesMax);
     const { control = this.editor, workers = () => [] } = options;
-    const waiters = new Waiters(store, runtime);
-    const attendance = new Attendance(store, runtime, () => this.#awaited(), workers);
-    this.parts = { store, clock: runtime.clock, control, waiters, attendance, watched: [] };
+    const { coder = new Coder(undefined, runtime.clock), stored = store } = options.codec ?? {};
+    const waiters = new Waiters(stored, runtime);
+    const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
+    this.parts = { store, coder, clock: runtime.clock, control, waiters, attendance, watched: [] };
   }
 
   /** The ids of the tasks that this app is currently waiting for or watching. */

@@ -1,9 +1,11 @@
 import { awaited, limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
 import type { Clock } from "../base/time/clock.ts";
+import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, StoreClosedError } from "../store/store-errors.ts";
+import type { Coder } from "../task/codec/coder.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -16,6 +18,7 @@ import type {
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/steps.ts";
 import {
+  shownFailure,
   TaskCancelledError,
   TaskEndedError,
   TaskExpiredError,
@@ -43,6 +46,7 @@ export interface HandleParts {
   readonly store: Store;
   readonly clock: Clock;
   readonly waiters: Waiters;
+  readonly coder: Coder;
   readonly attendance: Attendance;
   /** Tasks that are currently watched individually. */
   readonly watched: string[];
@@ -134,7 +138,7 @@ export class BackendHandle implements TaskHandle {
       if (backend.store.inbox) await this.#arrived(backend.store, signal);
       const ended = await backend.waiters.wait(this.id, this.#openAt, signal);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
-      return settlementOf(ended);
+      return await settlementOf(ended, backend.coder);
     } catch (error) {
       if (!this.#hasMoved(backend, error)) throw error;
       return this.#settled(signal);
@@ -192,7 +196,7 @@ export class BackendHandle implements TaskHandle {
     const { key, at } = await this.#use(({ control }) =>
       control.sendAsking(this.id, signal, value, once),
     );
-    const { store, clock } = this.#backend();
+    const { store, clock, coder } = this.#backend();
     const name = typeof signal === "string" ? signal : signal.name;
     const late = () =>
       `Timed out after ${ms} ms waiting for task ${this.id} to answer the signal ${name}. The ` +
@@ -206,8 +210,8 @@ export class BackendHandle implements TaskHandle {
     });
     const given = answerUnder(store, key, at, until).then((answer) => answer ?? ended);
     const answer = await Promise.race([given, ended]).finally(() => over.abort());
-    if (answer?.error) throw new SignalRefusedError(this.id, name, answer.error);
-    if (answer) return answer.value as never;
+    if (answer?.error) throw new SignalRefusedError(this.id, name, shownFailure(answer.error));
+    if (answer) return (await coder.decode(answer.value)) as never;
     throw new TaskEndedError(`Task ${this.id} has ended without answering the signal ${name}.`);
   }
 
@@ -284,17 +288,23 @@ export class BackendHandle implements TaskHandle {
   }
 }
 
-function settlementOf({ state, result, error }: StateRecord): Settlement {
+/** Decodes only now, because the watch of the waiters sees the ends of all tasks. */
+async function settlementOf(
+  { state, result, error }: StateRecord,
+  coder: Coder,
+): Promise<Settlement> {
   switch (state) {
     case "succeeded":
-      return { state, result };
+      return { state, result: isEnvelope(result) ? await coder.decode(result) : result };
     case "cancelled":
     case "expired":
       return { state };
     default:
       return {
         state: "failed",
-        error: error ?? { name: "Error", message: "No error was recorded." },
+        error: error
+          ? await coder.decodeFailure(error)
+          : { name: "Error", message: "No error was recorded." },
       };
   }
 }

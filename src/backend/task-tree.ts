@@ -11,6 +11,7 @@ import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import { shownFailure } from "../task/failure.ts";
 import { stepOfTask, takeForgotten } from "../task/forgotten-steps.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
@@ -269,7 +270,7 @@ function stepOf(
     at: new Date(first?.stored.spec.createdAt ?? since ?? 0),
     endedAt: endedAt === undefined ? undefined : new Date(endedAt),
     until: until === undefined ? undefined : new Date(until),
-    error: over && !succeeded ? (error ?? own?.error) : (error ?? failure),
+    error: shownFailure(error ?? (over && !succeeded ? own?.error : failure)),
     ...resolvedOf(own ?? record),
     counts: nodes.length === 0 ? undefined : counts,
     tasks: nodes

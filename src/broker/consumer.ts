@@ -19,6 +19,7 @@ import { untilAnswered } from "../coordination/until-answered.ts";
 import { del } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempt.ts";
+import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
 import { handKey, workerKey } from "../task/keys/keyspace.ts";
@@ -114,6 +115,7 @@ export class Consumer {
   async #take(id: string): Promise<TakenTask | "again" | undefined> {
     const task = await readTask(this.#store, id);
     if (!task) throw new TaskNotFoundError(id);
+    requireKey(task.spec, "take it");
     const position = positionOf(task.spec, task.state);
     const settings = await readQueueSettings(this.#store, position.queue);
     const entry = await this.#store.get(waitingKey(task.spec, task.state));

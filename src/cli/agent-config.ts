@@ -10,6 +10,7 @@ import {
   requireText,
   shown,
 } from "../base/values/options.ts";
+import { type Codec, encrypt } from "../codec/index.ts";
 import { requireLabels } from "../task/keys/names.ts";
 import type { CommandMethodOptions } from "../tasks/command/command-method.ts";
 import type { AgentOptions, AgentTlsOptions } from "../tasks/rpc/agent-options.ts";
@@ -27,10 +28,13 @@ export interface MethodSetting {
 
 /** What the flags or the file set. `serveAgent` validates the options that it shares. */
 export interface AgentSettings
-  extends Partial<Omit<AgentOptions, "store" | "address" | "methods" | "clock" | "random">> {
+  extends Partial<
+    Omit<AgentOptions, "store" | "address" | "methods" | "codec" | "clock" | "random">
+  > {
   readonly store?: string;
   readonly host?: string;
   readonly port?: number;
+  readonly keysFile?: string;
   readonly methods?: Readonly<Record<string, MethodSetting>>;
 }
 
@@ -49,6 +53,7 @@ const FIELDS = [
   "callerGrace",
   "drain",
   "idle",
+  "keysFile",
 ];
 const PATH_LENGTH_MAX = 4_096;
 
@@ -70,6 +75,16 @@ export async function readAgentConfig(file: string): Promise<AgentSettings> {
   }
 }
 
+/** The codec for a file with one key per line. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export async function readKeysFile(file: string): Promise<Codec> {
+  const text = decodeText(`The file ${shown(file)}`, await readFlagFile(file, "--keys-file"));
+  try {
+    return encrypt({ keys: text.split(/[\r\n]+/).filter((line) => line.trim() !== "") });
+  } catch (error) {
+    throw settingError(file, error);
+  }
+}
+
 /** Adds to an error where the setting came from. */
 export function settingError(source: string, error: unknown): unknown {
   if (!isEtaskError(error)) return error;
@@ -80,7 +95,7 @@ export function settingError(source: string, error: unknown): unknown {
 
 function settingsOf(given: Record<string, unknown>, file: string): AgentSettings {
   const folder = dirname(resolve(expandHome(file)));
-  const { store, host, port, insecure, labels, tls, methods = {} } = given;
+  const { store, host, port, insecure, labels, tls, keysFile, methods = {} } = given;
   return {
     ...given,
     ...(store !== undefined && { store: storeOf(store, folder) }),
@@ -89,6 +104,7 @@ function settingsOf(given: Record<string, unknown>, file: string): AgentSettings
     ...(insecure !== undefined && { insecure: requireBoolean("insecure", insecure) }),
     ...(labels !== undefined && { labels: requireLabels("labels", labels) }),
     ...(tls !== undefined && { tls: tlsOf(tls as object, folder) }),
+    ...(keysFile !== undefined && { keysFile: pathOf("keysFile", keysFile, folder) }),
     methods: methodsOf(methods as object, file, folder),
   };
 }
@@ -102,9 +118,13 @@ function tlsOf(given: object, folder: string): AgentTlsOptions {
   requireKnownKeys("tls", given, ["cert", "key", "ca"]);
   const files = Object.entries(given).map(([name, path]) => [
     name,
-    resolve(folder, expandHome(requireText(`tls.${name}`, path, PATH_LENGTH_MAX))),
+    pathOf(`tls.${name}`, path, folder),
   ]);
   return Object.fromEntries(files);
+}
+
+function pathOf(field: string, given: unknown, folder: string): string {
+  return resolve(folder, expandHome(requireText(field, given, PATH_LENGTH_MAX)));
 }
 
 function methodsOf(given: object, file: string, folder: string): Record<string, MethodSetting> {

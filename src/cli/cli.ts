@@ -5,7 +5,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
-import type { Store } from "../index.ts";
+import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
 import {
@@ -32,14 +32,15 @@ export interface Cli {
 export type GlobalOptions = StoreChoice;
 
 /**
- * The options of a command that needs only the store of `--app`. Opening the app would store its
- * schedules and limits, which a look must not do.
+ * The options of a command that needs only the store and codec of `--app`. Opening the app would
+ * store its schedules and limits, which a look must not do.
  */
 export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
-  const { app: file, ...rest } = given;
+  const { app: file, ...others } = given;
   if (file === undefined) return given;
   const bare: AppFlags = (options) => ({ ...options, tasks: [], schedules: [] });
-  const { store } = (await loadApp(file, given.store, bare, cli.env)).options;
+  const { store, codec } = (await loadApp(file, given.store, bare, cli.env)).options;
+  const rest = { ...others, ...(codec && { codec }) };
   if (typeof store !== "object") return { ...rest, store } as T;
   const storeConfig = isStoreConfig(store) ? store : store.config;
   return { ...rest, store: store.url, ...(storeConfig && { storeConfig }) } as T;
@@ -72,6 +73,8 @@ export interface StoreUse extends StoreChoice {
   readonly reads?: boolean;
   /** The configuration behind `store`, if that is the store of `--app`. */
   readonly storeConfig?: StoreConfig;
+  /** The codec of `--app`. */
+  readonly codec?: Codec;
 }
 
 /** Whether the store at a URL does not exist yet. On a server it always exists. */
@@ -159,7 +162,7 @@ export async function withApp<T>(
   };
   if (module?.app) return run(openApp(cli, options, (own) => own, note)).finally(stopLogging);
   // Schedules that belong to no app are stored only by workers and Beats.
-  const own = { ...module?.options, schedules: [] };
+  const own = { codec: options.codec, ...module?.options, schedules: [] };
   const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
   return withStore(cli, options, onStore).finally(stopLogging);
 }

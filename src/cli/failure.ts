@@ -69,6 +69,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   LIMIT_NOT_FOUND: failed("Run etask limits list to see the existing limits."),
   LIMIT_CONFLICT: failed('Rename one of the two limits with its "across" option.'),
   RECORD_MALFORMED: failed("Run etask doctor to list damaged records."),
+  DECODE_FAILED: failed("Pass --app with the module whose app has the codec and the key."),
   SCHEMA_VERSION: away("See docs/operating/upgrading.md for the order of an upgrade."),
   STORE_UNAVAILABLE: away(
     "Check that the store is running and that --store or ETASK_STORE points to it.",

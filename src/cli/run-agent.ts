@@ -8,7 +8,7 @@ import { commandMethod } from "../tasks/command/command-method.ts";
 import { serveAgent } from "../tasks/rpc/agent.ts";
 import type { AgentMethod } from "../tasks/rpc/agent-method.ts";
 import type { AgentOptions } from "../tasks/rpc/agent-options.ts";
-import { type AgentSettings, readAgentConfig, settingError } from "./agent-config.ts";
+import { type AgentSettings, readAgentConfig, readKeysFile, settingError } from "./agent-config.ts";
 import { type Cli, type StoreUse, storeAlone, storeUrlOf } from "./cli.ts";
 import { startLog } from "./start-log.ts";
 import { catchStopSignals } from "./stop-signal.ts";
@@ -37,11 +37,13 @@ export async function runAgent(
   if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
   const store = choice.storeConfig ?? url;
-  const agent = await serveAgent({ ...options, store }).catch((error: unknown) => {
-    if (config === undefined || !(error instanceof InvalidOptionsError)) throw error;
-    const [field = ""] = error.message.split(/\W/);
-    throw field in file && !(field in flags) ? settingError(config, error) : error;
-  });
+  const agent = await serveAgent({ codec: choice.codec, ...options, store }).catch(
+    (error: unknown) => {
+      if (config === undefined || !(error instanceof InvalidOptionsError)) throw error;
+      const [field = ""] = error.message.split(/\W/);
+      throw field in file && !(field in flags) ? settingError(config, error) : error;
+    },
+  );
   await agent.run({ signal: stop.signal });
 }
 
@@ -59,7 +61,7 @@ async function agentOptionsOf(
   { clock }: Cli,
   settings: AgentSettings,
 ): Promise<Omit<AgentOptions, "store">> {
-  const { name, host = "127.0.0.1", port = 0, methods = {}, ...others } = settings;
+  const { name, host = "127.0.0.1", port = 0, methods = {}, keysFile, ...others } = settings;
   if (name === undefined) {
     throw new InvalidOptionsError('--name is required, or "name" in the configuration file.');
   }
@@ -87,5 +89,6 @@ async function agentOptionsOf(
       throw settingError(source, error);
     }
   }
-  return { ...others, name, address, methods: Object.fromEntries(served) };
+  const codec = keysFile !== undefined && { codec: await readKeysFile(keysFile) };
+  return { ...others, ...codec, name, address, methods: Object.fromEntries(served) };
 }

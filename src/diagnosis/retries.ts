@@ -23,7 +23,7 @@ export interface Retrying {
 /** The beginning of the index of retries. */
 export interface RetryingPage {
   readonly tasks: readonly Retrying[];
-  /** Workflows that wait for a fix of their code. */
+  /** Tasks that wait for a fix of their code, or for a key. */
   readonly paused: readonly Pick<Retrying, "view" | "since">[];
   readonly more: boolean;
 }

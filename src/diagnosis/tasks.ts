@@ -205,7 +205,7 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
   return [...pausedGroups(scene, page), ...(await failingGroups(scene, page))];
 }
 
-/** Workflows that wait for a fix of their code, by type. */
+/** Tasks that wait for a fix of their code or for a key, by type. */
 function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
   return [...groupBy(paused, ({ view }) => view.name)].map(([name, own]) => {
     const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));

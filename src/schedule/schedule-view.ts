@@ -1,3 +1,4 @@
+import { shownPayload } from "../base/values/envelope.ts";
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
 import { keyText } from "../task/keys/key-text.ts";
@@ -93,7 +94,7 @@ export function scheduleView(
   return {
     name,
     task: definition.task,
-    input: definition.input,
+    input: shownPayload(definition.input),
     every: "everyMs" in rhythm ? rhythm.everyMs : undefined,
     cron: "cron" in rhythm ? rhythm.cron : undefined,
     at: "at" in rhythm ? new Date(rhythm.at) : undefined,

@@ -18,6 +18,8 @@ export interface TaskFailure {
   readonly cause?: TaskFailure;
   /** The first 8 errors of an `AggregateError`, shortened. */
   readonly errors?: readonly TaskFailure[];
+  /** @internal With a codec: the whole failure, of which the other fields are a summary. */
+  readonly encoded?: unknown;
 }
 
 const MESSAGE_LENGTH_MAX = 4_096;
@@ -116,13 +118,20 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
   return error;
 }
 
+/** A stored failure as people see it: without its envelope, if it could not be decoded. */
+export function shownFailure<Given extends TaskFailure | undefined>(failure: Given): Given {
+  if (!failure?.encoded) return failure;
+  const { encoded: _, ...summary } = failure;
+  return summary as Given;
+}
+
 const BRIEF_LENGTH_MAX = 500;
 
 /**
  * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
  * causes, the first code remains, which is all that tells one "fetch failed" from another.
  */
-export function briefFailure({ name, code, message, cause }: TaskFailure): TaskFailure {
+export function briefFailure({ name, code, message, cause, encoded }: TaskFailure): TaskFailure {
   let coded = cause;
   while (coded && coded.code === undefined) coded = coded.cause;
   return {
@@ -130,6 +139,7 @@ export function briefFailure({ name, code, message, cause }: TaskFailure): TaskF
     message: shortened(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
     ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
+    ...(encoded !== undefined && { encoded }),
   };
 }
 

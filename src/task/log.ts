@@ -8,6 +8,7 @@
 
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
+import { ENCRYPTED } from "../base/values/envelope.ts";
 import { requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import { LOG_SLOTS, logRange } from "./keys/log-keys.ts";
@@ -95,10 +96,11 @@ export async function readLog(
   requireKnownKeys("log", options, ["after"]);
   const after = requireInteger("after", options.after ?? -1, -1, Number.MAX_SAFE_INTEGER);
   const lines: LogLine[] = [];
-  for (const { first, lines: its } of await readLogRecords(store, id)) {
+  for (const { first, lines: its, texts } of await readLogRecords(store, id)) {
     for (const [index, [at, attempt, text]] of its.entries()) {
       const line = first + index;
-      if (line > after) lines.push({ line, at: new Date(at), attempt, text });
+      if (line > after)
+        lines.push({ line, at: new Date(at), attempt, text: texts ? ENCRYPTED : text });
     }
   }
   const oldest = lines[0]?.line ?? after + 1;

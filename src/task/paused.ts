@@ -1,14 +1,31 @@
 /**
- * A workflow that waits for a fix of its code (rule 13). It is stored like a snooze with an error,
- * so every version can replay, cancel and time it out.
+ * A workflow that waits for a fix of its code (rule 13), or a task that waits for its key. It is
+ * stored like a snooze with an error, so every version can replay, cancel and time it out.
  */
+import type { Runtime } from "../base/async/loop.ts";
 import type { StateRecord } from "./records/records.ts";
 
-/** The `waitsFor` of a paused workflow. */
+/** The `waitsFor` of a workflow whose replay has thrown. */
 export const CODE_FIX = "a fix of its code";
+/** The `waitsFor` of a task whose worker or agent could not decode it. */
+export const MISSING_KEY = "the key to its data";
 
-/** Whether a workflow is paused and waits for its next replay. */
+const BACKOFF_MS_MIN = 1_000;
+
+/** Whether a task is paused and waits to be tried again. */
 export function isPaused(state: StateRecord | undefined): boolean {
-  if (state?.pausedAt === undefined || state.waitsFor !== CODE_FIX) return false;
+  if (state?.pausedAt === undefined) return false;
+  if (state.waitsFor !== CODE_FIX && state.waitsFor !== MISSING_KEY) return false;
   return state.state === "scheduled" || state.state === "pending";
+}
+
+/** The delay until the next try is about as long as the pause has lasted, so it doubles. */
+export function pauseDelayMs(
+  state: StateRecord,
+  { clock, random }: Runtime,
+  msMax: number,
+): number {
+  const now = clock.now();
+  const pausedMs = Math.min(now - (state.pausedAt ?? now), msMax);
+  return Math.max(BACKOFF_MS_MIN, Math.ceil(pausedMs * (1 - random.next() / 4)));
 }

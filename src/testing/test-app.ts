@@ -182,7 +182,7 @@ export class TestApp implements AsyncDisposable {
   async steps({ id }: { readonly id: string }): Promise<readonly TestStep[]> {
     const tree = await this.app.tasks.tree(id);
     if (!tree) throw new TaskNotFoundError(id);
-    const journal = await readJournal(this.app.store, id, tree.revision);
+    const journal = await readJournal(this.app.services.store, id, tree.revision);
     const results = new Map(
       [...journal.steps]
         .sort(([, one], [, other]) => one.created - other.created)

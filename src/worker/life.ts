@@ -25,6 +25,7 @@ import type { RoomWatch } from "../host/room/room-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempt.ts";
+import type { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
@@ -65,6 +66,7 @@ const KINDS_REPORTED_MAX = 1_000;
 /** Dependencies that all lives of a worker share. */
 export interface WorkerDeps {
   readonly store: Store;
+  readonly coder: Coder;
   readonly runtime: Runtime;
   readonly registry: Registry;
   readonly host: Host;
@@ -146,6 +148,7 @@ export class Incarnation {
     this.#retries = this.#createRetryHandoff();
     this.#executor = new Executor({
       store,
+      coder: deps.coder,
       runtime: deps.runtime,
       registry: this.#tasks,
       host: deps.host,

@@ -13,6 +13,7 @@ import { RoomWatch } from "../host/room/room-watch.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
+import { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
@@ -33,6 +34,7 @@ import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./work
 /** Dependencies of a worker, provided by `app/app.ts`. */
 export interface WorkerParts {
   readonly store: Store;
+  readonly coder?: Coder;
   readonly runtime: Runtime;
   readonly registry: Registry;
   /** Stops the worker when the store gets a newer layout. */
@@ -106,7 +108,18 @@ export class Worker implements AsyncDisposable {
     });
     const giveUp = this.#giveUp.signal;
     const { middleware = [] } = parts;
-    this.#deps = { ...parts, middleware, options, slots, isolation, room, idleWork: work, giveUp };
+    const { coder = new Coder(undefined, clock) } = parts;
+    this.#deps = {
+      ...parts,
+      coder,
+      middleware,
+      options,
+      slots,
+      isolation,
+      room,
+      idleWork: work,
+      giveUp,
+    };
   }
 
   /** The id of the current registration; a new one after each loss of the lease. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LAYOUT_NEEDS } from "../../src/app/app-options.ts";
+import { encrypt } from "../../src/codec/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -15,7 +15,7 @@ import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";
 import { TroubledStore, troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 
-const NEEDS_2 = { [LAYOUT_NEEDS]: [{ feature: "the option example", layout: 2 }] };
+const NEEDS_2 = { codec: encrypt({ keys: [Buffer.alloc(32)] }) };
 const REFUSED = { code: "SCHEMA_VERSION" };
 const NOTICE_MS = 10_000;
 
@@ -42,7 +42,7 @@ test("layout: a feature is refused until the upgrade, and processes keep running
   const producer = await world.app();
   await producer.tasks.enqueue("manual", 1, { id: "manual", queue: "other" });
   expect(await producer.tasks.take("manual")).toBeDefined();
-  await expect(world.app([], NEEDS_2)).rejects.toThrow(/option example .* etask store upgrade$/);
+  await expect(world.app([], NEEDS_2)).rejects.toThrow(/option codec .* etask store upgrade$/);
   expect(await upgradeLayout(world.store)).toEqual({ from: 1, to: 2, changed: true, older: [] });
   await world.app([], NEEDS_2);
   await world.clock.advance(NOTICE_MS);

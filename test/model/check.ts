@@ -145,12 +145,16 @@ async function caseOfFeature(seed: number, mode: Feature): Promise<Case> {
 
 const isFeature = (mode: Mode): mode is Feature => mode in FEATURES;
 
-export async function check(seed: number, mode: Mode): Promise<Verdict> {
+export async function check(
+  seed: number,
+  mode: Mode,
+  more: Partial<Setting> = {},
+): Promise<Verdict> {
   const { program, setting } = await (isFeature(mode)
     ? caseOfFeature(seed, mode)
     : caseOfFate(seed, mode));
   const title = `seed ${seed}, mode ${mode}`;
-  if (setting !== undefined) return checkProgram(title, program, setting);
+  if (setting !== undefined) return checkProgram(title, program, { ...setting, ...more });
   return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt cannot be retried.` };
 }
 
@@ -205,11 +209,12 @@ export async function checkMany(
   runs: number,
   mode: Mode,
   onCompared: (verdict: Verdict) => void,
+  more: Partial<Setting> = {},
 ): Promise<Tally> {
   const tally = { same: 0, different: 0, ambiguous: 0, unfit: 0 };
   for (let next = seed; tally.same + tally.different < runs; next++) {
     if (next - seed > 20 * runs + 20) throw new Error(`Hardly any program fits the mode ${mode}.`);
-    const verdict = await check(next, mode);
+    const verdict = await check(next, mode, more);
     tally[verdict.kind] += 1;
     if (verdict.kind === "same" || verdict.kind === "different") onCompared(verdict);
   }

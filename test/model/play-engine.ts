@@ -5,6 +5,7 @@ import type { RetryPlan, TaskHandle } from "../../src/index.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { again, snooze } from "../../src/task/define/outcome.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { KEY_A, KEY_B, withKeys } from "../codec/keys.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -19,6 +20,8 @@ const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
 export interface Setting extends Fate {
   /** The worker's option, in milliseconds. */
   readonly awake: number;
+  /** All processes have a codec, and each one encrypts with another key than the one before. */
+  readonly encrypts?: boolean;
   /** The worker stops gracefully, and another one starts. */
   readonly stopAt?: number;
   /** From `from` on, the worker makes `skip` commits, and dies before or after the next. */
@@ -66,11 +69,13 @@ class Stage {
   plan: RetryPlan | undefined;
   readonly #world: World;
   readonly #timed: boolean;
+  readonly #keys: string[] | undefined;
   readonly #began: number;
   readonly #memory = new Map<string, number>();
   readonly #owners: Host["owners"];
 
-  constructor(world: World, { timed, notesIds }: Program) {
+  constructor(world: World, { timed, notesIds }: Program, { encrypts }: Setting) {
+    this.#keys = encrypts ? [KEY_A, KEY_B] : undefined;
     this.#owners = notesIds && new Map();
     this.#world = world;
     this.#timed = timed;
@@ -114,7 +119,8 @@ class Stage {
       },
     };
     const { child, all } = defineTasks(host, breaksAt);
-    const app = await this.#world.app(all, { store, ...(!beat && { beat }) });
+    const codec = this.#keys && withKeys(...this.#keys.reverse());
+    const app = await this.#world.app(all, { store, ...codec, ...(!beat && { beat }) });
     return { app, store, child, exit };
   }
 
@@ -163,7 +169,7 @@ export async function playEngine(
   const world = createWorld();
   const { clock } = world;
   const { awake, cancelAt, downtime, retryAt, stopAt, crash } = setting;
-  const stage = new Stage(world, program);
+  const stage = new Stage(world, program, setting);
   const steady = await stage.open(true);
   const first = await stage.worker(awake, !setting.deploys);
   const replaced = downtime || crash || stopAt !== undefined;

@@ -1,7 +1,7 @@
 /**
  * Plays random programs on the model and on the engine, and prints where they differ:
  *
- *     node --import tsx test/model/run.ts --seed 1 --runs 800 [--mode crash]
+ *     node --import tsx test/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
  *
  * Without a mode all modes share the runs. `--runs 1` prints the program and both traces.
  */
@@ -14,6 +14,7 @@ const { values } = parseArgs({
     seed: { type: "string", default: "1" },
     runs: { type: "string", default: "800" },
     mode: { type: "string" },
+    codec: { type: "boolean", default: false },
   },
 });
 const [seed, runs] = [Number(values.seed), Number(values.runs)];
@@ -27,9 +28,16 @@ const summary: string[] = [];
 for (const mode of modes) {
   const count = Math.ceil(runs / modes.length);
   const before = process.cpuUsage();
-  const tally = await checkMany(seed, count, mode, (verdict) => {
-    if (runs === 1 || verdict.kind === "different") console.log(`${verdict.report(runs === 1)}\n`);
-  });
+  const tally = await checkMany(
+    seed,
+    count,
+    mode,
+    (verdict) => {
+      if (runs === 1 || verdict.kind === "different")
+        console.log(`${verdict.report(runs === 1)}\n`);
+    },
+    { encrypts: values.codec },
+  );
   const { user, system } = process.cpuUsage(before);
   const share = Math.round((100 * tally.ambiguous) / (count + tally.ambiguous));
   summary.push(

@@ -1,5 +1,5 @@
 import { vi } from "vitest";
-import { type App, createApp } from "../../src/app/app.ts";
+import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
 import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
@@ -26,22 +26,22 @@ export interface Work {
 }
 
 /** Workers and agents in this process, each with its own connection to one store. */
-export async function openCluster(tasks: readonly RegisteredTask[]) {
+export async function openCluster(tasks: readonly RegisteredTask[], shared: AppOptions = {}) {
   const storage = createMemoryStorage({ clock: systemClock });
-  const app: App = await createApp({ store: storage.open(), tasks, logger: false });
+  const app: App = await createApp({ store: storage.open(), tasks, logger: false, ...shared });
   app.createBeat().start();
   const connections: TroubledStore[] = [];
   const connect = () => connections[connections.push(new TroubledStore(storage.open())) - 1];
   const stops: (() => Promise<unknown>)[] = [];
   const works: Work[] = [];
 
-  const startWorker = async (options: WorkerOptions = {}) => {
+  const startWorker = async (options: WorkerOptions = {}, ofApp = shared) => {
     const store = connect() as TroubledStore;
-    const own = await createApp({ store, tasks, beat: false, logger: false });
+    const own = await createApp({ store, tasks, beat: false, logger: false, ...ofApp });
     const worker = own.createWorker({ drain: 0, idle: false, ...options });
     await worker.start();
     // delay() goes to the app that was opened last, which must outlive the worker.
-    const producer = await createApp({ store: app.store, tasks, logger: false });
+    const producer = await createApp({ store: app.store, tasks, logger: false, ...shared });
     stops.push(() => Promise.all([own.close(), producer.close()]));
     /** Cuts it off and ends its lease, which is all that others see of a crash. */
     const kill = async () => {

@@ -27,6 +27,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "postgres/sql/install",
     "postgres/url",
     "range",
+    "read-since",
     "store",
     "store-errors",
     "store-url",
@@ -34,6 +35,10 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   coordination: ["session", "until-answered", "until-gone"],
   task: [
     "acceptances",
+    "codec/codec",
+    "codec/coder",
+    "codec/encoding-store",
+    "codec/user-fields",
     "define/app-definition",
     "define/bindings",
     "define/enqueuer",

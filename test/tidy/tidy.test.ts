@@ -30,7 +30,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["store"],
   ["coordination"],
   ["task"],
-  ["broker", "backend", "host"],
+  ["broker", "backend", "host", "codec"],
   ["schedule"],
   ["canvas"],
   ["worker", "beat", "tasks"],

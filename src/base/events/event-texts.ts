@@ -152,6 +152,7 @@ export const LOG_LINES: {
     "error",
     "the workflow is paused, because its replay threw; roll back or fix the deploy",
   ],
+  "etask:codec:failed": ["error", "the data of a task could not be encoded or decoded"],
   "etask:task:loser-continues": [
     "warn",
     "a losing branch of ctx.race([…]) continues until the handler ends; to stop it, name " +

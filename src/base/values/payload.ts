@@ -10,6 +10,7 @@
  */
 import { types } from "node:util";
 import { EtaskError } from "../errors.ts";
+import { ENVELOPE_FIELD } from "./envelope.ts";
 import { encodeJson } from "./json.ts";
 import { shown } from "./options.ts";
 
@@ -167,7 +168,9 @@ class Copier {
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
       this.#members.push(key);
-      if (key === "__proto__") throw this.notJson("a field with a reserved name", "rename it");
+      if (key === "__proto__" || key === ENVELOPE_FIELD) {
+        throw this.notJson("a field with a reserved name", "rename it");
+      }
       const member = this.copy(value[key]);
       if (member !== undefined) {
         this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);

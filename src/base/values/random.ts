@@ -30,3 +30,9 @@ export const systemRandom: Random = {
     return pool.toString("hex", start, start + length);
   },
 };
+
+/** Up to 4,096 bytes for nonces and tokens, which must not come from a seeded source. */
+export function secureBytes(length: number): Buffer {
+  const start = take(length);
+  return Buffer.from(pool.subarray(start, start + length));
+}

@@ -1,6 +1,7 @@
 /** What follows from the new input of an edit or a retry: the keys of limits, and the agent. */
 import { isDeepStrictEqual } from "node:util";
 import type { Store } from "../../store/store.ts";
+import { requireKey } from "../../task/codec/codec.ts";
 import { LATE } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
@@ -24,6 +25,7 @@ export async function resolveNewInput(
   definition: RegisteredTask | undefined,
   value: unknown,
 ): Promise<NewInput> {
+  requireKey(spec, "give it a new input");
   const { name, limits = [] } = withOwnLimits(spec);
   const checked = await parseWith(definition?.input, `input of ${name}`, value);
   if (spec.inputTags && !isDeepStrictEqual(value, spec.input))

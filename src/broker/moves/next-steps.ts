@@ -6,6 +6,8 @@
  * were read. So if two end at once, one of the commits is refused, and the next try sees the
  * other's result. Within one worker they take turns instead (`parents.ts`).
  */
+
+import { isEnvelope } from "../../base/values/envelope.ts";
 import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -68,6 +70,8 @@ export function beginNext(
     const states = after.map((each) => (each === id ? to : stateIn(others?.get(each))));
     if (!states.every((state) => state?.state === "succeeded")) continue;
     const results = states.map((state) => state?.result);
+    // This process lacks the key of a result, which the parent's worker may have.
+    if (results.some(isEnvelope)) return undefined;
     const input = inputFrom(results, joined);
     const spec = { ...draft, ...(input !== undefined && { input }), createdAt: to.at };
     const bytes = formOf(spec).encode(spec);

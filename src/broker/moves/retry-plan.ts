@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
+import { isEnvelope } from "../../base/values/envelope.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
@@ -23,6 +24,7 @@ import {
   type StepsDecision,
   stepsOfRun,
 } from "../../task/retry-decision.ts";
+import { CHUNK_STEP } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
 import { type Edit, editedSpec } from "./edit.ts";
 import { lateResultsOf } from "./late-calls.ts";
@@ -67,6 +69,9 @@ export async function planRetry(
     );
     return { reruns: names.map((name) => `undo of ${name}`), keeps: all, warnings: [] };
   }
+  if (task.spec.chunk && all.length > 0 && isEnvelope(run.records.get(CHUNK_STEP)?.record.result)) {
+    return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
+  }
   const plans: PlanAndAdvice[] = [];
   const { histories, spec } = decideRetry(run, edit);
   const isSameCall =
@@ -110,6 +115,14 @@ export async function planRetry(
     needsFrom: plans.find(({ needsFrom }) => needsFrom !== undefined)?.needsFrom,
     expiresAt: earliestExpiry(plans),
   };
+}
+
+/** Which inputs of a chunk have failed is part of its result. The worker that retries it knows. */
+function encryptedChunksWarning(path: readonly string[]): string {
+  return (
+    `This plan omits the steps within the chunks of ${shown(path.join("/"))}, because their ` +
+    "results are encrypted. To see them, use the app's codec; give a command --app."
+  );
 }
 
 async function forgottenNodeWarnings(store: Store, steps: readonly StoredTask[]) {

@@ -22,6 +22,7 @@ import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
+import { requireKey } from "../../task/codec/codec.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
 import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
 import { TaskEndedError } from "../../task/failure.ts";
@@ -112,6 +113,7 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
+    if (signal.value !== undefined) requireKey(task.spec, "send it a value");
     const { key, writes } = signalWrites(task, state, signal, { at, sequence });
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };

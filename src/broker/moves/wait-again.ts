@@ -22,6 +22,7 @@ import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
 import { unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
+import { MISSING_KEY } from "../../task/paused.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -168,7 +169,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   const state = {
     ...(unbegun && isFirstTry(attempt.state) ? neverBegun(waits) : waits),
     ...acquitted(attempt.state),
-    ...(unbegun ? { refused: refused + 1 } : { snoozed: snoozed + 1 }),
+    ...(!lacksKey(outcome) && (unbegun ? { refused: refused + 1 } : { snoozed: snoozed + 1 })),
     ...(waitsFor === undefined ? undefined : { waitsFor }),
     ...(pausedBy && { error: pausedBy, pausedAt: attempt.state.pausedAt ?? at }),
     ...(calls && { calls: calls.choice }),
@@ -176,8 +177,16 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   };
   const guards = calls && !unguarded ? agentAsSeen(calls) : [];
   const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
-  const all = unbegun ? withExpiry(attempt, facts) : facts;
+  const all = unbegun || lacksKey(outcome) ? withExpiry(attempt, facts) : facts;
   return waitsAgain(attempt, waitingState(state, at + delayMs, at), all, guards, otherwise);
+}
+
+/**
+ * Whether the task waits for its key. That counts as nothing, not even as a snooze, so the task may
+ * still expire, and the record of a call at an agent still decides its next attempt.
+ */
+export function lacksKey(outcome: Outcome): boolean {
+  return outcome.kind === "snoozed" && outcome.waitsFor === MISSING_KEY;
 }
 
 /** A task that no agent has accepted keeps no permit, and may expire. */

@@ -11,6 +11,7 @@ import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base
 import type { Part } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { changeTask, stateAsRead } from "../../task/change.ts";
+import { requireKey } from "../../task/codec/codec.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
 import { TaskEndedError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
 import { stepOfTask } from "../../task/forgotten-steps.ts";
@@ -102,6 +103,8 @@ export async function resolveTask(
     );
   }
   const decide = async (task: StoredTask) => {
+    if (given.result !== undefined && given.result !== null)
+      requireKey(task.spec, "store a result");
     const { part, plan } = await planResolve(store, { ...facts, edit }, task, step, given);
     // A forgotten result cannot be added later.
     if (!("result" in options) && !isUndoing(task.state)) {

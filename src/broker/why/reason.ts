@@ -22,6 +22,7 @@ export type WhyCode =
   | "due-later"
   | "retry-later"
   | "replay-failed"
+  | "key-missing"
   | "put-off"
   | "agent-away"
   | "agent-busy"

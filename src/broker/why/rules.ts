@@ -112,6 +112,12 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: () => "a fix of the workflow's code",
     advice: "After the fix, they resume within 5 minutes, or at once with:",
   },
+  "key-missing": {
+    ...MISSING,
+    check: "retries",
+    waitFor: () => "a process that can decode their data",
+    advice: "Once it has the key, they resume within 30 seconds, or at once with:",
+  },
   due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },
   "no-beat": OVERDUE,
   "beat-outdated": OVERDUE,

@@ -44,13 +44,19 @@ export async function whyScheduled(
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
 
-/** Why a workflow waits for a fix of its code. */
-export function whyPaused({ id, error, dueAt }: TaskView, now: number): WhyReason {
+/** Why a task waits for a fix of its code, or for its key. */
+export function whyPaused({ id, error, dueAt, worker }: TaskView, now: number): WhyReason {
   const leftMs = (dueAt?.getTime() ?? now) - now;
+  const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
+  if (error?.code === "DECODE_FAILED") {
+    const cause = error.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
+    const text = `Worker ${worker} paused it for lack of a key.${cause} The next try is ${next}`;
+    return because("key-missing", text, `etask tasks retry ${id}`);
+  }
   const text =
     "It is paused, because a replay threw at a point that the workflow had already passed" +
     `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +
-    (leftMs > 0 ? `in ${ageText(leftMs)}` : "due");
+    next;
   return because("replay-failed", text, `etask tasks retry ${id}`);
 }
 

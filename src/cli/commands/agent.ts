@@ -44,6 +44,7 @@ const FLAGS: FlagFields = {
     },
   },
   insecure: field("boolean", "listen for other hosts without TLS"),
+  keysFile: textField("file", "the keys of the app's encrypt codec, one per line"),
   callsMax: field("integer", "programs to run at once (default: 1000)"),
   leaseTtl: field("duration", "time until a crashed agent counts as gone (default: 5s)"),
   drain: field("duration", "how long to wait for running programs on shutdown (default: 20s)"),

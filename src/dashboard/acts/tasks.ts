@@ -104,8 +104,8 @@ export async function retryGroup(
   const { app } = requester;
   requireText("group", group, GROUP_LENGTH_MAX);
   const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
-  const { letters, complete } = await readFailures(app.store, until);
-  const groups = await groupFailures(app.store, letters, requester);
+  const { letters, complete } = await readFailures(app.services.store, until);
+  const groups = await groupFailures(app.services.store, letters, requester);
   const { letters: all = [] } = groups.find(({ key }) => key === group) ?? {};
   const { tasks: alike, ...skipped } = await withoutWarned(requester, all, skipWarnings);
   const some = alike.slice(0, CHANGED_MAX);

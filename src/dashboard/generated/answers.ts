@@ -205,7 +205,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "stack": {"type":"string"},
       "fields": {"type":"object","additionalProperties":{}},
       "cause": {"$ref":"#/components/schemas/TaskFailure"},
-      "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}}
+      "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}},
+      "encoded": {}
     },
     "required": ["name","message"]
   },
@@ -273,6 +274,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "asleep": {"type":"boolean"},
       "attempts": {"type":"array","items":{"$ref":"#/components/schemas/AttemptView"}},
       "input": {},
+      "encrypted": {"type":"boolean"},
       "progress": {"$ref":"#/components/schemas/ProgressView"},
       "worker": {"type":"string"},
       "agent": {"type":"string"},
@@ -389,6 +391,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "expired",
           "failed",
           "held-back",
+          "key-missing",
           "late-result",
           "limit",
           "limit-paused",

@@ -21,7 +21,7 @@ export const TASK_TREE: View = {
     const tree = await deps.app.tasks.tree(id, deps.past);
     if (!tree) throw new NotFound(`There is no task ${id}.`);
     const { whole, isAll } = nearest(tree);
-    const then = storeAsOf(deps.app.store, deps.clock, tree.revision);
+    const then = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
     const why = await whyOf(then, deps.clock, id, deps.redact);
     return {
       ...branchOf(tree, whole, deps),

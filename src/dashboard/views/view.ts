@@ -36,7 +36,7 @@ export async function viewDepsAt(
   const given = query.get("at") ?? undefined;
   const isRevision = given !== undefined && /^\d+$/.test(given);
   const at: PastMoment | undefined = isRevision ? Number(given) : given;
-  const store = storeAsOf(app.store, clock, at, signal);
+  const store = storeAsOf(app.services.store, clock, at, signal);
   const revision = await currentRevision(store);
   const now = given === undefined || isRevision ? clock.now() : momentMs("at", given, clock.now());
   const past = at === undefined ? {} : { at: revision };

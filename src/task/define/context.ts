@@ -41,6 +41,12 @@ export interface AgentCalls {
   readonly refused: number;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string): void;
+  /** The worker has a codec, so an agent that stores results may need one too. */
+  readonly hasCodec: boolean;
+  /** Pauses the task, because its agent cannot decode it. */
+  waitForKey(error: Error): never;
+  /** Decodes the stored end of a call, or pauses the task. */
+  decodeEnd<End extends object>(agent: string, end: End): Promise<End>;
   /** The time by which the task must begin, if it has one and has not begun. */
   readonly expiresAt: number | undefined;
   /** Whether an agent may have a record of the task. */

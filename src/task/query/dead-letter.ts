@@ -1,5 +1,6 @@
 import type { Entry, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
+import { shownFailure } from "../failure.ts";
 import { parseFailedKey } from "../keys/keyspace.ts";
 import { readOr, readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
@@ -26,7 +27,7 @@ export function readLetter(entry: Entry): DeadLetter | undefined {
   if (!key || !record) return undefined;
   const { name, reason, attempt, error } = record;
   const { id, queue, at } = key;
-  return { id, name, queue, reason, attempt, error, failedAt: new Date(at) };
+  return { id, name, queue, reason, attempt, error: shownFailure(error), failedAt: new Date(at) };
 }
 
 /** `redact` may need the whole task, which the index lacks; `undefined` if it has been removed. */

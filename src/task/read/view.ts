@@ -1,7 +1,10 @@
+import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
+import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
 import { currentState } from "../records/current.ts";
+import type { LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
   AttemptRecord,
@@ -69,6 +72,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   /** The last attempts, at most 21, in order. */
   readonly attempts: readonly AttemptView[];
   readonly input: unknown;
+  /** This process cannot decode some of its data, and shows the text `"encrypted"` instead. */
+  readonly encrypted?: true;
   /**
    * The last reported progress. If the handler reports none, it is the share of the task's steps
    * that is done. A task that succeeded is at 100, with the last detail.
@@ -171,6 +176,8 @@ export interface ViewedRecords {
 /** Builds the view of a task from its records. */
 export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords): TaskView {
   const current = currentState(spec, state);
+  const error = current.asleep?.failing?.error ?? current.error;
+  const payloads = [spec.input, current.result, progress?.detail, error?.encoded];
   return {
     id: spec.id,
     name: spec.name,
@@ -186,14 +193,15 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     waitsFor: current.state === "scheduled" ? current.waitsFor : undefined,
     ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current),
-    input: spec.input,
+    input: shownPayload(spec.input),
+    ...(payloads.some(isEnvelope) && { encrypted: true as const }),
     progress: progressView(progress, current),
     worker: current.worker,
     agent: agentOf(progress, current),
-    result: current.result,
+    result: shownPayload(current.result),
     ...resolvedOf(current),
-    ...(progress?.late && { lateResult: progress.late }),
-    error: current.asleep?.failing?.error ?? current.error,
+    ...(progress?.late && { lateResult: lateView(progress.late) }),
+    error: shownFailure(error),
     reason: current.reason,
     cancel: cancelView(current.cancel ?? cancel ?? spec.ending?.cancel),
     parent: spec.parent?.id,
@@ -213,6 +221,10 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
   };
 }
 
+function lateView(late: LateResult): LateResult {
+  return isEnvelope(late.result) ? { ...late, result: ENCRYPTED } : late;
+}
+
 function claimViews({ unique, throttle, debounce }: SpecRecord) {
   return {
     unique: keyText(unique),
@@ -227,7 +239,7 @@ function attemptViews(earlier: readonly AttemptRecord[], state: StateRecord): At
       ...attempt,
       startedAt: new Date(startedAt),
       endedAt: new Date(endedAt),
-      error,
+      error: shownFailure(error),
     }),
   );
   const outcome = lastOutcome(state);
@@ -238,7 +250,7 @@ function attemptViews(earlier: readonly AttemptRecord[], state: StateRecord): At
   if (worker === undefined || takenAt === undefined) return views;
   const running = outcome === "running";
   const endedAt = running ? undefined : new Date(state.at);
-  const error = running ? undefined : state.error;
+  const error = running ? undefined : shownFailure(state.error);
   const startedAt = new Date(takenAt);
   return [...views, { attempt, worker, agent, startedAt, endedAt, outcome, error }];
 }
@@ -266,7 +278,7 @@ function progressView(
   progress: ProgressRecord | undefined,
   { state, at }: StateRecord,
 ): ProgressView | undefined {
-  const { detail } = progress ?? {};
+  const detail = shownPayload(progress?.detail);
   if (state === "succeeded") return { percent: 100, detail, at: new Date(at) };
   if (!progress || progress.silent) return undefined;
   const percent = progress.bySteps ? Math.round(progress.percent) : progress.percent;

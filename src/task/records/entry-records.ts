@@ -130,6 +130,8 @@ const LOG = {
 
 /** `log/{id}#{slot}`: consecutive lines of a task's log. */
 export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
+  /** With a codec: the encoded texts of the lines, which are then empty. */
+  readonly texts?: unknown;
   /** For a task with steps: `told` and `toldAt` of its state, as of this write. */
   readonly told?: {
     readonly told: number;

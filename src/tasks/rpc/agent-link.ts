@@ -15,6 +15,7 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 import { within } from "../../base/async/within.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
+import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
 import type { AgentChoice } from "../../task/read/live-agents.ts";
@@ -120,6 +121,7 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
     begun: (calls?.begun ?? 0) + 1,
     expiresAt: calls?.expiresAt ?? 0,
     ...(isNamed && calls && { keep: true, edition, outcomes, order: calls.order }),
+    ...(isNamed && calls?.hasCodec && { hasCodec: true }),
     ...(isRecorded && calls && { worker: calls.worker, revision: calls.revision }),
     ...(idle === true && { idle, preemptible: preemptible === true }),
   } as CallRequest;
@@ -227,6 +229,8 @@ function reportedBy(agent: KnownAgent, error: ServiceError): Error | undefined {
       return new AgentMethodUnknownError(text);
     case "AGENT_PROTOCOL":
       return new AgentProtocolError(text);
+    case "DECODE_FAILED":
+      return new DecodeFailedError(text);
     case "ATTEMPT_STALE":
       return new AttemptStaleError(text);
     default:

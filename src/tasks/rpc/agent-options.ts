@@ -14,6 +14,7 @@ import {
 import { requireStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoreConfig } from "../../store/store-url.ts";
+import { type Codec, requireCodec } from "../../task/codec/codec.ts";
 import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
 import type { AgentMethod } from "./agent-method.ts";
 
@@ -64,6 +65,8 @@ export interface AgentOptions {
   readonly idle?: IdleOptions | false;
   /** How long `run()` lets calls continue after a stop signal. Default 20 s, at most 1 h. */
   readonly drain?: Duration;
+  /** The codec of the app, if it has one. The agent encodes the results that it stores. */
+  readonly codec?: Codec | undefined;
   /** The clock, for tests. */
   readonly clock?: Clock;
   /** The source of random numbers, for tests. */
@@ -92,13 +95,14 @@ export interface ResolvedAgentOptions {
   /** `undefined`: idle calls are not accepted. */
   readonly idle: ResolvedIdleOptions | undefined;
   readonly drainMs: number;
+  readonly codec: Codec | undefined;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 const OPTIONS = [
   ...["store", "name", "labels", "methods", "address", "advertise", "tls", "insecure"],
-  ...["leaseTtl", "callsMax", "callerGrace", "idle", "drain", "clock", "random"],
+  ...["leaseTtl", "callsMax", "callerGrace", "idle", "drain", "codec", "clock", "random"],
 ];
 const METHODS_MAX = 1_000;
 const DRAIN_MS_MAX = 3_600_000;
@@ -128,6 +132,7 @@ export function resolveAgentOptions(given: AgentOptions): ResolvedAgentOptions {
     callerGraceMs: durationMs("callerGrace", given.callerGrace ?? "5m", 0, 3_600_000),
     idle: given.idle === false ? undefined : resolveIdleOptions(given.idle ?? {}),
     drainMs: drainMsOf(given.drain ?? 20_000),
+    codec: requireCodec(given.codec),
     clock: given.clock ?? systemClock,
     random: given.random ?? systemRandom,
   };

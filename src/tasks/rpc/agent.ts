@@ -30,6 +30,7 @@ import { LayoutMonitor } from "../../task/layout-monitor.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes.ts";
 import { waitingFor } from "../../task/read/live-agents.ts";
 import { LAYOUT_MAX } from "../../task/records/meta.ts";
+import { AgentCodec } from "./agent-codec.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
 import { AgentDrain } from "./agent-drain.ts";
 import {
@@ -82,8 +83,10 @@ export class Agent implements AsyncDisposable {
   #stopped: Promise<void> | undefined;
 
   /** @internal Use {@link serveAgent}. */
-  constructor(options: ResolvedAgentOptions, store: Store, dial: Dial) {
+  constructor(options: ResolvedAgentOptions, opened: Store, dial: Dial) {
     const { name, clock, random, methods, callsMax, callerGraceMs: graceMs } = options;
+    const codec = new AgentCodec(opened, options.codec, clock);
+    const { store } = codec;
     this.name = name;
     this.#options = options;
     this.#store = store;
@@ -101,6 +104,7 @@ export class Agent implements AsyncDisposable {
     this.#dispatcher = new CallDispatcher({
       ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
       ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
+      codec,
       restarts: () => this.#restarts,
       isWanted: ({ task }) => isTaskWanted(store, task),
       wasAway: () => this.#standstill.lately,

@@ -44,6 +44,7 @@ function dispatcherOf(
   const methods = new Map([["x", x]]);
   const isWanted = async () => true;
   const dispatcher = new CallDispatcher({
+    codec: { check: async (_, promised) => promised },
     ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
     wasAway: () => false,
     idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),

@@ -40,7 +40,9 @@ import { aborted } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import type { IdleRoom } from "../../host/room/idle-room.ts";
+import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { RoomRecord } from "../../task/read/live-agents.ts";
+import type { AgentCodec } from "./agent-codec.ts";
 import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
 import type { CallBook } from "./call-book.ts";
@@ -49,7 +51,7 @@ import { EndedCalls } from "./ended-calls.ts";
 import { FenceBook } from "./fence-book.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
 import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
-import { busy, GONE, STALE } from "./refusals.ts";
+import { busy, GONE, STALE, undecodable } from "./refusals.ts";
 import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
 import { type KeepOptions, ServedCall } from "./served-call.ts";
 
@@ -69,6 +71,7 @@ export interface CallDispatcherOptions extends KeepOptions {
   readonly line: Pick<CallLine, "admits" | "refused">;
   readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
   readonly drain: Pick<AgentDrain, "exempts" | "changed">;
+  readonly codec: Pick<AgentCodec, "check">;
   /** Called when a call was refused or stopped, and waits for room. */
   readonly refused: () => void;
   /** Called when a call has ended. */
@@ -335,10 +338,14 @@ export class CallDispatcher {
     const { book, restarts, idleRoom } = this.#deps;
     this.#running.set(task, call);
     const ended = idle ? idleRoom.work.begin() : () => {};
-    const lack = await this.#whyNot(call);
     const before = restarts()?.resultOf(call.request);
-    if (lack) call.drop(this.#refused(call.request, lack));
-    else await call.run(before ? () => before.result : this.#methodOf(call));
+    const checked = call.request.hasCodec ? await this.#checkKey(call, before?.result) : before;
+    if (checked && "code" in checked) call.drop(checked);
+    else {
+      const lack = await this.#whyNot(call);
+      if (lack) call.drop(this.#refused(call.request, lack));
+      else await call.run(before ? () => checked?.result : this.#methodOf(call));
+    }
     ended();
     if (call.outcome) book.ended(task, call.outcome, call.isSent);
     if (call.outcome?.is === "stopped") this.#deps.refused();
@@ -350,6 +357,16 @@ export class CallDispatcher {
       this.#ended.add(task, call, bytes);
     }
     this.#settle();
+  }
+
+  /** Decodes the result that an earlier life has promised, or refuses a call for lack of a key. */
+  async #checkKey({ request }: ServedCall, promised: unknown) {
+    try {
+      return { result: await this.#deps.codec.check(request, promised) };
+    } catch (error) {
+      if (error instanceof DecodeFailedError) return undecodable(error);
+      return this.#refused(request, "The agent could not read the task from the store.");
+    }
   }
 
   /** Why the method of a call that has a place must not begin. */

@@ -142,7 +142,8 @@ class RecordedCall {
     this.#calls.accepted(this.#agent, first.record.begun);
     for (let [found, doubt] = [first, before]; ; found = await this.#readAgain()) {
       this.#since = Math.max(this.#since, found.revision);
-      if (found.record.end) return this.#resultOf(found, found.record.end);
+      const { end } = found.record;
+      if (end) return this.#resultOf(found, await this.#calls.decodeEnd(this.#agent, end));
       this.#calls.note(this.#agent, { is: "open" });
       if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
       if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;

@@ -33,6 +33,7 @@ export interface CallRequest {
   readonly order?: string;
   readonly begun?: number;
   readonly expiresAt?: number;
+  readonly hasCodec?: boolean;
 }
 
 /** An error as it is transmitted. */

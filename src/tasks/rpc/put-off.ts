@@ -9,6 +9,7 @@
  */
 import type { EtaskError } from "../../base/errors.ts";
 import { type Acceptance, isDown } from "../../task/acceptances.ts";
+import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { type AgentChoice, beatKnowsCalls } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
@@ -65,6 +66,7 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   const isRefused = error instanceof NotAccepted;
   const cause = (isRefused ? error.cause : error) as EtaskError;
   if (context.signal.aborted) throw cause;
+  if (isRefused && cause instanceof DecodeFailedError) context.calls?.waitForKey(cause);
   const isBusy = cause?.code === "AGENT_BUSY";
   if (!isBusy && !LOSSES.has(cause?.code)) throw cause;
   if (!isBusy && !call.isRecorded && (await hasEnded(call))) return untilBack(call);

@@ -19,3 +19,8 @@ export const STALE: Refusal = {
 export function busy(text: string): Refusal {
   return { status: status.RESOURCE_EXHAUSTED, code: "AGENT_BUSY", text };
 }
+
+/** For the call of a task whose key the agent lacks. */
+export function undecodable({ message }: Error): Refusal {
+  return { status: status.FAILED_PRECONDITION, code: "DECODE_FAILED", text: message };
+}

@@ -22,6 +22,7 @@ import {
   isUnderWay,
   readAcceptance,
 } from "../../task/acceptances.ts";
+import { fieldsOfCall } from "../../task/codec/user-fields.ts";
 import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
 import { OutcomeUnknownError } from "../../task/failure.ts";
 import { acceptanceKey, callOrder } from "../../task/keys/call-keys.ts";
@@ -30,6 +31,7 @@ import { isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { markBegun } from "./at-most-once.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import { waitForKey } from "./missing-key.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
 const POLL_MS = 500;
@@ -86,6 +88,23 @@ export class AttemptCalls implements AgentCalls {
 
   requireRepeatable(why: string): void {
     if (this.#run.isAtMostOnce) throw new OutcomeUnknownError(this.#run.attempt.ready, why);
+  }
+
+  get hasCodec(): boolean {
+    return this.#deps.coder.decodes;
+  }
+
+  waitForKey(error: Error): never {
+    return waitForKey(this.#run, this.#deps, error);
+  }
+
+  async decodeEnd<End extends object>(agent: string, end: End): Promise<End> {
+    const call = { end: { ...end } };
+    await this.#deps.coder.decodeFields(fieldsOfCall(call))?.catch((error: Error) => {
+      this.note(agent, { is: "stored" });
+      this.waitForKey(error);
+    });
+    return call.end;
   }
 
   get expiresAt(): number | undefined {

@@ -6,6 +6,7 @@ import type { Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { type Attempt, type HeldAttempt, withSteps } from "../../task/attempt.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
+import type { Coder } from "../../task/codec/coder.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -24,7 +25,9 @@ import type { Suspicion } from "./strays.ts";
 
 /** Dependencies of an {@link AttemptRun}. */
 export interface AttemptRunDeps {
+  /** Encodes what is written. Reads return what is stored. */
   readonly store: Store;
+  readonly coder: Coder;
   readonly runtime: Runtime;
   readonly giveUp: AbortSignal;
   /** The lease time of the worker. */

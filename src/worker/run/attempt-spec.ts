@@ -1,27 +1,43 @@
 import { RecordMalformedError } from "../../base/errors.ts";
+import { isEnvelope } from "../../base/values/envelope.ts";
+import { copyJson } from "../../base/values/json.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
+import { fieldsOfSpec } from "../../task/codec/user-fields.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import { waitForKey } from "./missing-key.ts";
+
+/** The spec of an attempt, if it needs no {@link readSpec}. */
+export function specAtHand({ spec, attempt }: AttemptRun): SpecRecord | undefined {
+  return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
+}
+
+function isEncodedSpec({ input, ending }: SpecRecord): boolean {
+  return isEnvelope(input) || ending?.error?.encoded !== undefined;
+}
 
 /**
- * Reads the spec of an attempt if it was too large for the ready entry.
+ * Reads the spec of an attempt if it was too large for the ready entry, and decodes it.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when it is missing or damaged.
  */
-export async function readSpec(
-  run: AttemptRun,
-  { store, runtime, giveUp }: AttemptRunDeps,
-): Promise<SpecRecord> {
+export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<SpecRecord> {
+  const { store, runtime, giveUp, coder } = deps;
   const { id, fence } = run.attempt;
   if (!run.spec) {
     const read = () => getSince(store, taskKey(id, "spec"), fence);
     const entry = await untilAnswered(read, runtime, giveUp);
     run.spec = entry && readOr(entry, decodeSpec);
     run.specBytes = entry?.value.byteLength ?? 0;
+  }
+  if (run.spec && isEncodedSpec(run.spec)) {
+    const spec = copyJson(run.spec);
+    await coder.decodeFields(fieldsOfSpec(spec))?.catch((error) => waitForKey(run, deps, error));
+    run.spec = spec;
   }
   if (run.spec?.id === id) return run.spec;
   throw new RecordMalformedError(`The record ${taskKey(id, "spec")} is missing or damaged.`);

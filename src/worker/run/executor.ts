@@ -32,6 +32,8 @@ import { copyJson } from "../../base/values/json.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
+import { encodingStore } from "../../task/codec/encoding-store.ts";
+import { contextOf } from "../../task/codec/user-fields.ts";
 import { type Host, runFor } from "../../task/define/bindings.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
 import {
@@ -64,10 +66,11 @@ import { keepLateResult, markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
 import { AttemptRun } from "./attempt-run.ts";
-import { readSpec } from "./attempt-spec.ts";
+import { readSpec, specAtHand } from "./attempt-spec.ts";
 import { definedSpec, mayLackDefinition, withRequestRevision } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { lateReturn } from "./late-return.ts";
+import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
 import { isReplay, pausedAttempt } from "./paused-attempt.ts";
@@ -105,13 +108,20 @@ export class Executor {
   readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
   readonly #running = new LinkedList<AttemptRun>();
+  /** With a codec: the same by task, so that their writes need not read the task's tags. */
+  readonly #encoded = new Map<string, AttemptRun>();
   /** Source of the sequences of tasks that are steps. */
   #nextSequence: IdSource | undefined;
   /** Once set, no attempt starts any more. */
   #ended: AbortReason | undefined;
   #isStopping = false;
 
-  constructor(deps: ExecutorDeps) {
+  constructor(given: ExecutorDeps) {
+    const known = (id: string) => {
+      const spec = this.#encoded.get(id)?.spec;
+      return spec && contextOf(spec);
+    };
+    const deps = { ...given, store: encodingStore(given.store, given.coder, { known }) };
     this.#deps = deps;
     this.#outcomes = new OutcomeRecorder(deps);
     this.awake = new AwakeHandlers(deps.slots);
@@ -137,6 +147,7 @@ export class Executor {
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
     run.slot = slot;
+    if (this.#deps.coder.encodes) this.#encoded.set(id, run);
     try {
       const outcome = await this.#decide(run);
       run.stopTimers();
@@ -150,6 +161,7 @@ export class Executor {
     } finally {
       run.stopTimers();
       remove();
+      if (this.#encoded.get(id) === run) this.#encoded.delete(id);
       run.ended?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
@@ -244,6 +256,7 @@ export class Executor {
     this.#nextSequence = next;
     this.abandonedHandlers.forget(run.attempt.id);
     return new AttemptSteps({ ...this.#deps, awake: this.awake }, run, {
+      store: storeForSteps(run, this.#deps),
       patienceMs: patienceOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),
@@ -322,7 +335,7 @@ export class Executor {
   async #attempt(run: AttemptRun, given?: AttemptContext): Promise<Outcome> {
     const judged = () => judgedNow(run, this.#deps);
     try {
-      const spec = run.spec?.id === run.attempt.id ? run.spec : await readSpec(run, this.#deps);
+      const spec = specAtHand(run) ?? (await readSpec(run, this.#deps));
       const { task } = run;
       if (!task)
         throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);

@@ -17,7 +17,7 @@ import { ProgressReporter } from "./progress-reporter.ts";
 /** The number of a handler's outputs, and the revision of the last event that it had received. */
 type OutputCount = Required<Pick<StateRecord, "told" | "toldAt">>;
 
-type OutputDeps = Pick<LogDeps, "store" | "runtime" | "giveUp">;
+type OutputDeps = Pick<LogDeps, "store" | "coder" | "runtime" | "giveUp">;
 
 interface OutputRun extends HeldAttempt {
   readonly spec: SpecRecord | undefined;

@@ -20,6 +20,8 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
+import type { Coder } from "../../task/codec/coder.ts";
+import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
 import { LOG_CHUNK_BYTES_MAX, lastLogLines, readLogRecords } from "../../task/log.ts";
 import { encodeRecord, type LogRecord } from "../../task/records/records.ts";
@@ -42,6 +44,7 @@ interface Piece {
 /** Dependencies of a {@link LogWriter}. */
 export interface LogDeps {
   readonly store: Store;
+  readonly coder: Coder;
   readonly runtime: Runtime;
   /** Aborts when the rest of the log can be given up. */
   readonly giveUp: AbortSignal;
@@ -172,18 +175,18 @@ export class LogWriter {
   }
 
   async #read(): Promise<void> {
-    const { store, runtime, giveUp } = this.#deps;
-    const read = () => readLogRecords(store, this.#held.attempt.id);
+    const { store, coder, runtime, giveUp } = this.#deps;
+    const read = () => readLogRecords(decodingStore(store, coder), this.#held.attempt.id);
     const last = (await untilAnswered(read, runtime, giveUp)).at(-1);
     this.#before = last ? this.#continue(last) : { chunk: 0, line: 0 };
   }
 
   /** Merges the last piece of earlier attempts into the first one here, if there is room. */
-  #continue({ chunk, first, lines }: LogRecord): { chunk: number; line: number } {
+  #continue({ chunk, first, lines, texts: undecoded }: LogRecord): { chunk: number; line: number } {
     const line = first + lines.length;
     const piece = this.#pieces[0];
     const bytes = lines.reduce((sum, [, , text]) => sum + bytesOf(text), 0);
-    if (piece?.chunk !== 0 || piece.bytes + bytes > LOG_CHUNK_BYTES_MAX) {
+    if (undecoded || piece?.chunk !== 0 || piece.bytes + bytes > LOG_CHUNK_BYTES_MAX) {
       return { chunk: chunk + 1, line };
     }
     piece.lines.unshift(...lines);

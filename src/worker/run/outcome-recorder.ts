@@ -22,12 +22,14 @@ import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { Parents } from "../../broker/moves/parents.ts";
 import { freePermits, permitsIn, unstartedParts } from "../../broker/moves/permits.ts";
+import { lacksKey } from "../../broker/moves/wait-again.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put, type Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
 import type { Acceptance } from "../../task/acceptances.ts";
 import { type Attempt, attemptHolds, indexedTask, type LentPermit } from "../../task/attempt.ts";
+import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -78,8 +80,9 @@ export class OutcomeRecorder {
     this.#writer = new OutcomeWriter(deps.store, deps.runtime, deps.giveUp);
     this.#nextSequence = createIdSource(deps.runtime.clock, deps.runtime.random);
     this.#stepsEnded = new StepsEnded(deps.store, deps.runtime);
+    const decoded = decodingStore(deps.store, deps.coder);
     this.#parents = new Parents((key) =>
-      untilAnswered(() => deps.store.get(key), deps.runtime, deps.giveUp),
+      untilAnswered(() => decoded.get(key), deps.runtime, deps.giveUp),
     );
   }
 
@@ -193,7 +196,7 @@ export class OutcomeRecorder {
     book?.note({ ...about, lastedMs: lastedMs(run, ending, endedAt) }, ending);
     const failure = "error" in outcome ? outcome.error : undefined;
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
-    if (outcome.kind === "snoozed" && outcome.pausedBy) {
+    if (outcome.kind === "snoozed" && outcome.pausedBy && !lacksKey(outcome)) {
       const { delayMs, pausedBy } = outcome;
       publish("etask:task:paused", { id, name: ready.name, delayMs, failure: pausedBy });
     }

@@ -43,7 +43,7 @@ export class AttemptSteps implements StepsHost {
   #replayed: { readonly revision: Revision; readonly steps: number };
 
   constructor(worker: StepsWorker, run: StepsRun, options: StepsOptions) {
-    this.store = worker.store;
+    this.store = options.store;
     this.runtime = worker.runtime;
     this.giveUp = worker.giveUp;
     this.middleware = worker.middleware;

@@ -54,6 +54,8 @@ export interface StepsWorker extends StepsDeps {
 
 /** What the worker has decided for that attempt. */
 export interface StepsOptions {
+  /** The store as the engine reads it: decoded. */
+  readonly store: StepsDeps["store"];
   /** How long its handler stays awake while it waits for steps and nothing changes. */
   readonly patienceMs: number;
   /** A place in the queue for the next task that it starts. */

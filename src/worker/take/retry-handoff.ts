@@ -16,6 +16,7 @@ import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
+import { lacksKey } from "../../broker/moves/wait-again.ts";
 import type { Attempt } from "../../task/attempt.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
@@ -59,6 +60,7 @@ export class RetryHandoff {
     if (outcome.kind === "retry") note(attempt);
     // A workflow that sleeps until the next try of a step uses no attempt.
     else if (outcome.kind === "asleep" && outcome.failing) note(attempt - 1);
+    else if (lacksKey(outcome)) note(attempt - 1);
     else this.#failures.delete(id);
   }
 

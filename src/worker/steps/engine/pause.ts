@@ -8,12 +8,11 @@ import { failureOf, hintsOf } from "../../../task/failure.ts";
 import { stepOfRecord } from "../../../task/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/history-position.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import { CODE_FIX } from "../../../task/paused.ts";
+import { CODE_FIX, pauseDelayMs } from "../../../task/paused.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 
-const BACKOFF_MS_MIN = 1_000;
 const BACKOFF_MS_MAX = 300_000;
 
 /** The part of a workflow that is needed to pause it. */
@@ -27,10 +26,7 @@ export interface PausableWorkflow extends Engine {
 export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
   if (!comesFromDeploy(flow, error)) return undefined;
   const { attempt, runtime } = flow.host;
-  const now = runtime.clock.now();
-  // The delay is about as long as the pause has lasted, so it doubles.
-  const pausedMs = Math.min(now - (attempt.state.pausedAt ?? now), BACKOFF_MS_MAX);
-  const delayMs = Math.max(BACKOFF_MS_MIN, Math.ceil(pausedMs * (1 - runtime.random.next() / 4)));
+  const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
   // The broken code must leave no deadlines behind.
   flow.journal.takeNotes();
   flow.close(true);

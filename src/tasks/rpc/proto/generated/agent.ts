@@ -99,6 +99,10 @@ export const agentDescriptor: object = {
                     "expiresAt": {
                       "type": "uint64",
                       "id": 18
+                    },
+                    "hasCodec": {
+                      "type": "bool",
+                      "id": 19
                     }
                   }
                 },

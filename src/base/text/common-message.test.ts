@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { commonMessage } from "./failure-groups.ts";
+import { commonMessage } from "./common-message.ts";
 
 test.each([
   [

@@ -1,0 +1,32 @@
+/** A value that a codec has encoded. Code without the key can copy it from record to record. */
+
+/** No payload may have a field of this name, so no user's value passes for an envelope. */
+export const ENVELOPE_FIELD = "$etask.encoded";
+
+/** What people see in place of a value that this process cannot decode. */
+export const ENCRYPTED = "encrypted";
+
+/** It has the name and tags with which it was encoded, because a task's tags may grow later. */
+export interface Envelope {
+  /** The codec's bytes in base64. */
+  readonly [ENVELOPE_FIELD]: string;
+  readonly name: string;
+  readonly tags?: readonly string[];
+}
+
+const MARK = Buffer.from(`"${ENVELOPE_FIELD}"`);
+
+/** Whether a stored value is encoded. */
+export function isEnvelope(value: unknown): value is Envelope {
+  return typeof value === "object" && value !== null && ENVELOPE_FIELD in value;
+}
+
+/** False if the bytes of a record contain no envelope. Far cheaper than parsing them. */
+export function mayHaveEnvelope({ buffer, byteOffset, byteLength }: Uint8Array): boolean {
+  return Buffer.from(buffer, byteOffset, byteLength).includes(MARK);
+}
+
+/** A stored value as people see it. */
+export function shownPayload(value: unknown): unknown {
+  return isEnvelope(value) ? ENCRYPTED : value;
+}

@@ -1,0 +1,144 @@
+/** Calls a user's codec: checks its answers, bounds its time, and names its failures. */
+import { types } from "node:util";
+import { within } from "../../base/async/within.ts";
+import { messageOf } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import { shortened } from "../../base/text/printable.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { ENVELOPE_FIELD, type Envelope, isEnvelope } from "../../base/values/envelope.ts";
+import { decodeJson, encodeJson } from "../../base/values/json.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
+import type { TaskFailure } from "../failure.ts";
+import { type Codec, type CodecContext, DecodeFailedError } from "./codec.ts";
+import { encodedIn, plainIn } from "./field-forms.ts";
+import { contextOf, type UserField } from "./user-fields.ts";
+
+const CALL_MS_MAX = 10_000;
+const REPORT_EVERY_MS = 10_000;
+const CAUSE_LENGTH_MAX = 300;
+/** Stands for an absent input. It is not JSON, and not empty, which some services refuse. */
+const ABSENT = "undefined";
+const NO_CODEC =
+  "it has no codec. Pass the codec to createApp or serveAgent, and --app to commands.";
+
+/** Work that is done already if it is `undefined`, as it is with a synchronous codec. */
+export type Pending = Promise<unknown> | undefined;
+
+/** The codec of one app or agent. Without one, it fails to decode whatever is encoded. */
+export class Coder {
+  readonly #codec: Codec | undefined;
+  readonly #clock: Clock;
+  #reportedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(codec: Codec | undefined, clock: Clock) {
+    this.#codec = codec;
+    this.#clock = clock;
+  }
+
+  get decodes(): boolean {
+    return this.#codec !== undefined;
+  }
+
+  get encodes(): boolean {
+    return this.#codec?.encode !== undefined;
+  }
+
+  /** Encodes fields in place. Never throws; rejects with `STORE_UNAVAILABLE`. */
+  encodeFields(fields: readonly UserField[], task: CodecContext): Pending {
+    return allOf(fields.map((field) => this.#encodeField(field, task)));
+  }
+
+  /** Decodes fields in place. Never throws; rejects with `DECODE_FAILED`. */
+  decodeFields(fields: readonly UserField[]): Pending {
+    return allOf(fields.map((field) => this.#decodeField(field)));
+  }
+
+  /** A stored value, decoded if it is an envelope. Rejects with `DECODE_FAILED`. */
+  async decode(value: unknown): Promise<unknown> {
+    const holder = { value };
+    await this.#decodeField({ holder, name: "value", kind: "value" });
+    return holder.value;
+  }
+
+  /** A stored failure; only its plain part if it cannot be decoded. */
+  async decodeFailure({ encoded, ...plain }: TaskFailure): Promise<TaskFailure> {
+    if (!isEnvelope(encoded)) return plain;
+    return (await this.decode(encoded).catch(() => plain)) as TaskFailure;
+  }
+
+  #encodeField(field: UserField, task: CodecContext): Pending {
+    const plain = plainIn(field);
+    if (!plain) return undefined;
+    const { name, tags } = task;
+    const bytes = plain.from === undefined ? Buffer.from(ABSENT) : encodeJson(plain.from);
+    const store = (encoded: Buffer) => {
+      const envelope: Envelope = { [ENVELOPE_FIELD]: encoded.toString("base64"), name };
+      plain.put(tags.length > 0 ? { ...envelope, tags } : envelope);
+    };
+    return this.#call(() => this.#codec?.encode?.(bytes, task), store)?.catch((cause: unknown) => {
+      const text = `The codec could not encode the data of a task ${name}: ${textOf(cause)}`;
+      throw this.#reported(new StoreUnavailableError(text, "no", cause));
+    });
+  }
+
+  #decodeField(field: UserField): Pending {
+    const encoded = encodedIn(field);
+    if (!encoded) return undefined;
+    const task = contextOf(encoded.from);
+    const decode = () => {
+      if (!this.#codec) throw new Error(NO_CODEC);
+      return this.#codec.decode(Buffer.from(encoded.from[ENVELOPE_FIELD], "base64"), task);
+    };
+    return this.#call(decode, (plain) => encoded.put(valueIn(plain)))?.catch((cause: unknown) => {
+      const text = `The process cannot decode the encrypted data of ${task.name}: ${textOf(cause)}`;
+      throw this.#reported(new DecodeFailedError(text, { cause }));
+    });
+  }
+
+  #call(call: () => unknown, use: (bytes: Buffer) => void): Pending {
+    try {
+      const answer = call();
+      if (types.isUint8Array(answer)) return void use(bytesIn(answer));
+      const bytes = Promise.resolve(answer).then(bytesIn);
+      return within(bytes, { ms: CALL_MS_MAX, clock: this.#clock }).then((given) => {
+        if (!given) throw new Error(`the codec did not answer within ${CALL_MS_MAX} ms.`);
+        use(given);
+      });
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #reported(error: Error): Error {
+    const now = this.#clock.monotonic();
+    if (now - this.#reportedAt < REPORT_EVERY_MS) return error;
+    this.#reportedAt = now;
+    publish("etask:codec:failed", { error });
+    return error;
+  }
+}
+
+/** All of this work together. */
+export function allOf(work: readonly Pending[]): Pending {
+  return work.some((each) => each) ? Promise.all(work) : undefined;
+}
+
+function bytesIn(answer: unknown): Buffer {
+  if (Buffer.isBuffer(answer)) return answer;
+  if (types.isUint8Array(answer)) return Buffer.from(answer);
+  throw new Error(`the codec must return a Uint8Array; got a value of type ${typeof answer}.`);
+}
+
+function valueIn(plain: Buffer): unknown {
+  if (plain.length === ABSENT.length && plain.toString() === ABSENT) return undefined;
+  try {
+    return decodeJson(plain);
+  } catch {
+    // The parser's own message would quote the text.
+    throw new Error("decode did not return the bytes that encode was given.");
+  }
+}
+
+function textOf(cause: unknown): string {
+  return shortened(messageOf(cause), CAUSE_LENGTH_MAX);
+}

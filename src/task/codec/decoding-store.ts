@@ -1,0 +1,109 @@
+/**
+ * Decodes the user data in everything that is read through it. So comparisons, digests and replays
+ * see the same values as without a codec.
+ *
+ * Only code that uses values reads through it. The Beat, takers and rescuers copy envelopes, so
+ * they need no key and call no codec.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { mayHaveEnvelope } from "../../base/values/envelope.ts";
+import { encodeJson } from "../../base/values/json.ts";
+import type { NewValue, StoreInbox } from "../../store/inbox.ts";
+import type { Part } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import type { KeyRange } from "../../store/range.ts";
+import type {
+  Entry,
+  PartResult,
+  RangeOptions,
+  RangePage,
+  Store,
+  WatchBatch,
+  WatchOptions,
+} from "../../store/store.ts";
+import type { DecodeFailedError } from "./codec.ts";
+import type { Coder } from "./coder.ts";
+import { isSpecCopy, userRecordIn } from "./user-fields.ts";
+
+/** Called for a record that cannot be decoded. If it resolves, the record is tried again. */
+export type OnUndecodable = (error: DecodeFailedError) => Promise<void>;
+
+/**
+ * A view of a store that decodes what it reads. Without `onUndecodable`, a record that cannot be
+ * decoded is returned as it is stored.
+ */
+export function decodingStore(store: Store, coder: Coder, onUndecodable?: OnUndecodable): Store {
+  return coder.decodes || onUndecodable ? new DecodingStore(store, coder, onUndecodable) : store;
+}
+
+class DecodingStore extends PassingStore {
+  readonly #coder: Coder;
+  readonly #onUndecodable: OnUndecodable | undefined;
+
+  constructor(below: Store, coder: Coder, onUndecodable: OnUndecodable | undefined) {
+    super(below);
+    this.#coder = coder;
+    this.#onUndecodable = onUndecodable;
+  }
+
+  override get inbox(): StoreInbox | undefined {
+    const { inbox } = this.below;
+    if (!inbox) return undefined;
+    return {
+      read: async (tx, keys) => this.#decodeAll(await inbox.read(tx, keys)),
+      put: (tx, deposits) => inbox.put(tx, deposits),
+      pending: (key) => inbox.pending(key),
+    };
+  }
+
+  override get(key: string): Promise<Entry | undefined> {
+    return this.below.get(key).then((entry) => (isEncoded(entry) ? this.#decode(entry) : entry));
+  }
+
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    const page = await this.below.range(range, options);
+    if (!page.entries.some(isEncoded)) return page;
+    return { ...page, entries: await this.#decodeAll(page.entries) };
+  }
+
+  override async commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const results = await this.below.commit(parts);
+    if (!results.some(({ reads }) => reads.some(isEncoded))) return results;
+    return inLanes(results, async (each) => ({
+      ...each,
+      reads: await this.#decodeAll(each.reads),
+    }));
+  }
+
+  override async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, void> {
+    for await (const { revision, events } of this.below.watch(range, options)) {
+      const decoded = await inLanes(events, async (event) =>
+        event.type === "put" ? { ...event, entry: await this.#decode(event.entry) } : event,
+      );
+      yield { revision, events: decoded };
+    }
+  }
+
+  #decodeAll<Each extends NewValue | undefined>(entries: readonly Each[]): Promise<Each[]> {
+    return inLanes(entries, (entry) => this.#decode(entry));
+  }
+
+  async #decode<Each extends NewValue | undefined>(entry: Each): Promise<Each> {
+    const found = entry && isEncoded(entry) && userRecordIn(entry.key, entry.value);
+    if (!found) return entry;
+    for (;;) {
+      try {
+        await this.#coder.decodeFields(found.fields);
+        return { ...entry, value: encodeJson(found.record) };
+      } catch (error) {
+        if (!this.#onUndecodable) return entry;
+        await this.#onUndecodable(error as DecodeFailedError);
+      }
+    }
+  }
+}
+
+/** Indexes are read by the thousand, and never for the inputs in them. */
+function isEncoded(entry: NewValue | undefined): boolean {
+  return entry !== undefined && !isSpecCopy(entry.key) && mayHaveEnvelope(entry.value);
+}

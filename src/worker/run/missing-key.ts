@@ -1,0 +1,45 @@
+/**
+ * An attempt that meets data which it cannot decode pauses its task, and counts for nothing.
+ *
+ * The worker cannot tell a missing key from a key service that is down, or know what other workers
+ * can decode. So the task is tried again, by another worker if there is one, for as long as it
+ * takes.
+ */
+import { pause } from "../../base/async/loop.ts";
+import type { Store } from "../../store/store.ts";
+import type { DecodeFailedError } from "../../task/codec/codec.ts";
+import { decodingStore } from "../../task/codec/decoding-store.ts";
+import { MISSING_KEY, pauseDelayMs } from "../../task/paused.ts";
+import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+
+const BACKOFF_MS_MAX = 30_000;
+const DECODE_AGAIN_MS = 500;
+
+/** Ends the attempt and then throws the error, so that no handler can catch it and carry on. */
+export function waitForKey(run: AttemptRun, { runtime }: AttemptRunDeps, error: unknown): never {
+  const { name, code, message } = error as DecodeFailedError;
+  const delayMs = pauseDelayMs(run.attempt.state, runtime, BACKOFF_MS_MAX);
+  run.workflow?.close(true);
+  run.leave({ kind: "snoozed", delayMs, waitsFor: MISSING_KEY, pausedBy: { name, code, message } });
+  throw error;
+}
+
+/** The store of a workflow, whose reads never return an envelope. */
+export function storeForSteps(run: AttemptRun, deps: AttemptRunDeps): Store {
+  return decodingStore(deps.store, deps.coder, async (error) => {
+    if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);
+    await pause(deps.runtime, DECODE_AGAIN_MS, run.signal);
+  });
+}
+
+/**
+ * Whether a step still runs, and would run twice if the attempt ended now. A step that itself waits
+ * for the read has to be cut off, unless its task has `atMostOnce`.
+ */
+function wouldRepeatStep({ workflow, isSpent }: AttemptRun): boolean {
+  if (!workflow || workflow.isClosed) return false;
+  if (workflow.call) return isSpent;
+  return [...workflow.open].some(
+    ({ kind, state }) => kind === "function" && state.is === "working",
+  );
+}
