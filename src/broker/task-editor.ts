@@ -71,8 +71,12 @@ export class TaskEditor implements TaskControl {
     return this.#edit(id, { input: { value: input } });
   }
 
-  cancel(id: string, options?: CancelOptions): Promise<CancelReceipt> {
-    return cancelTask(this.#store, this.#runtime, id, options);
+  cancel(
+    id: string,
+    options?: CancelOptions,
+    isMeant?: (task: StoredTask) => boolean,
+  ): Promise<CancelReceipt> {
+    return cancelTask(this.#store, this.#runtime, id, options, isMeant);
   }
 
   async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {

@@ -1,31 +1,27 @@
-/** For your own web pages: follows the one task for which a token was made. */
+/** For your own web pages: the tasks for which a token was made. The feed serves this module. */
 
-import type { TaskState } from "../task/records/state.ts";
 import { checkClientOptions, type FollowOptions } from "./events.ts";
-import { joinStream } from "./task-streams.ts";
+import type { FollowedTask, FollowedTasks } from "./feed-answers.ts";
+import type { FeedToken } from "./feed-token.ts";
+import { subscribe } from "./subscription.ts";
 
-/** The state of a task as its owner may see it. */
-export interface FollowedTask<Result = unknown, Detail = unknown> {
-  readonly state: TaskState;
-  /** Whether the state is final. */
-  readonly ended: boolean;
-  /** 0 to 100. */
-  readonly percent: number;
-  /** The detail of the handler's last progress report. */
-  readonly detail: Detail | undefined;
-  /** Only if the token permits it. */
-  readonly result: Result | undefined;
+export type { CancelledTask, ListedTask, TaskStatus } from "./feed-answers.ts";
+export { FollowError } from "./feed-token.ts";
+export { type RequestCancelOptions, requestCancel } from "./request-cancel.ts";
+export type { FeedToken, FollowedTask, FollowedTasks };
+
+/** Options of {@link followTask}. */
+export interface FollowTaskOptions extends FollowOptions {
+  /** The task, if the token is for a tag. */
+  readonly id?: string;
 }
 
-/** The token is invalid or expired, or the task no longer exists. */
-export class FollowError extends Error {
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.name = "FollowError";
-    this.status = status;
-  }
+/** Options of {@link followTasks}. */
+export interface FollowTasksOptions extends FollowOptions {
+  /** At most this many tasks, 1 to 100. Default 20. */
+  readonly limit?: number;
+  /** The cursor of the page before. */
+  readonly cursor?: string | undefined;
 }
 
 /**
@@ -41,44 +37,33 @@ export class FollowError extends Error {
  */
 export async function* followTask<Result = unknown, Detail = unknown>(
   url: string,
-  token: string,
-  options: FollowOptions = {},
+  token: FeedToken,
+  options: FollowTaskOptions = {},
 ): AsyncGenerator<FollowedTask<Result, Detail>, void> {
-  checkClientOptions("followTask", options, ["signal", "onLost"]);
-  const { signal, onLost } = options;
-  if (signal?.aborted) return;
-  const updates: FollowedTask[] = [];
-  let refusal: FollowError | undefined;
-  let wake = () => {};
-  const leave = joinStream(url, {
-    token,
-    onUpdate: (task) => {
-      updates.push(task);
-      wake();
-    },
-    refused: ({ status, message }) => {
-      refusal = new FollowError(status, message);
-      wake();
-    },
-    lost: (why) => onLost?.(why),
-  });
-  const end = () => wake();
-  signal?.addEventListener("abort", end);
-  try {
-    while (!signal?.aborted) {
-      const task = updates.shift();
-      if (task) {
-        yield task as FollowedTask<Result, Detail>;
-        if (task.ended) return;
-      } else if (refusal) throw refusal;
-      else {
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      }
-    }
-  } finally {
-    signal?.removeEventListener("abort", end);
-    leave();
+  checkClientOptions("followTask", options, ["id", "signal", "onLost"]);
+  const { id } = options;
+  for await (const task of subscribe<FollowedTask<Result, Detail>>(url, token, { id }, options)) {
+    yield task;
+    if (task.ended) return;
   }
+}
+
+/**
+ * Yields the newest tasks of the token's tag, and again whenever they change, until `signal`
+ * aborts. It reconnects like {@link followTask}, and shares its connection.
+ *
+ * ```ts
+ * for await (const { items } of followTasks("/progress", token)) render(items);
+ * ```
+ *
+ * @throws FollowError when the token is refused.
+ */
+export async function* followTasks<Result = unknown, Detail = unknown>(
+  url: string,
+  token: FeedToken,
+  options: FollowTasksOptions = {},
+): AsyncGenerator<FollowedTasks<Result, Detail>, void> {
+  checkClientOptions("followTasks", options, ["limit", "cursor", "signal", "onLost"]);
+  const { limit, cursor } = options;
+  yield* subscribe<FollowedTasks<Result, Detail>>(url, token, { list: 1, limit, cursor }, options);
 }

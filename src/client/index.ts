@@ -39,7 +39,7 @@ export type { TaskState } from "../task/records/state.ts";
 export type * from "./contract.ts";
 export { RIGHTS } from "./contract.ts";
 export type { FollowOptions } from "./events.ts";
-export { FollowError, type FollowedTask, followTask } from "./follow-task.ts";
+export * from "./follow-task.ts";
 export type * from "./overview-answer.ts";
 export type * from "./tree-answer.ts";
 export type * from "./worker-answer.ts";

@@ -3,27 +3,23 @@
  * and the page needs some of them for everything else.
  */
 import { followEvents } from "./events.ts";
-import type { FollowedTask } from "./follow-task.ts";
+import type { FollowedTask, FollowedTasks, NotFollowed } from "./feed-answers.ts";
 
-/** Somebody who follows a task. */
+/** Somebody who follows a task or a list. */
 export interface Follower {
+  /** With its query, if it has one. */
   readonly token: string;
-  readonly onUpdate: (task: FollowedTask) => void;
+  readonly onUpdate: (value: FollowedTask | FollowedTasks) => void;
   /** It cannot be followed, or not any more. */
   readonly refused: (refusal: NotFollowed) => void;
   readonly lost: (why: Error) => void;
-}
-
-/** Why the server does not let somebody follow a task. */
-export interface NotFollowed {
-  readonly status: number;
-  readonly message: string;
 }
 
 /** An event of a stream of several tasks; `of` is the position of the token. */
 interface FeedEvent {
   readonly of: number;
   readonly task?: FollowedTask;
+  readonly list?: FollowedTasks;
   readonly refused?: NotFollowed;
 }
 
@@ -121,13 +117,14 @@ class TaskStreams {
     }
   }
 
-  #notify(asked: readonly Follower[], { of, task, refused }: FeedEvent): void {
+  #notify(asked: readonly Follower[], { of, task, list, refused }: FeedEvent): void {
     const follower = asked[of];
-    const text = JSON.stringify(task ?? refused);
+    const value = task ?? list;
+    const text = JSON.stringify(value ?? refused);
     if (!follower || !this.#followers.has(follower) || this.#followers.get(follower) === text)
       return;
     this.#followers.set(follower, text);
-    if (task) follower.onUpdate(task);
+    if (value) follower.onUpdate(value);
     if (refused) follower.refused(refused);
     if (refused || task?.ended) this.leave(follower);
   }

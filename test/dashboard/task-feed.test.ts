@@ -1,51 +1,7 @@
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { type App, createApp } from "../../src/app/app.ts";
 import { type FollowedTask, followTask } from "../../src/client/index.ts";
-import { createTaskFeed, type TaskFeed } from "../../src/dashboard/index.ts";
-import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import { type Call, defineHeldTask } from "../support/tasks.ts";
-
-const SECRET = "s".repeat(32);
-
-interface Fed extends AsyncDisposable {
-  readonly app: App;
-  readonly feed: TaskFeed;
-  readonly calls: readonly Call<void>[];
-  readonly url: string;
-  /** How many pages are connected. */
-  connections(): number;
-  /** Ends all connections, as a proxy does that is started again. */
-  cut(): void;
-}
-
-async function serveFeed(): Promise<Fed> {
-  const { task, calls } = defineHeldTask("held");
-  const store = createMemoryStorage().open();
-  const app = await createApp({ store, tasks: [task], logger: false });
-  const feed = createTaskFeed(app, { secret: SECRET });
-  let open = 0;
-  const server = createServer((request, response) => {
-    open += 1;
-    response.once("close", () => {
-      open -= 1;
-    });
-    void feed.node(request, response);
-  }).listen(0, "127.0.0.1");
-  await new Promise((resolve) => server.once("listening", resolve));
-  return {
-    ...{ app, feed, calls },
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/progress`,
-    connections: () => open,
-    cut: () => server.closeAllConnections(),
-    [Symbol.asyncDispose]: async () => {
-      server.closeAllConnections();
-      server.close();
-      await app.close();
-    },
-  };
-}
+import { createTaskFeed } from "../../src/dashboard/index.ts";
+import { SECRET, serveFeed } from "./served-feed.ts";
 
 test("task feed: a page follows its task to the end, also over a lost connection", async () => {
   await using fed = await serveFeed();
@@ -71,6 +27,7 @@ test("task feed: a page follows its task to the end, also over a lost connection
   await following;
   expect(seen.at(-1)).toEqual({
     ...{ state: "succeeded", ended: true, percent: 100, detail: { file: 1 }, result: "done" },
+    ...{ status: "succeeded", statusText: "Done" },
   });
 });
 

@@ -69,7 +69,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["method", { run, ...BAD }],
     ["listAgents", store, BAD],
     ["createDashboard createMetrics createProbe createTaskFeed serveProbe", APP, BAD],
-    ["followTask", url, "token", BAD],
+    ["requestCancel followTask followTasks", url, "token", BAD],
     ["openStore", "memory:", BAD],
     ["openEmbeddedStore", { directory, ...BAD }],
     ["openEtcdStore", { endpoints: [address], ...BAD }],

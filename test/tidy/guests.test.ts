@@ -73,6 +73,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "records/state",
     "records/statistics",
     "step-record",
+    "tags",
   ],
   broker: [
     "limits/limit-view",

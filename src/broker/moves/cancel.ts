@@ -56,7 +56,8 @@ export const BY_LENGTH_MAX = 100;
 type Answer = Omit<CancelReceipt, "revision">;
 
 /**
- * Cancels a waiting task, or asks the worker of a running one to stop it.
+ * Cancels a waiting task, or asks the worker of a running one to stop it. A task that fails
+ * `isMeant` counts as missing, also if it takes the id between the read and the commit.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is written.
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when there is no such task.
@@ -66,9 +67,11 @@ export async function cancelTask(
   { clock }: Pick<Runtime, "clock">,
   id: string,
   options: CancelOptions = {},
+  isMeant: (task: StoredTask) => boolean = () => true,
 ): Promise<CancelReceipt> {
   const { graceMs, author } = resolveCancel(options);
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
+    if (!isMeant(task)) throw new TaskNotFoundError(id);
     const current = currentState(task.spec, task.state);
     const { state } = current;
     const facts: CancelFacts = { ...author, at: clock.now() };

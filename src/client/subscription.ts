@@ -1,0 +1,87 @@
+/** Follows one task or list of the feed, over any number of tokens. */
+
+import type { FollowOptions } from "./events.ts";
+import type { NotFollowed } from "./feed-answers.ts";
+import { currentToken, type FeedToken, FollowError } from "./feed-token.ts";
+import { joinStream } from "./task-streams.ts";
+
+/** What a token is used for; empty for the token's own task. */
+type Query = Readonly<Record<string, string | number | undefined>>;
+
+/**
+ * Yields each new value until `signal` aborts. A new token continues with the current value, so
+ * the caller does not notice a renewal.
+ */
+export async function* subscribe<Value>(
+  url: string,
+  token: FeedToken,
+  query: Query,
+  options: FollowOptions,
+): AsyncGenerator<Value, void> {
+  const params = new URLSearchParams();
+  for (const [key, value] of Object.entries(query)) {
+    if (value !== undefined) params.set(key, String(value));
+  }
+  const renews = typeof token === "function";
+  // With a query, even an empty one, the server reports an expiry at once.
+  const suffix = renews || `${params}` ? `.${params}` : "";
+  let last: string | undefined;
+  let refusals = 0;
+  while (!options.signal?.aborted) {
+    const asked = `${await currentToken(token)}${suffix}`;
+    try {
+      for await (const value of valuesOf(url, asked, params.has("list"), options)) {
+        refusals = 0;
+        const text = JSON.stringify(value);
+        if (text !== last) yield value as Value;
+        last = text;
+      }
+    } catch (error) {
+      // A new token may expire unused during an outage; if the next fails too, renewing is no help.
+      refusals += 1;
+      if (!renews || (error as FollowError).status !== 401 || refusals > 2) throw error;
+    }
+  }
+}
+
+/** With `newestOnly`, a slow reader skips values that are already outdated. */
+async function* valuesOf(
+  url: string,
+  token: string,
+  newestOnly: boolean,
+  { signal, onLost }: FollowOptions,
+): AsyncGenerator<object, void> {
+  const updates: object[] = [];
+  let refusal: NotFollowed | undefined;
+  let wake = () => {};
+  const leave = joinStream(url, {
+    token,
+    onUpdate: (value) => {
+      if (newestOnly) updates.length = 0;
+      updates.push(value);
+      wake();
+    },
+    refused: (why) => {
+      refusal = why;
+      wake();
+    },
+    lost: (why) => onLost?.(why),
+  });
+  const end = () => wake();
+  signal?.addEventListener("abort", end);
+  try {
+    while (!signal?.aborted) {
+      const value = updates.shift();
+      if (value) yield value;
+      else if (refusal) throw new FollowError(refusal.status, refusal.message);
+      else {
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+      }
+    }
+  } finally {
+    signal?.removeEventListener("abort", end);
+    leave();
+  }
+}

@@ -1,0 +1,40 @@
+/** What a token of the task feed permits, and how that is signed. */
+
+import { createHmac, timingSafeEqual } from "node:crypto";
+import type { TaskView } from "../../index.ts";
+
+/** The content of a token. It has either `id` or `tag`. */
+export interface Grant {
+  readonly id?: string;
+  /** With `id`: when it was signed, by the app's clock. Absent in tokens of older versions. */
+  readonly at?: number;
+  readonly tag?: string;
+  /** Expiry in milliseconds since the epoch. */
+  readonly until: number;
+  readonly result: boolean;
+  readonly cancel?: true;
+}
+
+/** Whether a grant is for this task: the one that had its id, or a top-level one with its tag. */
+export function covers({ id, at, tag }: Grant, task: TaskView): boolean {
+  if (tag !== undefined) return task.parent === undefined && task.tags.includes(tag);
+  return task.id === id && (at === undefined || task.createdAt.getTime() <= at);
+}
+
+/** The token of a grant. Its holder can read the grant, but not change it. */
+export function signGrant(grant: Grant, secret: string): string {
+  const text = Buffer.from(JSON.stringify(grant)).toString("base64url");
+  return `${text}.${signatureOf(text, secret).toString("base64url")}`;
+}
+
+/** The grant of a token that was signed with this secret, even if it has expired. */
+export function grantIn(token: string, secret: string): Grant | undefined {
+  const [text = "", signature = ""] = token.split(".", 2);
+  const [given, own] = [Buffer.from(signature, "base64url"), signatureOf(text, secret)];
+  if (given.length !== own.length || !timingSafeEqual(given, own)) return undefined;
+  return JSON.parse(Buffer.from(text, "base64url").toString()) as Grant;
+}
+
+function signatureOf(text: string, secret: string): Buffer {
+  return createHmac("sha256", secret).update(`etask task feed\n${text}`).digest();
+}

@@ -1,0 +1,137 @@
+/**
+ * What a page follows over one connection. Its `Authorization` header lists subscriptions, each a
+ * token and, after another dot, an optional query such as `id=…` or `list=1&limit=20`. Older
+ * versions ignore the query.
+ *
+ * An event names its subscription by position: `{ of, task }`, `{ of, list }` or `{ of, refused }`.
+ * A single token without a query gets bare tasks instead, and its refusal as the HTTP status.
+ */
+
+import type { App } from "../../app/app.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { type Grant, grantIn } from "./grant.ts";
+import type { ListWatch } from "./list-watch.ts";
+import { openTaskStates } from "./one-task.ts";
+import { feedRefusalOf, invalidToken } from "./refusal.ts";
+import { TagList } from "./tag-list.ts";
+
+const SUBSCRIPTIONS_MAX = 100;
+
+/** What all requests of a feed share. */
+export interface FeedParts {
+  readonly appOf: () => Promise<App>;
+  readonly secret: string;
+  readonly clock: Clock;
+  readonly watch: ListWatch;
+}
+
+type Source<Value = string> = (signal: AbortSignal) => AsyncIterable<Value>;
+
+/** @throws FeedRefusal unless the token is valid now. */
+export function requireGrant({ secret, clock }: FeedParts, token: string): Grant {
+  const grant = grantIn(token, secret);
+  if (!grant || grant.until <= clock.now()) throw invalidToken();
+  return grant;
+}
+
+/** The source of a connection's events. */
+export async function openSubscriptions(feed: FeedParts, bearer: string): Promise<Source> {
+  const all = bearer.split(" ", SUBSCRIPTIONS_MAX);
+  if (all.length === 1 && queryIn(bearer) === undefined) return (await open(feed, bearer)).source;
+  return async function* (signal) {
+    const over = new AbortController();
+    const until = AbortSignal.any([signal, over.signal]);
+    try {
+      yield* merged(all.map((each, of) => eventsOf(feed, each, of, until)));
+    } catch (error) {
+      if (!signal.aborted) publish("etask:loop:failed", { loop: "task feed", error });
+      throw error;
+    } finally {
+      over.abort();
+    }
+  };
+}
+
+function queryIn(subscription: string): string | undefined {
+  return /^[^.]*\.[^.]*\.(.*)$/.exec(subscription)?.[1];
+}
+
+async function open(feed: FeedParts, subscription: string) {
+  const { clock, watch } = feed;
+  const grant = requireGrant(feed, subscription);
+  const query = new URLSearchParams(queryIn(subscription));
+  const app = await feed.appOf();
+  const kind = query.has("list") ? "list" : "task";
+  const values: Source<object> =
+    kind === "list"
+      ? (signal) => new TagList(app, watch, grant, query).pages(clock, signal)
+      : await openTaskStates(app, grant, query.get("id"));
+  return { kind, source: whileValid(values, grant, clock) };
+}
+
+/** Each new value as JSON. Throws once the token has expired. */
+function whileValid(values: Source<object>, { until }: Grant, clock: Clock): Source {
+  return async function* (signal) {
+    const expired = new AbortController();
+    const cancel = clock.after(Math.max(0, until - clock.now()), () => expired.abort());
+    const own = AbortSignal.any([signal, expired.signal]);
+    own.addEventListener("abort", cancel);
+    let last: string | undefined;
+    try {
+      for await (const value of values(own)) {
+        const text = JSON.stringify(value);
+        if (text !== last) yield text;
+        last = text;
+      }
+    } finally {
+      own.removeEventListener("abort", cancel);
+      cancel();
+    }
+    if (expired.signal.aborted) throw invalidToken();
+  };
+}
+
+/** The values of one subscription, and its refusal if there is one. */
+async function* eventsOf(
+  feed: FeedParts,
+  subscription: string,
+  of: number,
+  signal: AbortSignal,
+): AsyncGenerator<string, void> {
+  try {
+    const { kind, source } = await open(feed, subscription);
+    for await (const value of source(signal)) yield `{"of":${of},"${kind}":${value}}`;
+  } catch (error) {
+    const refused = feedRefusalOf(error);
+    if (!refused) throw error;
+    yield JSON.stringify({ of, refused });
+  }
+}
+
+/** The values of all, as they come. `Promise.race` would keep each while any source is silent. */
+async function* merged(all: readonly AsyncIterator<string>[]): AsyncGenerator<string, void> {
+  const settled: [AsyncIterator<string>, Promise<IteratorResult<string>>][] = [];
+  const wakeup = new Wakeup();
+  const ask = (each: AsyncIterator<string>) => {
+    const coming = each.next();
+    const note = () => {
+      settled.push([each, coming]);
+      wakeup.wake();
+    };
+    coming.then(note, note);
+  };
+  for (const each of all) ask(each);
+  for (let left = all.length; left > 0; ) {
+    await wakeup.wait();
+    for (const [each, coming] of settled.splice(0)) {
+      const { done, value } = await coming;
+      if (done) left -= 1;
+      else {
+        yield value;
+        ask(each);
+      }
+    }
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * One page of a tag's tasks, kept up to date. The tag is watched before its index is read, and a
+ * task before its row is read, so no change is missed. A page without changes reads nothing.
+ */
+
+import type { App } from "../../app/app.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { requireInteger } from "../../base/values/options.ts";
+import type { FollowedTasks, ListedTask } from "../../client/feed-answers.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { listedTask } from "./customer-view.ts";
+import { covers, type Grant } from "./grant.ts";
+import type { ListListener, ListWatch } from "./list-watch.ts";
+import { FeedRefusal } from "./refusal.ts";
+
+const LIMIT_DEFAULT = 20;
+const LIMIT_MAX = 100;
+/** Changes within this time are sent together. */
+const PAUSE_MS = 200;
+
+/** The page that a query asks for. */
+export class TagList implements ListListener {
+  readonly #app: App;
+  readonly #watch: ListWatch;
+  readonly #grant: Grant;
+  readonly #filter: { readonly tag: string; readonly limit: number; readonly cursor?: string };
+  readonly #wakeup = new Wakeup();
+  /** By id, in the page's order; `undefined` if the task has not been read, or is gone. */
+  #rows = new Map<string, ListedTask | undefined>();
+  readonly #changed = new Set<string>();
+  #cursor: string | undefined;
+  #isListed = false;
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(app: App, watch: ListWatch, grant: Grant, query: URLSearchParams) {
+    const { tag } = grant;
+    if (tag === undefined) {
+      throw new FeedRefusal(403, "The token is for one task. A list needs feed.token({ tag }).");
+    }
+    const given = query.get("limit") ?? `${LIMIT_DEFAULT}`;
+    const limit = requireInteger("limit", /^\d+$/.test(given) ? +given : given, 1, LIMIT_MAX);
+    const cursor = query.get("cursor");
+    this.#app = app;
+    this.#watch = watch;
+    this.#grant = grant;
+    this.#filter = { tag, limit, ...(cursor !== null && { cursor }) };
+  }
+
+  changed(id?: string): void {
+    if (id === undefined) this.#isListed = false;
+    else this.#changed.add(id);
+    this.#wakeup.wake();
+  }
+
+  failed(error: unknown): void {
+    this.#failure = { error };
+    this.#wakeup.wake();
+  }
+
+  /** The page now and after changes, until `signal` aborts. */
+  async *pages(clock: Clock, signal: AbortSignal): AsyncGenerator<FollowedTasks, void> {
+    // A reader that has gone does not resume this generator.
+    const leave = () => this.#watch.leave(this);
+    signal.addEventListener("abort", leave);
+    try {
+      await this.#listen();
+      while (!signal.aborted) {
+        if (this.#failure) throw this.#failure.error;
+        if (!this.#isListed) await this.#list();
+        if (!(await this.#readRows())) {
+          await this.#list();
+          if (!(await this.#readRows())) this.changed();
+        }
+        if (signal.aborted) return;
+        yield { items: [...this.#rows.values()].flatMap((row) => row ?? []), cursor: this.#cursor };
+        await clock.sleep(PAUSE_MS, signal).catch(() => {});
+        await this.#wakeup.wait(signal);
+      }
+    } finally {
+      signal.removeEventListener("abort", leave);
+      leave();
+    }
+  }
+
+  #listen(): Promise<void> {
+    return this.#watch.listen(this.#app.store, this, this.#filter.tag, [...this.#rows.keys()]);
+  }
+
+  async #list(): Promise<void> {
+    this.#isListed = true;
+    const { items, cursor } = await this.#app.tasks.list(this.#filter);
+    this.#rows = new Map(items.map(({ id }) => [id, this.#rows.get(id)]));
+    this.#cursor = cursor;
+    await this.#listen();
+  }
+
+  /** Reads the rows that are new or have changed. Returns false if a task has left the page. */
+  async #readRows(): Promise<boolean> {
+    const stale = [...this.#rows].filter(([id, row]) => !row || this.#changed.has(id));
+    this.#changed.clear();
+    await inLanes(stale, async ([id]) => {
+      const task = await readTask(this.#app.services.store, id);
+      const isOwn = task && covers(this.#grant, viewOf(task));
+      this.#rows.set(id, isOwn ? listedTask(task, this.#grant) : undefined);
+    });
+    return [...this.#rows.values()].every(Boolean);
+  }
+}
