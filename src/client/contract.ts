@@ -131,6 +131,8 @@ export interface TaskList extends ShownMoment {
    * tasks of its sorted pages.
    */
   readonly unsorted?: true | undefined;
+  /** For a `text`: some inputs and error messages were not searched, for lack of their key. */
+  readonly encrypted?: true | undefined;
 }
 
 /** A task with all details, as from `app.tasks.get`. */

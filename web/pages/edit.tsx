@@ -24,7 +24,7 @@ export function Edit({
     empty: task.input === undefined ? "none" : undefined,
   };
   const fields: readonly Field[] = [
-    ...(inputRedacted ? [] : [input]),
+    ...(inputRedacted || task.encrypted ? [] : [input]),
     { name: "queue", label: "Queue", type: TEXT, value: task.queue },
     { name: "priority", label: "Priority (0 to 9)", type: COUNT, value: task.priority },
   ];

@@ -77,6 +77,12 @@ export function TaskPage({
             <Forms key={id} of={found} hasSteps={hasSteps} steps={own?.steps} />
             <Attempts of={found} />
             {found.error && <Failure of={found.error} />}
+            {found.encrypted && (
+              <p class="note">
+                This task is encrypted. To see or change its data, start the dashboard with an app
+                that has the key.
+              </p>
+            )}
             <div class="columns">
               <Payload title="Input" part="input" task={found} cut={cut.input} />
               <Payload title="Result" part="result" task={found} cut={cut.result} />
@@ -110,7 +116,7 @@ function Forms({
     <>
       {hasSteps && <SendSignal to={task} steps={steps} />}
       {hasSteps && <RetryFrom of={task} steps={steps} />}
-      {task.state === "failed" && <Resolve of={task} steps={steps} />}
+      {task.state === "failed" && !task.encrypted && <Resolve of={task} steps={steps} />}
     </>
   );
 }

@@ -5,7 +5,7 @@ import { Answer, Command, Heading } from "../parts/basics.tsx";
 import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
-import { linkHere, route } from "../state.ts";
+import { linkHere, linkTo, route } from "../state.ts";
 
 const TABS: readonly (readonly [tab: TaskTab, name: string, empty: string])[] = [
   ["recent", "Recent", "No tasks yet."],
@@ -90,6 +90,12 @@ export function Tasks({
           ) : isFiltered ? (
             <>
               No task matches. <PerhapsGone text={text("text")} />{" "}
+              {tag && (
+                <>
+                  A tag lists only top-level tasks;{" "}
+                  <a href={linkTo("tasks", undefined, { text: tag })}>search steps too</a>.{" "}
+                </>
+              )}
               <a
                 href={linkHere({
                   ...SEARCHES,
@@ -134,6 +140,11 @@ export function Tasks({
           </>
         )}
       </Answer>
+      {list.answer?.encrypted && (
+        <p class="note warn">
+          Encrypted inputs and error messages were not searched: this dashboard lacks their key.
+        </p>
+      )}
       <Searching of={list} isByTime={tab === "recent"} />
       {list.answer?.looked && list.answer.rows.length === 0 && !list.isShort && (
         <p class="more">

@@ -63,6 +63,7 @@ export function Filters({
         </label>
       )}
       <label>
+        Top-level only
         <input
           type="checkbox"
           checked={query.get("roots") === "true"}
@@ -70,7 +71,6 @@ export function Filters({
             setQuery({ roots: checked ? "true" : undefined, cursor: undefined })
           }
         />
-        Top-level only
       </label>
       {searches && <Between since={query.get("since")} until={query.get("until")} />}
     </form>

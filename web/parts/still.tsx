@@ -131,7 +131,13 @@ function extended(page: TaskList, next: TaskList): TaskList {
   // An unsorted search has started over.
   const before = page.unsorted === next.unsorted ? page.looked?.count : 0;
   const count = (before ?? 0) + (next.looked?.count ?? 0);
-  return { ...next, rows: [...rows.values()], looked: { count, backTo: next.looked?.backTo } };
+  return {
+    ...page,
+    ...next,
+    cursor: next.cursor,
+    rows: [...rows.values()],
+    looked: { count, backTo: next.looked?.backTo },
+  };
 }
 
 function idsOf({ rows }: Pick<TaskList, "rows">): readonly string[] {
@@ -141,14 +147,15 @@ function idsOf({ rows }: Pick<TaskList, "rows">): readonly string[] {
 
 function heldPage(page: TaskList, { answer: now, ids }: Shown<TaskList>): StillPage {
   if (!now) return page;
-  const { rows, cursor, complete, looked, unsorted } = page;
+  const { rows, cursor, complete, looked, unsorted, encrypted } = page;
   const asked = new Set(ids);
   const found = new Map(now.rows.map((row) => [row.id, row]));
   return {
-    ...{ ...now, cursor, complete, looked, unsorted },
+    ...{ ...now, cursor, complete, looked, unsorted, encrypted },
     rows: rows.map((row) => {
       const lost = asked.has(row.id) ? ("removed" as const) : row.state;
-      return found.get(row.id) ?? { ...row, state: lost };
+      // A worker may add tags, which would make the row taller.
+      return { ...(found.get(row.id) ?? { ...row, state: lost }), tags: row.tags };
     }),
   };
 }

@@ -160,7 +160,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...POLL,
     },
     returns: "{ changes, after }. Pass after to the next call, also if there were no changes.",
-    run: ({ store }, options, caller) => pollChanges(store, options, pollMs(options), caller),
+    run: ({ services: { store } }, options, caller) =>
+      pollChanges(store, options, pollMs(options), caller),
     redact: ({ changes, after }: ChangePage, redact) => ({
       changes: changes.map((change) => ({ ...change, task: change.task && redact(change.task) })),
       after,
@@ -171,7 +172,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "payloads",
     args: TASK,
     returns: "{ reasons }, each with a code, a text and a remedy.",
-    run: async ({ store }, { id }, { clock, redact }) => {
+    run: async ({ services: { store } }, { id }, { clock, redact }) => {
       const why = await whyOf(store, clock, requireId(id), redact);
       return why.reasons[0].code === "unknown" ? noTask(id) : why;
     },
@@ -199,7 +200,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "payloads",
     options: { ...FAILED_FILTER, ...PAGING },
     returns: PAGE,
-    run: async ({ tasks, store }, options, { redact }) => {
+    run: async ({ tasks, services: { store } }, options, { redact }) => {
       const page = await tasks.failed(options);
       if (!redact) return page;
       const items = await inLanes(page.items, (each) => redactedLetter(store, each, redact));

@@ -27,6 +27,8 @@ them. Ctrl-C stops it with exit code 1, and prints the cursor to continue from.
 const CONTAINS = textField("text", "only tasks with this text in their id, tags, input or error");
 const TEXT_LENGTH_MAX = 1_000;
 const ERROR_SHOWN_MAX = 80;
+const ENCRYPTED_TEXT =
+  "Encrypted inputs and error messages were not searched. Add --app with an app that has the key.";
 const UNSORTED_TEXT =
   "Too many tasks have ids without a creation timestamp, so the following ones are sorted by id, " +
   "and may repeat those of earlier pages. To sort all by time, add --prefix.";
@@ -60,7 +62,7 @@ export const LIST_COMMANDS: Presentations = {
 /** Reads the matches for `limit`, `cursor` and `at`. */
 type Step<Item> = (
   page: OperationInput,
-) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "unsorted">>>;
+) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "unsorted" | "encrypted">>>;
 
 function searchOf({ cli: { clock }, app, input }: CommandRun) {
   const { contains, latest } = input;
@@ -86,7 +88,7 @@ async function printMatches<Item extends { readonly id: string }>(
   const addRows = output.growingTable();
   const printed = new Set<string>();
   let { limit: left, cursor } = pagingOf(input);
-  let [searched, isSorted] = [0, true];
+  let [searched, isSorted, encrypted] = [0, true, false];
   let revision: number | undefined;
   for (;;) {
     const at = input.at === undefined ? undefined : (revision ?? input.at);
@@ -98,6 +100,7 @@ async function printMatches<Item extends { readonly id: string }>(
     const items = page.items.filter(({ id }) => !printed.has(id) && printed.add(id));
     print(run, { items }, () => addRows(...tableOf(items, clock.now())));
     [left, cursor, revision] = [left - items.length, page.cursor, revision ?? page.revision];
+    encrypted ||= page.encrypted === true;
     searched += page.looked?.count ?? 0;
     if (cursor === undefined || left === 0) break;
     // An embedded store can answer without giving signal handlers a turn.
@@ -106,6 +109,7 @@ async function printMatches<Item extends { readonly id: string }>(
     const among = searched > 0 ? ` in ${searched.toLocaleString("en")} tasks` : "";
     output.status(`Searching: ${printed.size} found${among} so far. Ctrl-C stops.`);
   }
+  if (encrypted) output.note(ENCRYPTED_TEXT, { encrypted });
   if (cursor !== undefined) {
     // A script must not take an interrupted search for a complete one.
     if (left > 0) cli.exitCode = EXIT.failed;

@@ -44,7 +44,7 @@ export function acted(ids: readonly string[], rest: Partial<Acted> = {}): Acted 
   };
 }
 
-/** Fields that are passed on even if they are empty: such an input is valid, such a tag an error. */
+/** Fields that are passed on even if empty: such an input is valid, such a tag an error. */
 const KEPT = ["input", "tag", "tags"];
 
 /** The fields that have a value. Forms send an empty text for none. */
@@ -119,12 +119,13 @@ export async function retryGroup(
 
 /** With `skipWarnings`, separates the tasks whose retry has a warning, as `retryMany` does. */
 async function withoutWarned<T extends SeenTask>(
-  { app: { store } }: Requester,
+  { app }: Requester,
   tasks: readonly T[],
   skipWarnings: boolean | undefined,
   change: OperationInput = {},
 ): Promise<{ readonly tasks: readonly T[] } & Pick<Acted, "warned">> {
   if (!skipWarnings) return { tasks };
+  const { store } = app.services;
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
   const warns = await inLanes(tasks, async ({ id }) => {
     const task = await readTask(store, id);

@@ -103,6 +103,7 @@ export const TASKS: View = {
         ids.length === 0 ? (known === -1 ? latest.length : known) : othersIn(tasks, ids, asked),
       looked: isSearch || asked.cursor || isShort ? looked : undefined,
       unsorted,
+      encrypted: found.encrypted,
       ...momentOf(deps),
     };
   },

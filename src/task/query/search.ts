@@ -3,6 +3,7 @@
  * for a text, counts the tasks that it has checked, and never ends before it has checked all of
  * them: where an order cannot reach every task, the search starts over by id.
  */
+import { ENCRYPTED } from "../../base/values/envelope.ts";
 import type { Page } from "../read/page.ts";
 import type { TaskView } from "../read/view.ts";
 import { type Listed, placeIn } from "./listing.ts";
@@ -28,6 +29,8 @@ export interface Search extends Query {
 export interface Found extends Page<TaskView> {
   /** How many tasks it has checked, and for a list by time, how far back. */
   readonly looked: { readonly count: number; readonly backTo: string | undefined };
+  /** It was to look for a text in tasks that this process cannot decode. */
+  readonly encrypted?: true | undefined;
   /** The search has started over by id, so it may find the tasks of its sorted pages again. */
   readonly unsorted?: true;
 }
@@ -70,6 +73,7 @@ async function withText(search: Search): Promise<Found & QueryPage> {
   const has = hasText(search);
   const items: TaskView[] = [];
   let [cursor, count, backTo] = [search.cursor, 0, undefined as string | undefined];
+  let encrypted: true | undefined;
   const withCursor = async (listed: Listed) => {
     const task = await matchOf(search, listed);
     return task && { task, after: listed.cursor };
@@ -77,9 +81,10 @@ async function withText(search: Search): Promise<Found & QueryPage> {
   for (;;) {
     const page = await queryIndex({ ...search, cursor, limit: PAGE }, withCursor);
     for (const { task, after } of page.items) {
+      encrypted ??= task.encrypted;
       if (has(task)) {
         if (items.length === search.limit) {
-          return { items, cursor, revision: page.revision, looked: { count, backTo } };
+          return { items, cursor, revision: page.revision, encrypted, looked: { count, backTo } };
         }
         items.push(task);
       }
@@ -87,7 +92,7 @@ async function withText(search: Search): Promise<Found & QueryPage> {
     }
     cursor = page.cursor;
     if (cursor === undefined || page.items.length < PAGE || count >= SCANNED_MAX) {
-      return { ...page, items, looked: { count, backTo } };
+      return { ...page, items, encrypted, looked: { count, backTo } };
     }
   }
 }
@@ -98,10 +103,11 @@ function hasText({ text = "", redact = (task) => task }: Search) {
   const inJson = JSON.stringify(wanted).slice(1, -1);
   return (task: TaskView): boolean => {
     const { id, tags = [], input, error } = redact(task);
-    const searched = [id, ...tags, error?.name, error?.code, error?.message]
-      .join("\n")
-      .toLowerCase();
-    return searched.includes(wanted) || jsonOf(input).includes(inJson);
+    const isReadable = (value: unknown) =>
+      !(task.encrypted && typeof value === "string" && value.startsWith(ENCRYPTED));
+    const texts = [id, ...tags, error?.name, error?.code, ...[error?.message].filter(isReadable)];
+    if (texts.join("\n").toLowerCase().includes(wanted)) return true;
+    return isReadable(input) && jsonOf(input).includes(inJson);
   };
 }
 
