@@ -5,7 +5,8 @@
  * `npm run sim -- --seed S`: runs one seed and prints everything needed to understand it: what
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
- * With `--fleet`, both run workers and agents instead (`fleet/`).
+ * With `--fleet`, both run workers and agents instead (`fleet/`). With `--codec`, the processes of
+ * the usual plans have a codec that is slow and fails.
  *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
@@ -39,6 +40,7 @@ const { values, number } = readOptions(import.meta.url, {
   jobs: { type: "string", default: String(Math.min(4, availableParallelism())) },
   twice: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
+  codec: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -56,6 +58,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
+  const { twice, fleet, codec } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -63,9 +66,7 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(
-        await inProcess({ first: from, count, twice: values.twice, fleet: values.fleet }),
-      );
+      answers.push(await inProcess({ first: from, count, twice, fleet, codec }));
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -73,9 +74,8 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    say(
-      `Replay one with: npm run sim -- ${values.fleet ? "--fleet " : ""}--seed ${all.failures[0]?.seed}`,
-    );
+    const mode = fleet ? "--fleet " : codec ? "--codec " : "";
+    say(`Replay one with: npm run sim -- ${mode}--seed ${all.failures[0]?.seed}`);
     process.exitCode = 1;
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
@@ -88,7 +88,9 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const planned = values.fleet ? undefined : await runPlan(planOf(seed));
+  const planned = values.fleet
+    ? undefined
+    : await runPlan({ ...planOf(seed), codec: values.codec });
   const report = planned ?? (await runFleet(seed));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (report.findings.length === 0) {

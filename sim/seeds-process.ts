@@ -14,6 +14,8 @@ export interface SeedsTask {
   readonly twice?: boolean;
   /** Run fleets of agents instead of the usual plans. */
   readonly fleet?: boolean;
+  /** Give all processes of the usual plans a codec. */
+  readonly codec?: boolean;
 }
 
 /** The summed results. */
@@ -39,7 +41,8 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const run = () => (task.fleet ? runFleet(seed) : runPlan(planOf(seed)));
+    const run = () =>
+      task.fleet ? runFleet(seed) : runPlan({ ...planOf(seed), codec: task.codec });
     const report = await run();
     add(answer, report);
     const failure =

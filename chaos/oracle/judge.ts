@@ -138,7 +138,7 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15";
 
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
-type CommonInvariant = Exclude<Invariant, "P1" | "P2" | OperatorInvariant>;
+type CommonInvariant = Exclude<Invariant, "C1" | "P1" | "P2" | OperatorInvariant>;
 
 /** The title of each invariant in the report, and the name of its violations. */
 const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?: string]>> = {

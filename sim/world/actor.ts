@@ -11,6 +11,7 @@ import type { Clock } from "../../src/base/time/clock.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
+import type { Codec } from "../../src/task/codec/codec.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
@@ -36,6 +37,8 @@ export interface ActorWorld {
   readonly ledger: Ledger;
   /** Whether the processes define the kind `DECLARED`, and so store its limits. */
   readonly declares?: boolean;
+  /** The codec of each life, if there is one. */
+  codecOf?(life: SimLife): Codec | undefined;
   /** Other tasks than the usual ones, and what to do with each new app. */
   program?(life: SimLife): { readonly tasks: readonly BaseTask[]; opened(app: App): unknown };
 }
@@ -140,8 +143,9 @@ export class Actor {
     const tasks = program?.tasks ?? usualTasks(life, this.#with);
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
+    const codec = this.#with.codecOf?.(life);
     void this.#run(async () => {
-      this.#app = await createApp({ store, tasks, clock, random, beat, logger: false });
+      this.#app = await createApp({ store, tasks, clock, random, beat, codec, logger: false });
       program?.opened(this.#app);
       this.#worker = role.kind === "worker" ? this.#app.createWorker(role.options) : undefined;
       await this.#worker?.start();

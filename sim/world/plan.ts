@@ -63,6 +63,8 @@ export interface Plan {
   readonly busyMs: number;
   /** Whether to continue until retention is over, to check that nothing is left. */
   readonly clean: boolean;
+  /** Whether all processes have a codec. */
+  readonly codec?: boolean | undefined;
 }
 
 /**

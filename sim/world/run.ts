@@ -17,8 +17,9 @@ import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
-import { Actor } from "./actor.ts";
+import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
+import { codecFor, decodedBatch, plainKeysIn } from "./codec.ts";
 import { Incidents } from "./incidents.ts";
 import { Ledger } from "./ledger.ts";
 import { DECLARED, resumeLimits } from "./limits.ts";
@@ -105,10 +106,14 @@ class World {
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     this.#network = new Network(this.#scheduler, chanceFor(seed, "network"));
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
-    const world = { seed, network: this.#network, ledger: this.#ledger, declares };
+    const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);
+    const codecOf = (life: SimLife) => (plan.codec ? codecFor(life, hasFaults) : undefined);
+    const world = { seed, network: this.#network, ledger: this.#ledger, declares, codecOf };
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
-    this.#network.storage.listen((batch) => {
+    this.#network.storage.listen((stored) => {
+      for (const key of plan.codec ? plainKeysIn(stored) : []) this.fail("C1", key, "it is plain");
+      const batch = plan.codec ? decodedBatch(stored) : stored;
       const when = { at: this.#scheduler.now, late: this.#network.writer?.late === true };
       const { skewMsMax, skewRangeMs, beatSkewMsMax } = this.#incidents;
       this.#oracle.step(batch, when, skewMsMax, { rangeMs: skewRangeMs, beatMs: beatSkewMsMax });

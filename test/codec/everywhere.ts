@@ -95,7 +95,7 @@ export function methodFor(app: App) {
 
 /** Runs all tasks, checks that their callers get plain values, and returns the markers. */
 export async function plantSecrets(app: App, tx?: () => Promise<unknown>): Promise<string[]> {
-  const handle = await flow.delay(secret("input"), { headers: { of: "tenant:acme" } });
+  const handle = await flow.delay(secret("input"), { tags: ["tenant:acme"] });
   expect(await handle.ask(note, secret("signal"), WAIT)).toBe(secret("answer"));
   await expect(handle.ask(note, "", WAIT)).rejects.toThrow(secret("answermessage"));
   expect(await handle.result(WAIT)).toBe(secret("result"));
