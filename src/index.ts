@@ -3,6 +3,7 @@
 export type { Agents } from "./app/agents.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
 export { Backend, Broker, type TaskPage } from "./app/deprecated.ts";
+export type { EraseOptions, EraseReport, LeftItem, LeftReason } from "./app/erase/report.ts";
 export type {
   BackendWatchOptions,
   FollowLogOptions,

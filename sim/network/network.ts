@@ -67,6 +67,8 @@ export class Network {
   usedShare = 0;
   /** Whether users may compact the store. */
   mayCompact = true;
+  /** Whether tasks of this world have tags. */
+  hasTags = false;
   /** Number of faults of each kind. */
   readonly faults = new Map<string, number>();
   readonly leases: LeaseId[] = [];

@@ -20,6 +20,7 @@ import {
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
+import { cleanupRange } from "../../src/task/keys/cleanup-keys.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
 import { SimWatch } from "./sim-watch.ts";
 
@@ -84,7 +85,10 @@ export class SimStore implements Store {
   }
 
   range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    const { storage } = this.#network;
+    const { storage, hasTags } = this.#network;
+    // Without tags the Beat's cleaner has no work. It gets no answer, because its requests and
+    // timers would draw random numbers, and so change what recorded seeds do.
+    if (!hasTags && range.start === cleanupRange().start) return new Promise(() => {});
     const what = `read ${range.start}`;
     const act = () => {
       const at = options.revision === undefined ? this.#staleRevision(what, range) : undefined;

@@ -14,6 +14,7 @@ import { LimitCheck } from "./limit-check.ts";
 import { OrderCheck } from "./order-check.ts";
 import { ScheduleCheck } from "./schedule-check.ts";
 import { StartCheck } from "./start-check.ts";
+import { TagCheck } from "./tag-check.ts";
 import type { TaskNow } from "./task-step.ts";
 import { TimeCheck } from "./time-check.ts";
 import { TurnCheck } from "./turn-check.ts";
@@ -36,6 +37,7 @@ export class Oracle {
   readonly #blame: BlameCheck;
   readonly #order = new OrderCheck();
   readonly #turns = new TurnCheck();
+  readonly #tags = new TagCheck();
   readonly #ordered: boolean;
   #ends = 0;
 
@@ -75,6 +77,7 @@ export class Oracle {
     const steps = this.history.step(batch);
     this.attempts.step(batch, steps);
     this.schedules.step(batch);
+    this.#tags.step(batch);
     this.#times.step(batch, steps, when.at, { skewMs, beatMs });
     this.#watches.step(batch, steps);
     this.#blame.step(batch, steps);
@@ -118,6 +121,7 @@ export class Oracle {
       this.limits,
       this.#order,
       this.#turns,
+      this.#tags,
     ];
     for (const { findings } of checks) {
       if (findings.length > 0) this.findings.push(...findings.splice(0));

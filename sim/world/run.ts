@@ -24,6 +24,7 @@ import { Incidents } from "./incidents.ts";
 import { Ledger } from "./ledger.ts";
 import { DECLARED, resumeLimits } from "./limits.ts";
 import { isOrdered, type Plan, QUEUES, type Step } from "./plan.ts";
+import { hasTags } from "./tags.ts";
 
 /** The result of a run. */
 export interface Report {
@@ -105,6 +106,7 @@ class World {
     this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     this.#network = new Network(this.#scheduler, chanceFor(seed, "network"));
+    this.#network.hasTags = hasTags(plan);
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
     const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);
     const codecOf = (life: SimLife) => (plan.codec ? codecFor(life, hasFaults) : undefined);

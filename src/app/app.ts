@@ -36,6 +36,8 @@ import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
 import { Backend, Broker } from "./deprecated.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
+import { erase } from "./erase/erase.ts";
+import type { EraseOptions, EraseReport } from "./erase/report.ts";
 import { Tasks, Workers } from "./nouns.ts";
 import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
@@ -166,6 +168,17 @@ export class App implements AsyncDisposable {
     wait?: WaitOptions,
   ): Promise<TaskHandle> {
     return this.tasks.enqueue(name, input, options, wait);
+  }
+
+  /**
+   * Removes the schedules of a tag, cancels its tasks, waits for their undos, and removes them with
+   * all that belongs to them. The report says what is left, and why. It is safe to repeat.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is changed.
+   */
+  erase(options: EraseOptions): Promise<EraseReport> {
+    const { clock } = this.services;
+    return erase(this.store, { clock, beat: this.#plan.beat }, options);
   }
 
   /** This app's workers in this process that have not stopped. */

@@ -31,7 +31,7 @@ import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import { type Named, requireSameName } from "../task/same-name.ts";
+import { type JoiningCall, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";
@@ -60,7 +60,7 @@ export interface HandleFacts {
   readonly created: boolean;
   readonly replaced?: boolean;
   /** The task, if it was enqueued in a transaction. */
-  readonly deposited?: Named;
+  readonly deposited?: JoiningCall;
 }
 
 /** A {@link TaskHandle} over a store. */
@@ -76,7 +76,7 @@ export class BackendHandle implements TaskHandle {
   /**
    * The name of a task from a transaction, until it was found. Another task may get its id first.
    */
-  #deposited: Named | undefined;
+  #deposited: JoiningCall | undefined;
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(

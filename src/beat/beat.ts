@@ -23,6 +23,7 @@ import { encodeRecord } from "../task/records/records.ts";
 import { runAwayAgents } from "./away-agents.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { runCallers } from "./callers.ts";
+import { runCleaner } from "./cleaner.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
 import { runCompactor } from "./compactor.ts";
 import { runDeadlines } from "./deadlines.ts";
@@ -59,6 +60,7 @@ const LOOPS: Loops = {
   sweeper: runSweeper,
   "workflow sweeper": runWorkflowSweeper,
   "permit sweeper": runPermitSweeper,
+  cleaner: runCleaner,
   keeper: runKeeper,
   statistician: runStatistician,
   compactor: runCompactor,

@@ -20,11 +20,12 @@
 
 import { pause } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
-import type { Revision } from "../store/store.ts";
+import type { Revision, Store } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
 import { type StoreUpkeep, usedShare } from "../store/upkeep.ts";
+import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import type { ResolvedBeatOptions } from "./beat-options.ts";
+import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { noteAllowed, noteDenied } from "./denied-compaction.ts";
 import type { BeatDeps } from "./leadership.ts";
 
@@ -32,6 +33,8 @@ const SAMPLE_MS = 10_000;
 const HURRY_MS = 30_000;
 /** Above this share of the quota, history is kept for {@link HURRY_MS} only. */
 const HURRY_SHARE = 0.5;
+/** The embedded store trims its own history after five minutes. */
+const EMBEDDED_MS = 300_000 + SAMPLE_MS;
 
 interface Sample {
   readonly revision: Revision;
@@ -74,6 +77,17 @@ export async function runCompactor(
     }
     await pause(beat, SAMPLE_MS, signal);
   }
+}
+
+/** How long history is kept at most with these options; `undefined` if etask does not remove it. */
+export async function historyMsMax(
+  store: Store,
+  options?: BeatOptions,
+): Promise<number | undefined> {
+  if (!store.upkeep) return store.url?.startsWith("embedded:") ? EMBEDDED_MS : undefined;
+  const { compactionMs } = resolveBeatOptions(options);
+  if (compactionMs === undefined || (await store.get(COMPACTION_KEY))) return undefined;
+  return 2 * (compactionMs + SAMPLE_MS);
 }
 
 /** Compacts; returns false if the user may not. */

@@ -21,7 +21,7 @@ export async function deleteRange(
     while (keys.length > 0) {
       parts.push({ guards, writes: keys.splice(0, PART_OPS_MAX).map(del) });
     }
-    if (parts.length > 0) await store.commit(parts);
-    more = page.more;
+    const results = parts.length > 0 ? await store.commit(parts) : [];
+    more = page.more && results.every(({ applied }) => applied);
   }
 }

@@ -5,6 +5,7 @@ import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { cleanUpAfter } from "./cleanup.ts";
 import { deadlineDeletes } from "./deadline-entries.ts";
 import {
   TaskEndedError,
@@ -127,13 +128,15 @@ export async function removeTask(
     }
     const ended = { id, since: task.stateRevision, guards: taskAsRead(task) };
     const done = steps !== 1 || (isFinal(state) && (await removeSteps(store, ended)));
-    if (done) return { part: removePart(task), answer: true };
+    if (done) return { part: removePart(task), answer: task.spec.tags };
     throw new TaskRunningError(
       `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
     );
   };
   try {
-    await changeTask(store, id, decide, options);
+    const { answer: tags, revision } = await changeTask(store, id, decide, options);
+    // The task is gone in any case, and after a failure the Beat cleans up.
+    if (tags) await cleanUpAfter(store, new Map([[id, revision]])).catch(() => {});
     return true;
   } catch (error) {
     if (error instanceof TaskNotFoundError) return false;

@@ -1,5 +1,5 @@
 /**
- * The cleanup index: keys that belong to a task, but that the commit which removes it leaves behind.
+ * The cleanup index: keys that belong to a task, but outlast the commit that removes it.
  * That commit has no room for them, and may come from a version that does not know them.
  *
  * An entry is written with its task's spec, or later under a guard that the task exists. So its
@@ -13,8 +13,9 @@ import { inLanes } from "../base/async/lanes.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { deleteRange } from "../store/delete-range.ts";
 import { isKey, PART_OPS_MAX } from "../store/limits.ts";
+import { PageReader, type RangeSource } from "../store/page-reader.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../store/part.ts";
-import { pagesOf, prefixRange } from "../store/range.ts";
+import { afterKey, type KeyRange, overlap, pagesOf, prefixRange } from "../store/range.ts";
 import { getSince, readingSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { cleanupKey, cleanupRange, idOfCleanupKey } from "./keys/cleanup-keys.ts";
@@ -30,6 +31,8 @@ export interface CleanupRecord {
   /** All keys that begin with this. */
   readonly prefix?: string;
 }
+
+const TASKS_AT_ONCE = 96;
 
 const KINDS = {
   key: isKey,
@@ -52,14 +55,34 @@ export async function cleanUpAfter(
   store: Store,
   gone: ReadonlyMap<string, Revision>,
 ): Promise<void> {
-  const found = await inLanes([...gone], async ([id, at]) => {
-    const own: Entry[] = [];
-    for await (const { entries } of pagesOf(readingSince(store, at), cleanupRange(id))) {
-      own.push(...entries.filter(({ modRevision }) => modRevision <= at));
-    }
-    return own;
-  });
-  await carryOut(store, found.flat());
+  const ranges = [...gone.keys()].map(cleanupRange).sort((a, b) => (a.start < b.start ? -1 : 1));
+  const since = [...gone.values()].reduce((a, b) => Math.max(a, b), 0);
+  const isOver = ({ key, modRevision }: Entry) =>
+    modRevision <= (gone.get(idOfCleanupKey(key) ?? "") ?? 0);
+  while (ranges.length > 0) {
+    const entries = await entriesIn(readingSince(store, since), ranges.splice(0, TASKS_AT_ONCE));
+    await carryOut(store, entries.filter(isOver));
+  }
+}
+
+/**
+ * The entries in sorted ranges, and some between them. Tasks that are removed together mostly have
+ * adjacent ids, so one read tends to cover them all.
+ */
+async function entriesIn(source: RangeSource, ranges: readonly KeyRange[]): Promise<Entry[]> {
+  const span = { start: ranges[0]?.start ?? "", end: ranges.at(-1)?.end ?? "" };
+  const reader = ranges.length > 1 ? new PageReader(source) : source;
+  const { entries, more } = await reader.range(span, { limit: 4 * ranges.length });
+  if (!more) return [...entries];
+  const rest = { ...span, start: afterKey(entries.at(-1)?.key ?? "") };
+  const found = [...entries];
+  await inLanes(
+    ranges.filter(({ end }) => end > rest.start),
+    async (range) => {
+      for await (const page of pagesOf(source, overlap(range, rest))) found.push(...page.entries);
+    },
+  );
+  return found;
 }
 
 /** Reads the tasks of some entries, and cleans up after those that are gone. */

@@ -67,6 +67,7 @@ test("openapi: the real answer of every operation matches its schema", async () 
   await check("limits", "pause get resume", { name: "flow" });
   await check("tasks", "editMany", { filter: { name: "flow" }, change: { priority: 2 } });
   await check("tasks", "cancelMany removeMany", { filter: { name: "flow" } });
+  await check("tasks", "erase", { tag: "a", confirm: "a" });
   await check("queues", "purge", { queue: "default", confirm: "default" });
   await check("limits", "remove", { name: "flow" });
   {

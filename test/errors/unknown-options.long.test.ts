@@ -77,7 +77,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["verifySignature", secret, "header", "body", BAD],
   ],
   App: [
-    ["close createBeat createWorker", BAD],
+    ["close createBeat createWorker erase", BAD],
     ["handle", ID, BAD],
     ["enqueue", "job", 1, BAD],
     ["enqueue", "job", 1, {}, BAD],

@@ -13,6 +13,7 @@ import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { shown } from "../../base/values/options.ts";
 import { whyOf } from "../../broker/why/why.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
@@ -337,6 +338,25 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     returns: REPORT,
     run: ({ tasks }, { filter, ...options }, caller) =>
       tasks.removeMany(filter, { ...options, ...followed(caller) }),
+  }),
+  "tasks.erase": operation({
+    help: "Permanently removes the tasks and schedules of a tag, after their undos.",
+    right: "purge",
+    args: { tag: { ...textField("tag", "the tag to erase"), scope: true } },
+    options: {
+      confirm: textField("tag", "repeat the tag to confirm (required, except for a dry run)"),
+      dryRun: field("boolean", "only report what would be removed and left"),
+      timeout: field("duration", "how long to wait for tasks and undos to end (default: 1m)"),
+    },
+    returns: "{ complete, removed, removedSchedules, left, leftCount, historyUntil }",
+    run: async (app, { confirm, ...options }: Given<"tag" | "confirm" | "dryRun">, { signal }) => {
+      if (options.dryRun || confirm === options.tag)
+        return app.erase({ ...options, ...(signal && { signal }) });
+      throw new InvalidOptionsError(
+        `confirm must be the tag, ${shown(options.tag)}, because an erasure is permanent; got ` +
+          `${shown(confirm)}. A dry run shows what would be removed.`,
+      );
+    },
   }),
 
   "queues.list": operation({

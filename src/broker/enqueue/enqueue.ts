@@ -15,7 +15,7 @@ import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { type Named, requireSameName } from "../../task/same-name.ts";
+import { type JoiningCall, requireSameName } from "../../task/same-name.ts";
 import { tagWrites } from "../../task/tag-index.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
@@ -36,7 +36,7 @@ export interface EnqueueReceipt {
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
   /** The task, if it was enqueued in a transaction; it is created after `revision`. */
-  readonly deposited?: Named;
+  readonly deposited?: JoiningCall;
 }
 
 /**
@@ -77,7 +77,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
  * @throws IdTakenError (`ID_TAKEN`) when the id belongs to a task of another name.
  */
 export function receiptOf(
-  spec: Named,
+  spec: JoiningCall,
   { applied, revision, reads: [there] }: PartResult,
 ): EnqueueReceipt {
   const { id } = spec;

@@ -6,6 +6,7 @@ import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts"
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { withOwnHeaders } from "../../task/define/headers.ts";
 import type { Additions } from "../../task/define/middleware.ts";
+import { isInUndo } from "../../task/in-undo.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -42,7 +43,7 @@ export function takenRequest(
 ): EnqueueRequest {
   requireRequest(request, at);
   const input = inputOf(request.input, payloadBytesMax, request.name, at);
-  return { ...request, input };
+  return isInUndo() ? { ...request, input, byUndo: true } : { ...request, input };
 }
 
 /**
@@ -124,6 +125,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
     ...(request.schedule && { schedule: request.schedule }),
     ...(claim && claimMembers(claim, facts.createdAt)),
     ...(request.parent && { parent: request.parent }),
+    ...(request.byUndo && { byUndo: 1 }),
     ...(request.chunk && { chunk: true }),
     ...(request.agent !== undefined && { agent: request.agent }),
   };

@@ -4,6 +4,7 @@ import type { Cli } from "../cli.ts";
 import { addOperations } from "../operation-commands.ts";
 import { printTask } from "../task-text.ts";
 import { CHANGE_COMMANDS } from "./tasks-act.ts";
+import { ERASE_COMMAND } from "./tasks-erase.ts";
 import { LIST_COMMANDS } from "./tasks-list.ts";
 import { SHOW_LOG } from "./tasks-log.ts";
 import { SHOW_TREE } from "./tasks-tree.ts";
@@ -46,6 +47,7 @@ export function addTasks(program: Command, cli: Cli): void {
         output.line(JSON.stringify(answer)),
     },
     ...CHANGE_COMMANDS,
+    erase: ERASE_COMMAND,
   });
 }
 

@@ -20,6 +20,8 @@ export interface EnqueueRequest {
   readonly agent?: string;
   /** Its handler runs for each item of its input. */
   readonly chunk?: true;
+  /** The caller is the undo of a step. */
+  readonly byUndo?: true;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
   /** The signal of `signalOrStart`. */

@@ -2,8 +2,8 @@
  * Middleware around every enqueue and every attempt of all tasks, for tenants, request ids, error
  * reports or traces.
  *
- * A middleware can observe, add headers and tags, and refuse. It cannot change the outcome, which counts as
- * soon as it is known, so no middleware can lose or delay a task.
+ * A middleware can observe, add headers and tags, and refuse. It cannot change the outcome, which
+ * counts as soon as it is known, so no middleware can lose or delay a task.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";

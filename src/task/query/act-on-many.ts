@@ -154,4 +154,5 @@ const LEFT_ALONE: readonly string[] = [
   "TASK_NOT_ENDED",
   "TASK_NOT_UNIQUE",
   "TASK_HAS_PARENT",
+  "TAG_MISMATCH",
 ];

@@ -122,6 +122,8 @@ export const SPEC = {
   debounce: "debounce?",
   /** The task that it is a step of. */
   parent: "parent?",
+  /** 1: an undo has enqueued it, so an erasure lets it run. */
+  byUndo: "number?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
   /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */

@@ -18,7 +18,7 @@ import { failureWithFields } from "../../task/error-fields.ts";
 import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { findTask } from "./find-task.ts";
-import { markRunner } from "./in-runner.ts";
+import { isolatedTask, markRunner } from "./in-runner.ts";
 import type {
   FromRunner,
   ReturnedValue,
@@ -84,6 +84,7 @@ async function outcomeOf(
   const context = new RunnerContext(port.send, systemClock);
   let task: RegisteredTask | undefined;
   try {
+    isolatedTask.id = call.id;
     task = await load(call);
     const input = await parseWith(task.input, `input of ${call.name}`, call.input);
     const result = await runTask(task, input, context.of(call, abort));

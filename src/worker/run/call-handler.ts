@@ -27,7 +27,7 @@ export function callHandler(
 ): unknown {
   const [task, spec] = [run.task as RegisteredTask, run.spec as SpecRecord];
   let context = first;
-  const call = (given: unknown) => {
+  const plain = (given: unknown) => {
     run.calls();
     try {
       if (task.mapError) return runTask(task, given, context);
@@ -36,6 +36,10 @@ export function callHandler(
       run.isCalling = false;
     }
   };
+  const { suspicion } = run;
+  // An erasure of the task's own tag must know who calls it.
+  const call =
+    spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
     return runChunk(run.steps, input as unknown[], async (one, prefix) => {
       context = context.next(prefix);

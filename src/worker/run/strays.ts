@@ -12,8 +12,9 @@
  * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. There it is used only while a task runs that was lost before, and for tasks that
- * start meanwhile. Without it, the log names all possible tasks, and the loss counts against each
+ * third more. There it is used only while a task runs that was lost before or has tags, and for
+ * tasks that start meanwhile.
+ * Without it, the log names all possible tasks, and the loss counts against each
  * running one. That is harmless: the next time, the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
@@ -62,12 +63,15 @@ let forgetRejections = () => {};
 export class Suspicion {
   readonly #attempt: Attempt;
   /** Whether the storage identifies the attempt. */
-  readonly #isKnown: boolean;
+  #isKnown: boolean;
+  /** Whether {@link identified} may still use the storage. */
+  #mayIdentify: boolean;
   readonly #remove: () => void;
 
   constructor(attempt: Attempt, isShared: boolean) {
     this.#attempt = attempt;
     this.#isKnown = !isShared && (IS_CHEAP || (attempt.state.lost ?? 0) > 0 || known > 0);
+    this.#mayIdentify = !isShared;
     this.#remove = running.add(attempt);
     if (this.#isKnown) known += 1;
   }
@@ -77,8 +81,18 @@ export class Suspicion {
     return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
   }
 
+  /** Calls the handler so that {@link attemptHere} knows it, also where that is not cheap. */
+  identified<Out>(handler: () => Out): Out {
+    if (this.#mayIdentify && !this.#isKnown) {
+      this.#isKnown = true;
+      known += 1;
+    }
+    return this.around(handler);
+  }
+
   /** Called once, when the handler has ended. */
   end(): void {
+    this.#mayIdentify = false;
     if (this.#isKnown) {
       known -= 1;
       if (known === 0 && !IS_CHEAP) handlers.disable();
@@ -87,6 +101,11 @@ export class Suspicion {
     ended.push(this.#attempt);
     if (ended.length > ENDED_MAX) ended.shift();
   }
+}
+
+/** The attempt to which the running code belongs, if that is known. */
+export function attemptHere(): Attempt | undefined {
+  return handlers.getStore();
 }
 
 /** Calls `witness` when such an error ends the process, until the returned function is called. */

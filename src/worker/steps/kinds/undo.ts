@@ -15,6 +15,7 @@ import {
 } from "../../../task/define/steps.ts";
 import { attachedKey } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
+import { runAsUndo } from "../../../task/in-undo.ts";
 import { hasSucceeded, keptIn } from "../../../task/manual-retry.ts";
 import { hasBegun } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
@@ -241,7 +242,8 @@ export class Undos implements StepUndos {
     }
     const isTask = given.step.facts.kind === "task";
     const stepId = isTask ? childId(spec.id, key) : idOfFunction(spec, key);
-    const returned = await given.undo.run(copyJson(end.value), { ...context, stepId });
+    const undo = () => given.undo.run(copyJson(end.value), { ...context, stepId });
+    const returned = await runAsUndo(undo);
     return isDirective(returned) ? returned : "undone";
   }
 

@@ -1,0 +1,21 @@
+import { chanceFor } from "../engine/chance.ts";
+import type { Plan, Step } from "./plan.ts";
+
+const TAGS = ["tenant:a", "tenant:a/b", "Kunde Müller", "order#1"];
+
+/** The same plan with tags on most of its tasks. It always checks that nothing is left. */
+export function withTags(plan: Plan): Plan {
+  const chance = chanceFor(plan.seed, "tags");
+  const steps = plan.steps.map((step): Step => {
+    const { act } = step;
+    if (act.kind !== "enqueue") return step;
+    const tags = TAGS.filter(() => chance.happens(0.4));
+    return { ...step, act: { ...act, options: { ...act.options, tags } } };
+  });
+  return { ...plan, steps, clean: true };
+}
+
+/** Whether a plan has tasks with tags. */
+export function hasTags({ steps }: Plan): boolean {
+  return steps.some(({ act }) => act.kind === "enqueue" && act.options.tags !== undefined);
+}

@@ -1,0 +1,106 @@
+/** Whether an ended task may be erased, and its removal with all that belongs to it. */
+import { isOutcomeUnknown } from "../../broker/why/why-unknown.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
+import { deleteRange } from "../../store/delete-range.ts";
+import { del, keyUnchanged, type Part } from "../../store/part.ts";
+import { StoreSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { type Acceptance, isUnderWay } from "../../task/acceptances.ts";
+import { removePart, taskAsRead } from "../../task/change.ts";
+import { claimOf } from "../../task/claim.ts";
+import { deadlineDeletes } from "../../task/deadline-entries.ts";
+import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
+import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
+import { unreadKey } from "../../task/keys/signal-keys.ts";
+import { bellKey, mailRange } from "../../task/keys/step-keys.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { removeSteps } from "../../task/remove-steps.ts";
+import { readRaces } from "../../task/step-record.ts";
+import { ownTags } from "../../task/tags.ts";
+import { isUndoing, undosIn } from "../../task/undo.ts";
+import type { LeftReason } from "./report.ts";
+
+/** The records of calls at agents, by the ids of their tasks. */
+export type Calls = ReadonlyMap<string, readonly Acceptance[]>;
+
+/** Why a task must stay; `undefined` if it and all tasks below it have ended beyond doubt. */
+export async function whyKept(
+  store: Store,
+  root: StoredTask,
+  calls: Calls,
+): Promise<LeftReason | undefined> {
+  // A workflow that has succeeded has dealt with what its steps left open.
+  const isSettled = root.state?.state === "succeeded";
+  for await (const { id, state, readRevision } of treeOf(store, root)) {
+    const own = calls.get(id) ?? [];
+    if (!state || !isFinal(state.state) || own.some(isUnderWay)) return "running";
+    const races = state.undo ? await readRaces(new StoreSince(store, readRevision), id) : undefined;
+    const undos = [...undosIn(races?.steps ?? []).values()].map(({ record }) => record);
+    if (isUndoing(state) || undos.some(({ error }) => error)) return "undo-failed";
+    const isOpen =
+      (state.state === "failed" && isOutcomeUnknown(state.error)) ||
+      own.some(({ record }) => record.end?.is === "lost") ||
+      undos.some(({ result }) => result === "cut-off");
+    if (isOpen && !isSettled) return "outcome-unknown";
+  }
+  return undefined;
+}
+
+/**
+ * Removes an ended task if it is still as it was read. The task goes last, so that a repetition
+ * finds the rest. Returns the removed tasks that have tags, for `cleanUpAfter`.
+ */
+export async function eraseTask(
+  store: Store,
+  root: StoredTask,
+  calls: Calls,
+): Promise<[id: string, at: Revision][]> {
+  const guards = taskAsRead(root);
+  const parts = await claimDeletes(store, root);
+  const tagged: string[] = [];
+  for await (const task of treeOf(store, root)) {
+    const { id, spec } = task;
+    if (ownTags(spec).length > 0) tagged.push(id);
+    for (const { agent } of calls.get(id) ?? []) {
+      parts.push({ guards, writes: [del(acceptanceKey(agent, id)), del(restartKey(agent, id))] });
+    }
+    const writes = task === root ? [] : deadlineDeletes(task);
+    if (await hasLooseMail(store, task)) {
+      await deleteRange(store, mailRange(id), guards);
+      writes.push(del(bellKey(id)));
+    }
+    if (spec.signalsRead !== undefined) writes.push(del(unreadKey(id)));
+    if (writes.length > 0) parts.push({ guards, writes });
+  }
+  if (parts.length > 0) await commitEach(store, parts);
+  const ended = { id: root.id, since: root.stateRevision, guards };
+  if (root.state?.steps === 1 && !(await removeSteps(store, ended))) return [];
+  const [result] = await store.commit([removePart(root)]);
+  return result?.applied ? tagged.map((id) => [id, result.revision]) : [];
+}
+
+async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTask, void> {
+  yield root;
+  if (root.state?.steps !== 1) return;
+  for await (const { task } of tasksBelow(store, root.id, { since: root.readRevision })) yield task;
+}
+
+/** The signals of a task without steps would stay until the Beat checks them. */
+async function hasLooseMail(store: Store, { id, state, readRevision }: StoredTask) {
+  if (state?.steps === 1) return false;
+  const { entries } = await new StoreSince(store, readRevision).range(mailRange(id), { limit: 1 });
+  return entries.length > 0;
+}
+
+/** The key of a throttle or debounce outlives its task, and may name a person. */
+async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
+  const key = claimOf(task.spec);
+  const entry = key === undefined ? undefined : await store.get(key);
+  const claim = entry && readOr(entry, decodeClaim);
+  if (!entry || claim?.id !== task.id || claim.until === undefined) return [];
+  const writes = [del(entry.key), del(claimDeadlineKey(claim.until, entry.key))];
+  return [{ guards: [...taskAsRead(task), keyUnchanged(entry.key, entry.modRevision)], writes }];
+}

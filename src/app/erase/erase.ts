@@ -1,0 +1,240 @@
+/**
+ * Erases a tag: first its schedules, then its tasks.
+ *
+ * A pass goes through the tag's index page by page. It cancels the tasks that have not ended, and
+ * removes the others with their entries, so the next pass reads only what is left. Passes repeat
+ * while there is something to wait for. The report comes from a last pass that changes no task, so
+ * `complete` is what the store shows, not what the call believes it has done.
+ *
+ * The call stores nothing, and every change is guarded by the task as it was judged. So it can be
+ * interrupted, repeated, and run twice at once. It needs no payload, and so no codec.
+ */
+import { Breather } from "../../base/async/breather.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { durationMs } from "../../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
+import type { BeatOptions } from "../../beat/beat-options.ts";
+import { historyMsMax } from "../../beat/compactor.ts";
+import { cancelTask } from "../../broker/moves/cancel.ts";
+import { type StoredSchedule, schedulesIn } from "../../schedule/change-schedule.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { del, keyUnchanged } from "../../store/part.ts";
+import { pagesOf, prefixRange } from "../../store/range.ts";
+import { StoreSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { listAcceptances } from "../../task/acceptances.ts";
+import { cleanUpAfter } from "../../task/cleanup.ts";
+import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
+import { SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
+import { stepTagPrefix, tagPrefix } from "../../task/keys/tag-keys.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { readRecords, readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { idOfTagEntry } from "../../task/tag-index.ts";
+import { requireTag } from "../../task/tags.ts";
+import { isolatedTask } from "../../worker/isolation/in-runner.ts";
+import { attemptHere } from "../../worker/run/strays.ts";
+import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
+import {
+  type EraseOptions,
+  type EraseReport,
+  type LeftItem,
+  type LeftReason,
+  leftItem,
+} from "./report.ts";
+
+/** Tasks that are changed at once. They share commits, which stay small enough for other work. */
+const PAGE = 48;
+const LEFT_MAX = 1_000;
+const POLL_MS_FIRST = 25;
+const POLL_MS_MAX = 1_000;
+const SCHEDULE_TRIES = 10;
+const CANCEL = { reason: "Its tag is being erased" };
+
+/** See `App.erase`. */
+export async function erase(
+  store: Store,
+  { clock, beat }: { readonly clock: Clock; readonly beat: BeatOptions | undefined },
+  options: EraseOptions,
+): Promise<EraseReport> {
+  requireKnownKeys("erase", options, ["tag", "timeout", "dryRun", "signal"]);
+  const tag = requireTag(options.tag);
+  const timeoutMs = durationMs("timeout", options.timeout ?? "1m", 0, 86_400_000);
+  const dryRun = requireBoolean("dryRun", options.dryRun ?? false);
+  const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
+  const report = await erasure.run(attemptHere()?.id ?? isolatedTask.id, timeoutMs);
+  const keptMs = await historyMsMax(store, beat);
+  return {
+    ...report,
+    historyUntil: keptMs === undefined ? undefined : new Date(clock.now() + keptMs),
+  };
+}
+
+class Erasure {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #options: EraseOptions;
+  readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
+  /** Tasks from after this revision are new arrivals. */
+  #begin: Revision = 0;
+  /** The top-level task from which the call comes. */
+  #caller: string | undefined;
+
+  constructor(store: Store, clock: Clock, options: EraseOptions) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#options = options;
+  }
+
+  async run(
+    caller: string | undefined,
+    timeoutMs: number,
+  ): Promise<Omit<EraseReport, "historyUntil">> {
+    const { dryRun, signal } = this.#options;
+    signal?.throwIfAborted();
+    const own = caller === undefined ? undefined : await readTask(this.#store, caller);
+    this.#caller = own?.spec.parent?.root ?? own?.spec.parent?.id ?? caller;
+    if (!dryRun) await this.#removeSchedules();
+    this.#begin = await currentRevision(this.#store);
+    let end: number | undefined;
+    for (let ms = POLL_MS_FIRST; !dryRun && (await this.#pass()); ms *= 2) {
+      const now = this.#clock.monotonic();
+      end ??= now + timeoutMs;
+      if (now >= end) break;
+      await this.#clock.sleep(Math.min(ms, POLL_MS_MAX, end - now), signal);
+    }
+    await this.#survey();
+    const { leftCount, removed, removedSchedules } = this.#report;
+    const remaining = leftCount + (dryRun ? removed + removedSchedules : 0);
+    return { complete: remaining === 0, ...this.#report };
+  }
+
+  async #removeSchedules(): Promise<void> {
+    for (let tries = 0, again = true; again && tries < SCHEDULE_TRIES; tries += 1) {
+      again = false;
+      for await (const schedule of this.#schedules()) {
+        if (isDeclared(schedule)) continue;
+        const key = scheduleKey(schedule.name);
+        const guards = [keyUnchanged(key, schedule.revision)];
+        const [result] = await this.#store.commit([{ guards, writes: [del(key)] }]);
+        if (result?.applied) this.#report.removedSchedules += 1;
+        else again = true;
+      }
+    }
+  }
+
+  async *#schedules(): AsyncGenerator<StoredSchedule, void> {
+    const { tag } = this.#options;
+    for await (const { entries } of pagesOf(new PageReader(this.#store), SCHEDULES_RANGE)) {
+      yield* schedulesIn(entries).filter(({ record }) => record.definition.tags?.includes(tag));
+    }
+  }
+
+  /** Cancels and removes. Returns whether some task has yet to end. */
+  async #pass(): Promise<boolean> {
+    const store = this.#store;
+    let waits = false;
+    for await (const page of this.#pages(tagPrefix)) {
+      const wanted = page.tasks.filter((task) => !this.#whySpared(task));
+      const tasks = await inLanes(wanted, (task) => this.#cancelled(task), PAGE);
+      const calls = await this.#calls();
+      const remove = async (task: StoredTask | undefined) => {
+        if (!task) return [];
+        const reason = await whyKept(store, task, calls);
+        const gone = reason ? [] : await eraseTask(store, task, calls);
+        if (gone.length > 0) this.#report.removed += 1;
+        else if (!reason || reason === "running") waits = true;
+        return gone;
+      };
+      await cleanUpAfter(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
+    }
+    return waits;
+  }
+
+  /** Cancels a task, and reads it again; `undefined` if it is gone. */
+  async #cancelled(task: StoredTask): Promise<StoredTask | undefined> {
+    const { id, state, cancel, createRevision } = task;
+    if (cancel || (state && isFinal(state.state))) return task;
+    const isSame = (other: StoredTask) => other.createRevision === createRevision;
+    try {
+      await cancelTask(this.#store, { clock: this.#clock }, id, CANCEL, isSame);
+    } catch (error) {
+      if (!(error instanceof TaskNotFoundError || error instanceof TaskRunningError)) throw error;
+    }
+    const now = await readTask(this.#store, id);
+    return now && isSame(now) ? now : undefined;
+  }
+
+  /** Reports what has the tag now. */
+  async #survey(): Promise<void> {
+    const { dryRun } = this.#options;
+    for await (const schedule of this.#schedules()) {
+      if (isDeclared(schedule)) this.#leave("schedule", schedule.name, "declared");
+      else if (dryRun) this.#report.removedSchedules += 1;
+      else this.#leave("schedule", schedule.name, "new-arrival");
+    }
+    for (const index of [tagPrefix, stepTagPrefix]) {
+      for await (const { tasks, unreadable } of this.#pages(index)) {
+        for (const id of unreadable) this.#leave("task", id, "unreadable");
+        const calls = await this.#calls();
+        for (const task of tasks) {
+          const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
+          if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
+          else this.#leave("task", task.id, why ?? "running");
+        }
+      }
+    }
+  }
+
+  #leave(...item: Parameters<typeof leftItem>): void {
+    this.#report.leftCount += 1;
+    if (this.#report.left.length < LEFT_MAX) this.#report.left.push(leftItem(...item));
+  }
+
+  /** Why a task must not even be cancelled. */
+  #whySpared({ id, spec, state, createRevision }: StoredTask): LeftReason | undefined {
+    if (spec.parent) return "other-workflow";
+    if (id === this.#caller) return "caller";
+    const isNew = createRevision > this.#begin;
+    const isDone = state?.state === "succeeded" || state?.state === "cancelled";
+    if (spec.byUndo && (isNew || !isDone)) return "enqueued-by-undo";
+    return isNew ? "new-arrival" : undefined;
+  }
+
+  async #calls(): Promise<Calls> {
+    return groupBy(await listAcceptances(this.#store, { since: this.#begin }), ({ id }) => id);
+  }
+
+  /** The tasks in an index of the tag. Cleans up after those that are gone. */
+  async *#pages(prefixOf: (tag: string) => string) {
+    const { tag, dryRun, signal } = this.#options;
+    const reader = new PageReader(new StoreSince(this.#store, this.#begin));
+    const breather = new Breather(this.#clock);
+    for await (const page of pagesOf(reader, prefixRange(prefixOf(tag)), { limit: PAGE })) {
+      signal?.throwIfAborted();
+      const store = new StoreSince(this.#store, page.revision);
+      const unreadable: string[] = [];
+      const gone = new Map<string, Revision>();
+      const taskOf = async (entry: Entry) => {
+        const id = idOfTagEntry(entry);
+        const read = id === undefined ? undefined : await readRecords(store, id);
+        if (!read || (read.unreadable && !read.task)) unreadable.push(id ?? entry.key);
+        else if (!read.task) gone.set(read.id, read.readRevision);
+        else if (read.task.createRevision > entry.modRevision)
+          gone.set(read.id, read.task.createRevision - 1);
+        else if (read.task.spec.tags?.includes(tag)) return [read.task];
+        return [];
+      };
+      const tasks = (await inLanes(page.entries, taskOf, PAGE)).flat();
+      if (!dryRun) await cleanUpAfter(store, gone);
+      yield { tasks, unreadable };
+      if (breather.isDue) await breather.breathe();
+    }
+  }
+}
+
+function isDeclared({ record: { declared } }: StoredSchedule): boolean {
+  return declared !== undefined && declared.droppedAt === undefined;
+}

@@ -1,0 +1,70 @@
+import type { Duration } from "../../base/time/duration.ts";
+
+/** What to erase. */
+export interface EraseOptions {
+  readonly tag: string;
+  /** How long to wait for cancelled tasks and their undos to end, up to a day. Default 1 min. */
+  readonly timeout?: Duration;
+  /** Only reports what would be removed and left, as far as that is known now. Default false. */
+  readonly dryRun?: boolean;
+  /** Ends the call early with its reason; what was removed stays removed. */
+  readonly signal?: AbortSignal;
+}
+
+/** Why something was not erased. */
+export type LeftReason =
+  | "running"
+  | "caller"
+  | "undo-failed"
+  | "outcome-unknown"
+  | "enqueued-by-undo"
+  | "new-arrival"
+  | "declared"
+  | "other-workflow"
+  | "unreadable";
+
+/** A task or schedule that still has the tag. */
+export interface LeftItem {
+  readonly kind: "task" | "schedule";
+  /** The id of the task, or the name of the schedule. */
+  readonly id: string;
+  readonly reason: LeftReason;
+  /** The reason in words, and what to do. */
+  readonly text: string;
+}
+
+/** The result of `app.erase`. */
+export interface EraseReport {
+  /** Whether no task or schedule has the tag any more. In a dry run: whether none has it now. */
+  readonly complete: boolean;
+  /** Number of top-level tasks that this call has removed, or that a dry run would. */
+  readonly removed: number;
+  /** The same for schedules. */
+  readonly removedSchedules: number;
+  /** The first 1,000 of what is left. */
+  readonly left: readonly LeftItem[];
+  readonly leftCount: number;
+  /**
+   * Until when the store's history holds copies, provided that a Beat with this app's options runs.
+   * `undefined` if etask does not compact this store.
+   */
+  readonly historyUntil: Date | undefined;
+}
+
+const TEXTS: Readonly<Record<LeftReason, string>> = {
+  running: "It, a step or an undo has not ended. Check that a worker runs, and erase again.",
+  caller: "It has called erase. Erase again from elsewhere, or wait for the end of its retention.",
+  "undo-failed":
+    "An undo has failed. Retry the task, or remove it after undoing the step yourself.",
+  "outcome-unknown": "It was interrupted. Check what it did, then resolve or remove it.",
+  "enqueued-by-undo": "An undo has enqueued it. Erase again once it has succeeded.",
+  "new-arrival": "It was created during the erasure. Stop what creates it, and erase again.",
+  declared: "An app declares it, and would create it again. Remove it from the code.",
+  "other-workflow": "It is a step of a workflow without the tag. Remove that workflow.",
+  unreadable: "It is damaged, or was written by a newer etask. Run: etask doctor",
+};
+
+/** Describes what is left. */
+export function leftItem(kind: LeftItem["kind"], id: string, reason: LeftReason): LeftItem {
+  return { kind, id, reason, text: TEXTS[reason] };
+}

@@ -1,0 +1,82 @@
+/**
+ * Deletes what removed tasks have left behind (`task/cleanup.ts`).
+ *
+ * While the cleanup index is empty, this costs one read every {@link PROBE_MS}. From its first
+ * entry on, a watch shows every removal of a task, by whichever process and version. Removals from
+ * before the watch are found by one slow pass over the index. Both continue where they were after
+ * an outage, so that pass is repeated only by a new leader, or if the watch has lost its history.
+ */
+import { pause, runLoop } from "../base/async/loop.ts";
+import { within } from "../base/async/within.ts";
+import { watchLive } from "../coordination/live-watch.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { afterKey } from "../store/range.ts";
+import { StoreSince } from "../store/read-since.ts";
+import type { Revision } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
+import { cleanUpAfter, cleanUpOrphans } from "../task/cleanup.ts";
+import { cleanupRange } from "../task/keys/cleanup-keys.ts";
+import { parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
+import type { BeatDeps } from "./leadership.ts";
+
+const PROBE_MS = 30_000;
+/** The pass reads this many tasks, and then pauses. */
+const PAGE = 100;
+const PAUSE_MS = 100;
+
+/** Cleans up until `signal` aborts; throws what the store throws. */
+export async function runCleaner(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const first = await within(beat.store.range(cleanupRange(), { limit: 1 }), {
+      signals: [signal],
+    });
+    if (!first) return;
+    if (first.entries.length > 0) {
+      const lost = new AbortController();
+      await Promise.all([
+        followRemovals(beat, first.revision, signal).then(() => lost.abort()),
+        checkEntries(beat, first.revision, AbortSignal.any([signal, lost.signal])),
+      ]);
+    }
+    await pause(beat, PROBE_MS, signal);
+  }
+}
+
+/** Also ends when the history is lost. */
+function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): Promise<void> {
+  const { store, clock } = beat;
+  let after = start;
+  return runLoop("cleaner", beat, signal, async () => {
+    try {
+      for await (const batch of watchLive(store, tasksRange(""), { after, signal, clock })) {
+        const gone = new Map<string, Revision>();
+        for (const { type, key, modRevision } of batch.events) {
+          const deleted = type === "delete" ? parseTaskKey(key) : undefined;
+          if (deleted?.part === "spec") gone.set(deleted.id, modRevision);
+        }
+        if (gone.size > 0) await cleanUpAfter(store, gone);
+        after = batch.revision;
+      }
+    } catch (error) {
+      if (!(error instanceof HistoryLostError)) throw error;
+    }
+  });
+}
+
+/** Checks the entries that existed at `until`. The watch sees the removal of all later tasks. */
+function checkEntries(beat: BeatDeps, until: Revision, signal: AbortSignal): Promise<void> {
+  const store = new StoreSince(beat.store, until);
+  const reader = new PageReader(store);
+  let rest = cleanupRange();
+  return runLoop("cleaner", beat, signal, async () => {
+    while (!signal.aborted) {
+      const { entries, more } = await reader.range(rest, { limit: PAGE });
+      const older = entries.filter(({ modRevision }) => modRevision <= until);
+      await cleanUpOrphans(store, older);
+      const last = entries.at(-1);
+      if (!more || !last) return;
+      rest = { ...rest, start: afterKey(last.key) };
+      if (older.length > 0) await pause(beat, PAUSE_MS, signal);
+    }
+  });
+}

@@ -1,0 +1,52 @@
+import { expect, test, vi } from "vitest";
+import { put } from "../../src/store/part.ts";
+import { cleanupWrite } from "../../src/task/cleanup.ts";
+import { createWorld } from "../support/world.ts";
+import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";
+
+test.each([true, false])(
+  "cleanup: spares a later task with the id (a Beat has run: %s)",
+  async (early) => {
+    await using world = createWorld();
+    const ingest = defineIngest();
+    const app = await world.app([ingest]);
+    const beat = app.createBeat();
+    const create = async (name: string) => {
+      await ingest.delay({ tenant: "a" }, { id: "x" });
+      const prefix = `extra/${name}/`;
+      const writes = [cleanupWrite("x", name, { prefix }), put(`${prefix}1`, Buffer.of())];
+      await world.store.commit([{ guards: [], writes }]);
+    };
+    await create("old");
+    if (early) beat.start();
+    await world.clock.advance("3s");
+    // A purge knows no more of the index than an older version does.
+    await app.queues.purge("default", { confirm: "default" });
+    await create("new");
+    expect(await idsOf(app, "a")).toEqual(["x"]);
+    beat.start();
+    await world.clock.advance("3s");
+    expect(await keysWith(world.store, /^extra/)).toEqual(["extra/new/1"]);
+    expect(await keysWith(world.store, INDEXES)).toHaveLength(3);
+    expect(await idsOf(app, "a")).toEqual(["x"]);
+  },
+);
+
+test("cleanup: follows the sweeper, and does not read live tasks again", async () => {
+  await using world = createWorld();
+  const ingest = defineIngest();
+  const app = await world.app([ingest]);
+  const jobs = Array.from({ length: 120 }, () => ({ tenant: "a" }));
+  await ingest.delayMany(jobs, { in: "1d", idPrefix: "live" });
+  await app.createWorker().start();
+  await world.clock.advance("5s");
+  const range = vi.spyOn(app.store, "range");
+  for (const idPrefix of "az") {
+    for (const retention of [0, 1_000])
+      await ingest.delay({ tenant: "brief" }, { idPrefix, retention });
+  }
+  await world.clock.advance("3m");
+  expect(await keysWith(world.store, /brief/)).toEqual([]);
+  expect(range.mock.calls.filter(([{ start }]) => start.startsWith("task/live"))).toEqual([]);
+  expect(await idsOf(app, "a")).toHaveLength(120);
+});
