@@ -6,7 +6,7 @@
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
  * With `--fleet`, both run workers and agents instead (`fleet/`). With `--codec`, the processes of
- * the usual plans have a codec that is slow and fails.
+ * the usual plans have a codec that is slow and fails. With `--tags`, their tasks have tags.
  *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
@@ -23,6 +23,7 @@ import { nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
 import { minimise } from "./world/minimise.ts";
 import { type Plan, planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
+import { taggedPlanOf } from "./world/tags.ts";
 
 const RUNS = 200;
 /** Seeds per process: killed simulated processes stay in memory, about 1.5 MB per seed. */
@@ -41,6 +42,7 @@ const { values, number } = readOptions(import.meta.url, {
   twice: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
   codec: { type: "boolean", default: false },
+  tags: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -58,7 +60,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, codec } = values;
+  const { twice, fleet, codec, tags } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -66,7 +68,7 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(await inProcess({ first: from, count, twice, fleet, codec }));
+      answers.push(await inProcess({ first: from, count, twice, fleet, codec, tags }));
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -75,7 +77,9 @@ async function many(first: number, runs: number): Promise<void> {
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
     const mode = fleet ? "--fleet " : codec ? "--codec " : "";
-    say(`Replay one with: npm run sim -- ${mode}--seed ${all.failures[0]?.seed}`);
+    say(
+      `Replay one with: npm run sim -- ${mode}${tags ? "--tags " : ""}--seed ${all.failures[0]?.seed}`,
+    );
     process.exitCode = 1;
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
@@ -90,7 +94,7 @@ async function many(first: number, runs: number): Promise<void> {
 async function one(seed: number): Promise<void> {
   const planned = values.fleet
     ? undefined
-    : await runPlan({ ...planOf(seed), codec: values.codec });
+    : await runPlan({ ...(values.tags ? taggedPlanOf : planOf)(seed), codec: values.codec });
   const report = planned ?? (await runFleet(seed));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (report.findings.length === 0) {

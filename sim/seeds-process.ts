@@ -3,6 +3,7 @@ import { runFleet } from "./fleet/run-fleet.ts";
 import { findingText } from "./oracle/finding.ts";
 import { planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
+import { taggedPlanOf } from "./world/tags.ts";
 
 type Counts = Omit<Report, "plan">;
 
@@ -16,6 +17,8 @@ export interface SeedsTask {
   readonly fleet?: boolean;
   /** Give all processes of the usual plans a codec. */
   readonly codec?: boolean;
+  /** Give their tasks tags. */
+  readonly tags?: boolean;
 }
 
 /** The summed results. */
@@ -42,7 +45,9 @@ export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
     const run = () =>
-      task.fleet ? runFleet(seed) : runPlan({ ...planOf(seed), codec: task.codec });
+      task.fleet
+        ? runFleet(seed)
+        : runPlan({ ...(task.tags ? taggedPlanOf : planOf)(seed), codec: task.codec });
     const report = await run();
     add(answer, report);
     const failure =

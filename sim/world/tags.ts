@@ -1,11 +1,12 @@
 import { chanceFor } from "../engine/chance.ts";
-import type { Plan, Step } from "./plan.ts";
+import { type Plan, planOf, type Step } from "./plan.ts";
 
 const TAGS = ["tenant:a", "tenant:a/b", "Kunde Müller", "order#1"];
 
-/** The same plan with tags on most of its tasks. It always checks that nothing is left. */
-export function withTags(plan: Plan): Plan {
-  const chance = chanceFor(plan.seed, "tags");
+/** The plan of a seed, with tags on most of its tasks. It always checks that nothing is left. */
+export function taggedPlanOf(seed: number): Plan {
+  const plan = planOf(seed);
+  const chance = chanceFor(seed, "tags");
   const steps = plan.steps.map((step): Step => {
     const { act } = step;
     if (act.kind !== "enqueue") return step;

@@ -4,7 +4,7 @@ import { simulationWith } from "../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../sim/oracle/finding.ts";
 import { planOf } from "../../sim/world/plan.ts";
 import { type Report, runPlan } from "../../sim/world/run.ts";
-import { withTags } from "../../sim/world/tags.ts";
+import { taggedPlanOf } from "../../sim/world/tags.ts";
 import { extent } from "../support/extent.ts";
 
 const SEEDS_PER_TEST = extent(4, 20);
@@ -32,7 +32,7 @@ test.each(extent([1], [1, 2, 3, 4, 5, 6, 7, 8]))(
   "simulation: with tags, the index of seed %d is complete, and nothing of it is left",
   { timeout: 120_000 },
   async (seed) => {
-    expect(wrongWith(await runPlan(withTags(planOf(seed))))).toEqual([]);
+    expect(wrongWith(await runPlan(taggedPlanOf(seed)))).toEqual([]);
   },
 );
 

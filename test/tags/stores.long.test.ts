@@ -36,7 +36,7 @@ test.each(sharedStores.slice(-1))(
     const { eraser }: typeof isolated = await import(
       compiledProgram(new URL("./eraser.ts", import.meta.url))
     );
-    const call = rpcTask({ name: "hold", agent: "node", tags: [tag] });
+    const call = rpcTask<string>({ name: "hold", method: "hold", agent: "node", tags: [tag] });
     await using app = await createApp({ store: place.url, tasks: [eraser, call], logger: false });
     let hasBegun = false;
     await using _agent = await serveAgent({
@@ -67,7 +67,7 @@ test("tasks erase: needs a confirmation, except for a dry run", async () => {
   expect(await erase()).toMatchObject({ code: 2, stderr: expect.stringContaining("confirm") });
   expect(await erase("--dry-run")).toMatchObject({
     code: 0,
-    stdout: "1 task and 0 schedules would be removed, 0 left",
+    stdout: "1 task and no schedules would be removed, 0 left",
   });
   const { stdout } = await erase("--confirm", tag, "--json");
   expect(jsonLines(stdout)).toMatchObject([{ complete: true, removed: 1 }]);

@@ -83,6 +83,7 @@ export const ANSWER_SCHEMAS: Readonly<Record<string, object>> = {
     "required": ["id","removed"]
   },
   "tasks.removeMany": {"$ref":"#/components/schemas/ManyReport"},
+  "tasks.erase": {"$ref":"#/components/schemas/EraseReport"},
   "queues.list": {
     "type": "object",
     "properties": {"items":{"type":"array","items":{"$ref":"#/components/schemas/QueueView"}}},
@@ -315,7 +316,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "preempt": {"type":"boolean"},
       "atMostOnce": {"type":"boolean"},
       "whileDrained": {"type":"boolean"},
-      "headers": {"type":"object","additionalProperties":{"type":"string"}}
+      "headers": {"type":"object","additionalProperties":{"type":"string"}},
+      "tags": {"type":"array","items":{"type":"string"}}
     },
     "required": [
       "id",
@@ -331,7 +333,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "revision",
       "when",
       "preempt",
-      "headers"
+      "headers",
+      "tags"
     ]
   },
   "TaskItems": {
@@ -620,6 +623,41 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       }
     },
     "required": ["id","revision","reruns","keeps","warnings"]
+  },
+  "LeftItem": {
+    "type": "object",
+    "properties": {
+      "kind": {"type":"string","enum":["schedule","task"]},
+      "id": {"type":"string"},
+      "reason": {
+        "type": "string",
+        "enum": [
+          "caller",
+          "declared",
+          "enqueued-by-undo",
+          "new-arrival",
+          "other-workflow",
+          "outcome-unknown",
+          "running",
+          "undo-failed",
+          "unreadable"
+        ]
+      },
+      "text": {"type":"string"}
+    },
+    "required": ["kind","id","reason","text"]
+  },
+  "EraseReport": {
+    "type": "object",
+    "properties": {
+      "complete": {"type":"boolean"},
+      "removed": {"type":"number","format":"double"},
+      "removedSchedules": {"type":"number","format":"double"},
+      "left": {"type":"array","items":{"$ref":"#/components/schemas/LeftItem"}},
+      "leftCount": {"type":"number","format":"double"},
+      "historyUntil": {"type":"string","format":"date-time"}
+    },
+    "required": ["complete","removed","removedSchedules","left","leftCount"]
   },
   "PauseView": {
     "type": "object",
@@ -921,7 +959,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "preempt": {"type":"boolean"},
       "atMostOnce": {"type":"boolean"},
       "whileDrained": {"type":"boolean"},
-      "headers": {"type":"object","additionalProperties":{"type":"string"}}
+      "headers": {"type":"object","additionalProperties":{"type":"string"}},
+      "tags": {"type":"array","items":{"type":"string"}}
     },
     "required": [
       "name",
@@ -940,7 +979,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "revision",
       "when",
       "preempt",
-      "headers"
+      "headers",
+      "tags"
     ]
   },
   "ObstacleView": {
