@@ -39,6 +39,7 @@ test("tasks list: an aligned table without colours, and one JSON value a line", 
     attempts: [],
     input: { device: "/dev/sdb" },
     headers: {},
+    tags: [],
     createdAt: expect.stringMatching(/^\d{4}-\d\d-\d\dT.*Z$/),
     revision: expect.any(Number),
   });

@@ -91,7 +91,7 @@ test("operations: a request that would not be carried out as written changes not
       "dryRun must be true or false",
     ],
     ["tasks.removeMany", { filter: { prefix: "" }, limit: 1_001 }, "limit must be"],
-    ["tasks.retryMany", { filter: { tag: "x" } }, 'filter has no option "tag"'],
+    ["tasks.retryMany", { filter: { tags: "x" } }, 'filter has no option "tags"'],
     ["tasks.wait", { id: "a", timeout: "1h" }, "timeout must be"],
     ["queues.purge", { queue: "math" }, "confirm must be"],
   ] as const;
