@@ -1,6 +1,7 @@
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished, test } from "vitest";
 import { followTask, followTasks, requestCancel } from "../../src/client/index.ts";
+import { encrypt } from "../../src/codec/index.ts";
 import { createTaskFeed } from "../../src/dashboard/index.ts";
 import { defineSignal, defineTask, type Store } from "../../src/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
@@ -278,6 +279,28 @@ test("tag feed: waits are told in a customer's words, without steps or errors", 
   const id = child.calls[0]?.ctx.id ?? "";
   await expect(requestCancel(url, token, { id })).rejects.toMatchObject({ status: 404 });
   for (const { end } of [...fed.calls, ...child.calls]) end.resolve(undefined);
+});
+
+test("tag feed: it decrypts for the page, and omits what it cannot decrypt", async () => {
+  const storage = createMemoryStorage();
+  const codec = encrypt({ keys: [Buffer.alloc(32, 7).toString("base64")] });
+  await using fed = await serveFeed({ store: storage.open(), codec });
+  await using keyless = await serveFeed({ store: storage.open() });
+  await add(fed, "a");
+  await fed.app.createWorker({ drain: 0 }).start();
+  await poll(() => fed.calls.length).toBe(1);
+  fed.calls[0]?.ctx.progress(44, "page 3");
+  fed.calls[0]?.end.resolve("done");
+  await fed.app.tasks.handle("a").result();
+  const token = fed.feed.token({ tag }, { result: true });
+  const seenAt = async ({ url }: Fed) => {
+    const { items } = await first(followTasks(url, token));
+    const both = [...items, await first(followTask(url, token, { id: "a" }))];
+    return both.map(({ status, detail, result }) => ({ status, detail, result }));
+  };
+  const status = "succeeded";
+  expect(await seenAt(fed)).toEqual(Array(2).fill({ status, detail: "page 3", result: "done" }));
+  expect(await seenAt(keyless)).toEqual([{ status }, { status }]);
 });
 
 test("tag feed: bad input is named", async () => {

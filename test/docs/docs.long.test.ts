@@ -83,7 +83,8 @@ test(
       await import(path);
     }`;
     await writeFile(join(project.folder, "all.mjs"), all);
-    const { code, said } = await run(["tsx", "all.mjs"], { ETASK_STORE: "memory:" });
+    const env = { ETASK_STORE: "memory:", ETASK_KEY: Buffer.alloc(32, 1).toString("base64") };
+    const { code, said } = await run(["tsx", "all.mjs"], env);
     expect(code, said).toBe(0);
   },
   SESSION_MS_MAX,

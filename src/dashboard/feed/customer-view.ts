@@ -34,7 +34,7 @@ export function followedTask(
   const { state, progress } = task;
   const status = statusOf(task, record);
   const isTimed = status === "planned" || status === "sleeping" || status === "retrying";
-  const isReadable = !("encrypted" in task);
+  const isReadable = !task.encrypted;
   return {
     state,
     status,
