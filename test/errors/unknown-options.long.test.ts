@@ -199,6 +199,7 @@ const WITHOUT_ROW = {
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
     Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
+    BaseTask.tags KeyedOptions.tags
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
