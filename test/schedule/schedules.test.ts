@@ -50,6 +50,7 @@ test("schedules: one is made, read, listed, replaced and removed", async () => {
     queue: "disks",
     priority: 3,
     headers: {},
+    tags: [],
     expiresIn: undefined,
     totalTimeout: undefined,
     when: "always",
