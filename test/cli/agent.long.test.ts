@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { createApp } from "../../src/index.ts";
 import { type RpcTlsOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
+import { KEY_A, KEY_B, withKeys } from "../codec/keys.ts";
 import { CERTIFICATES } from "../support/certificates.ts";
 import { Witness } from "../tasks/support/witness.ts";
 import { makePlace } from "./command.ts";
@@ -13,7 +14,7 @@ import { makePlace } from "./command.ts";
 const FLAGS = ["--name", "node-7", "--method", "disk.format=./method"];
 
 /** A folder with `script` as its file `method`, and a worker whose task calls node-7. */
-async function openNode(script: string, tls?: RpcTlsOptions) {
+async function openNode(script: string, tls?: RpcTlsOptions, options = {}) {
   const place = await makePlace();
   const path = (name: string) => join(place.directory, name);
   await writeFile(path("method"), script, { mode: 0o755 });
@@ -23,7 +24,7 @@ async function openNode(script: string, tls?: RpcTlsOptions) {
     method: "disk.format",
     ...(tls && { tls }),
   });
-  const app = await createApp({ store: place.store, tasks: [task] });
+  const app = await createApp({ store: place.store, tasks: [task], ...options });
   const worker = app.createWorker({ drain: 0 });
   await worker.start();
   return {
@@ -124,6 +125,18 @@ test("agent: paths are relative to the file, flags win, and the store stays secr
     { labels: { zone: "b", rack: "1" } },
   ]);
   expect(await (await node.task.delay({})).result()).toBe(`node-7 ${node.place.directory} <>`);
+});
+
+test("agent: --keys-file reads one key per line, and never prints a bad one", async () => {
+  await using node = await openNode("cat", undefined, withKeys(KEY_A, KEY_B));
+  const flags = [...FLAGS, "--keys-file", "keys"];
+  await writeFile(node.path("keys"), "too-short-a-secret\n");
+  const { code, stderr } = await node.place.start("agent", ...flags).ended;
+  expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("keys") });
+  expect(stderr).not.toContain("too-short-a-secret");
+  await writeFile(node.path("keys"), `\ufeff${KEY_B}\r\n\r\n${KEY_A}\r\n`);
+  await node.start(flags);
+  expect(await (await node.task.delay({ device: "sdb" })).result()).toEqual({ device: "sdb" });
 });
 
 test("agent: the Python example formats one disk and refuses another", async () => {

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import * as canvas from "../../src/canvas/index.ts";
 import * as client from "../../src/client/index.ts";
+import * as codec from "../../src/codec/index.ts";
 import * as dashboard from "../../src/dashboard/index.ts";
 import * as etask from "../../src/index.ts";
 import * as metrics from "../../src/metrics/index.ts";
@@ -22,7 +23,7 @@ import * as testing from "../../src/testing/index.ts";
 import { publicMethods } from "./public-methods.ts";
 
 const EXPORTS = {
-  ...{ ...etask, ...canvas, ...client, ...dashboard, ...metrics, ...otel, ...probe },
+  ...{ ...etask, ...canvas, ...client, ...codec, ...dashboard, ...metrics, ...otel, ...probe },
   ...{ ...embedded, ...etcd, ...postgres, ...command, ...http, ...rpc, ...testing },
 };
 
@@ -53,7 +54,7 @@ type Row = readonly [methods: string, ...args: unknown[]];
 const ROWS: Readonly<Record<string, readonly Row[]>> = {
   exports: [
     ["createApp", { store, ...BAD }],
-    ["createClient createMemoryStorage openMemoryStore otel postgresStore", BAD],
+    ["createClient createMemoryStorage encrypt openMemoryStore otel postgresStore", BAD],
     ["testApp", { tasks: [job], ...BAD }],
     ["defineTask", { name: "a", run, ...BAD }],
     ["defineSchedule", { name: "a", ...hourly, ...BAD }],
@@ -198,8 +199,7 @@ const WITHOUT_ROW = {
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
-    Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
-    BaseTask.tags KeyedOptions.tags
+    Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
