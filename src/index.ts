@@ -2,6 +2,7 @@
 
 export type { Agents } from "./app/agents.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
+export type { Callbacks } from "./app/callbacks.ts";
 export { Backend, Broker, type TaskPage } from "./app/deprecated.ts";
 export type { EraseOptions, EraseReport, LeftItem, LeftReason } from "./app/erase/report.ts";
 export type {
@@ -136,6 +137,12 @@ export {
   batched,
 } from "./task/define/batch.ts";
 export type { BatchLimits, BatchOptions } from "./task/define/batch-limits.ts";
+export {
+  type Callback,
+  CallbackClosedError,
+  type CallbackClosedReason,
+  type CallbackOptions,
+} from "./task/define/callback.ts";
 export type { HandlerApp, TaskContext } from "./task/define/context.ts";
 export type {
   CancelOptions,

@@ -33,6 +33,7 @@ import type { WorkerOptions } from "../worker/worker-options.ts";
 import { Agents } from "./agents.ts";
 import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
+import { Callbacks } from "./callbacks.ts";
 import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
 import { Backend, Broker } from "./deprecated.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
@@ -63,7 +64,7 @@ const CODEC_PATIENCE_MS = 9_000;
 /** The members of an app that reach its store. */
 const ON_STORE = [
   ...["store", "host", "services", "tasks", "broker", "backend"],
-  ...["queues", "limits", "schedules", "workers", "agents"],
+  ...["queues", "limits", "schedules", "workers", "agents", "callbacks"],
 ] as const;
 
 /** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */
@@ -92,6 +93,8 @@ export class App implements AsyncDisposable {
   readonly workers: Workers;
   /** List, drain and resume the agents on nodes. */
   readonly agents: Agents;
+  /** Complete the waits of `ctx.callback`. */
+  readonly callbacks: Callbacks;
   /** @internal */ readonly registry: Registry;
   /** @internal */ readonly host: AppHost;
   /** @internal */ readonly services: TaskServices;
@@ -133,6 +136,7 @@ export class App implements AsyncDisposable {
     this.tasks = new Tasks(this) as App["tasks"];
     this.workers = new Workers(store, clock);
     this.agents = new Agents(store, clock);
+    this.callbacks = new Callbacks(this.services, this.#runtime);
     this.schedules = new Schedules(guarded, this.#runtime, {
       find: (name) => registry.find(name),
       handle: (receipt) => this.services.handle(receipt),

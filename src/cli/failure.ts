@@ -46,6 +46,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   STEP_MISUSED: usage("See docs/guides/workflows.md for the rules for steps."),
   SCOPE_CLOSED: usage("See docs/guides/workflows.md for the rules for steps."),
   UNDO_FAILED: failed("Run etask tasks tree ID to see which steps were not undone, and why."),
+  CALLBACK_CLOSED: failed("To see what a workflow waits for: etask tasks tree ID"),
   SIGNAL_REFUSED: failed("The workflow has received the signal, and answered with this error."),
   TASK_CANCELLED: failed("Run etask tasks get ID to see who cancelled it and why."),
   TASK_EXPIRED: failed("No worker started the task before it expired."),

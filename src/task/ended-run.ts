@@ -2,6 +2,7 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { isCallbackSeed } from "./callback-token.ts";
 import type { TaskFailure } from "./failure.ts";
 import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "./history-position.ts";
@@ -92,10 +93,11 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
   return { position: [revision, key, 0], revision, hasSucceeded: state.state === "succeeded" };
 }
 
-/** Whether a step has had effects that stay. Sleeps and waits have none. */
+/** Whether a step has had effects that stay. Sleeps, waits and callbacks have none. */
 export function hasDoneWork(run: EndedRun, key: string): boolean {
   const { kind, begun = 0, inputs = begun, failed = 0 } = run.records.get(key)?.record ?? {};
   if (kind === undefined || kind === "time" || kind === "signal") return false;
+  if (isCallbackSeed(run.records.get(key)?.record)) return false;
   // A map keeps the results of its inputs, even if it has failed.
   return kind === "tasks" ? inputs > failed : endOfStep(run, key)?.hasSucceeded === true;
 }

@@ -2,6 +2,7 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shown } from "../base/values/options.ts";
+import { isCallbackWait, seedKeyOf } from "./callback-token.ts";
 import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
 import { stepOfRecord } from "./forgotten-steps.ts";
 import { compare, eventPosition } from "./history-position.ts";
@@ -15,7 +16,7 @@ import { raceIn, racesIn, type StoredStep } from "./step-record.ts";
  */
 export function stepsFrom(run: EndedRun, from: string): string[] {
   const { task, records } = run;
-  const first = requireStep(task.id, records, from);
+  const first = beginningOf(run, requireStep(task.id, records, from));
   const end = endOfStep(run, first);
   if (!end) return [first];
   const later = [...records].filter(([key]) => {
@@ -27,6 +28,12 @@ export function stepsFrom(run: EndedRun, from: string): string[] {
   const stopped = losers.filter((key) => records.has(key) && !endOfStep(run, key)?.hasSucceeded);
   const maps = later.flatMap(([key, stored]) => cancelledMaps(run, key, stored));
   return [first, ...later.map(([key]) => stepOfRecord(key)), ...stopped, ...maps];
+}
+
+/** A callback begins with its token, so the steps that have passed that on run again too. */
+function beginningOf({ task, records }: EndedRun, key: string): string {
+  const { record } = records.get(key) as StoredStep;
+  return isCallbackWait(key, record) ? seedKeyOf(task.spec, key) : key;
 }
 
 /** The maps that a race has cancelled. With `"collect"`, their records look like a success. */

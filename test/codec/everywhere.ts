@@ -69,6 +69,9 @@ const flow = defineTask({
     ctx.answer(note, secret("answer"));
     await ctx.waitFor(note, { as: "second" });
     ctx.answer(note, errorAt("answer"));
+    const { token, result } = await ctx.callback("approve");
+    await ctx.step("complete", () => ctx.app.callbacks.complete(token, secret("callback"), WAIT));
+    expect(await result()).toBe(secret("callback"));
     return secret("result");
   },
 });

@@ -20,6 +20,7 @@ import * as command from "../../src/tasks/command/index.ts";
 import * as http from "../../src/tasks/http/index.ts";
 import * as rpc from "../../src/tasks/rpc/index.ts";
 import * as testing from "../../src/testing/index.ts";
+import { KEY_A } from "../codec/keys.ts";
 import { publicMethods } from "./public-methods.ts";
 
 const EXPORTS = {
@@ -54,7 +55,8 @@ type Row = readonly [methods: string, ...args: unknown[]];
 const ROWS: Readonly<Record<string, readonly Row[]>> = {
   exports: [
     ["createApp", { store, ...BAD }],
-    ["createClient createMemoryStorage encrypt openMemoryStore otel postgresStore", BAD],
+    ["createClient createMemoryStorage openMemoryStore otel postgresStore", BAD],
+    ["encrypt", { keys: [KEY_A], ...BAD }],
     ["testApp", { tasks: [job], ...BAD }],
     ["defineTask", { name: "a", run, ...BAD }],
     ["defineSchedule", { name: "a", ...hourly, ...BAD }],
@@ -133,6 +135,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["preview", { every: "1h", ...BAD }],
     ["preview", "hourly", 1, BAD],
   ],
+  Callbacks: [["complete", "token", 1, BAD]],
   Workers: [["list lost", BAD]],
   Agents: [
     ["list nodes", BAD],
@@ -169,6 +172,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["sleep", "a", 1, BAD],
     ["waitFor", go, { timeout: 1, ...BAD }],
     ["answer", go, 1, BAD],
+    ["callback", "a", BAD],
   ],
   Worker: [["run start stop", BAD]],
   Beat: [["run start stop", BAD]],
@@ -192,7 +196,7 @@ const WITHOUT_ROW = {
     ProbeServer.stop Random.* StepResults.failures StepResults.toArray TaskContext.advance
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
-    chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze`,
+    Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node`,
   "sends its arguments to the server": `
@@ -200,7 +204,8 @@ const WITHOUT_ROW = {
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
-    UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work`,
+    UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
+    BaseTask.tags KeyedOptions.tags encrypt().*`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
     StoreUpkeep.*`,

@@ -7,6 +7,7 @@ import type { Duration } from "../../base/time/duration.ts";
 import { requireNoOptions } from "../../base/values/options.ts";
 import { type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
 import { requireSignalName } from "../step-names.ts";
+import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
 import type { Directive } from "./outcome.ts";
 import type { StoredRetryOptions } from "./retry-policy.ts";
@@ -209,7 +210,7 @@ export interface TaskSteps {
   ): Promise<RaceWinner<Branches>>;
   /**
    * Waits for the first of several steps, as `Promise.race` does. Of the losers it stops only bare
-   * tasks and maps, unless the handler also waits for them elsewhere.
+   * tasks, maps and callbacks, unless the handler also waits for them elsewhere.
    */
   race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
   /** Sleeps for a duration or until a time, at most 10 years. */
@@ -230,6 +231,14 @@ export interface TaskSteps {
     answer: NoInfer<Answer> | Error,
     options?: { readonly as?: string },
   ): void;
+  /**
+   * Opens a wait that only the holder of its `token` can complete, once, with
+   * `app.callbacks.complete`. Pass the token on in a step, then await `result()`.
+   */
+  callback<Value = unknown>(
+    name: string,
+    options?: CallbackOptions<Value>,
+  ): Promise<Callback<Heard<Value>>>;
   /**
    * Marks code that a deploy has added. Returns false for a workflow that had passed this point
    * before, and true for all others; the same in every replay.

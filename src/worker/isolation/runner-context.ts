@@ -37,6 +37,7 @@ function noSteps(task: string, startedAt: number): TaskSteps {
     race: refuse("race"),
     sleep: refuse("sleep"),
     waitFor: refuse("waitFor"),
+    callback: refuse("callback"),
     answer: refuse("answer"),
     since: refuse("since"),
   };

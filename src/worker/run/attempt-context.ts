@@ -178,6 +178,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     return this.#steps.sleep;
   }
 
+  get callback(): TaskContext["callback"] {
+    return this.#steps.callback;
+  }
+
   get waitFor(): TaskContext["waitFor"] {
     return this.#steps.waitFor;
   }

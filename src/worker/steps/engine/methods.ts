@@ -4,7 +4,16 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { type Instant, instantMs } from "../../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
 import { requireKnownKeys, requireNoOptions, shown } from "../../../base/values/options.ts";
+import { secureBytes } from "../../../base/values/random.ts";
+import {
+  CALLBACK_SEED,
+  callbackSignal,
+  callbackToken,
+  seedStepOf,
+} from "../../../task/callback-token.ts";
+import type { Callback, CallbackOptions } from "../../../task/define/callback.ts";
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
+import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type {
@@ -18,16 +27,18 @@ import type {
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
+import { currentKey } from "../../../task/forgotten-steps.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
-import { requireSignalName } from "../../../task/step-names.ts";
+import { keyOfStep, requireSignalName } from "../../../task/step-names.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
+import { CallbackWork } from "../kinds/callback.ts";
 import { FunctionWork } from "../kinds/function.ts";
 import { Races } from "../kinds/race.ts";
 import { type StepSource, TaskWork } from "../kinds/task.ts";
 import type { Undo } from "../kinds/undo.ts";
 import { WaitWork } from "../kinds/wait.ts";
 import { MapWork } from "../map/map.ts";
-import { notInChunk, type StepNature } from "./misuse.ts";
+import { callbackLost, notInChunk, type StepNature } from "./misuse.ts";
 import type { Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
@@ -147,6 +158,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       return steps.races.race(parts) as Promise<never>;
     },
     ...waitingMethods(flow, steps),
+    callback: (name, options = {}) => openCallback(flow, steps, name, options) as Promise<never>,
     since: (name) => flow.since(name),
   } satisfies TaskSteps);
 }
@@ -176,8 +188,7 @@ function waitingMethods(
       requireKnownKeys("ctx.waitFor", options, ["timeout", "as"]);
       const of = signalName(signal);
       const { timeout, as = of } = options;
-      const due = () =>
-        timeout === undefined ? undefined : now() + durationMs("timeout", timeout, 0, TEN_YEARS_MS);
+      const due = () => timeoutAt(now(), timeout);
       return steps.request(as, { kind: "signal", of }, (step) => new WaitWork(step, of, due));
     },
     answer: (signal, answer, options = {}) => {
@@ -186,6 +197,56 @@ function waitingMethods(
       flow.answers.give(signalName(signal, "ctx.answer"), answer, as);
     },
   };
+}
+
+/** Rule 15: records a seed for the token, and then requests the wait. */
+function openCallback(
+  flow: Workflow,
+  steps: Requester,
+  name: string,
+  options: CallbackOptions,
+): Promise<Callback> {
+  const { spec, attempt, runtime } = flow.host;
+  if (typeof name !== "string") {
+    throw misused('ctx.callback takes a name first, as in ctx.callback("approve")', name);
+  }
+  requireKnownKeys("ctx.callback", options, ["timeout", "schema"]);
+  if (spec.chunk) throw notInChunk(`The callback ${name}`);
+  const { timeout, schema } = options;
+  requireSchema(schema, "schema");
+  const key = currentKey(spec, keyOfStep(name, "signal"));
+  const due = () => timeoutAt(runtime.clock.now(), timeout);
+  const draw = (step: Step) => new FunctionWork(step, () => secureBytes(32).toString("base64"), {});
+  const seeded = steps.request(seedStepOf(key), { kind: "function", of: CALLBACK_SEED }, draw);
+  const opened = async () => {
+    const token = callbackToken(attempt.id, key, await seeded);
+    const create = (step: Step) => new CallbackWork(step, due, schema);
+    const wait = steps.request(name, { kind: "signal", of: callbackSignal(key) }, create);
+    const step = steps.stepOf(wait);
+    // Without a step the request was refused, and `wait` rejects.
+    if (!step) return wait;
+    step.isOptional = true;
+    let isClaimed = false;
+    const result = () => {
+      if (step.work instanceof CallbackWork && step.work.isStopped) {
+        const error = callbackLost(name);
+        flow.looseFailures.gives(error);
+        return Promise.reject(error);
+      }
+      if (!isClaimed && !flow.call && !flow.scope.closed) step.joins(flow.scope);
+      isClaimed = true;
+      return wait;
+    };
+    return { token, result };
+  };
+  return opened().catch((error) => {
+    flow.looseFailures.gives(error);
+    throw error;
+  });
+}
+
+function timeoutAt(now: number, timeout: Duration | undefined): number | undefined {
+  return timeout === undefined ? undefined : now + durationMs("timeout", timeout, 0, TEN_YEARS_MS);
 }
 
 /** The undo in the options of a step. It is checked now, long before it is needed. */

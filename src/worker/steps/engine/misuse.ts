@@ -99,7 +99,7 @@ export function undoMissing(
   );
 }
 
-/** The error for an undo or `again` in the handler of a chunk. */
+/** The error for an undo, a callback or `again` in the handler of a chunk. */
 export function notInChunk(what: string): StepMisusedError {
   return new StepMisusedError(
     `${what} needs a task of its own, but this one runs in a chunk. Remove the chunk option.`,
@@ -134,6 +134,14 @@ export function scopeClosed(what: string, branch: string): ScopeClosedError {
   return new ScopeClosedError(
     `${what} belongs to the branch ${branch}, which lost its race. To run a step regardless of ` +
       "the winner, call it before or after ctx.race.",
+  );
+}
+
+/** The error for the result of a callback that has lost a race. */
+export function callbackLost(name: string): ScopeClosedError {
+  return new ScopeClosedError(
+    `The callback ${name} has lost a race, so its token is closed. To remind somebody of it, ` +
+      "race it once against a branch that sends all reminders.",
   );
 }
 

@@ -9,9 +9,10 @@ import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
 import { attemptHolds } from "../../../task/attempt.ts";
 import { stepEnded } from "../../../task/belongings.ts";
+import { isCallbackWait } from "../../../task/callback-token.ts";
 import { removePart, taskAsRead } from "../../../task/change.ts";
 import { stepOfTask } from "../../../task/forgotten-steps.ts";
-import { inputsRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
@@ -38,6 +39,8 @@ export async function removeForgotten(
   const keys = [];
   for (const [key, { record }] of forgotten) {
     if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
+    if (isCallbackWait(key, record))
+      await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
   if ((spec.round ?? 1) % SENT_ROUNDS === 0) {

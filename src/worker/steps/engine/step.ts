@@ -81,6 +81,8 @@ export interface Reading {
 export interface StepWork {
   readonly kind: StepKind | "race";
   readonly timer?: Timer | undefined;
+  /** For a wait: its signal does not wake the handler now. */
+  readonly isDeaf?: boolean;
   /** In state `decided`: the result of the branch that is about to win. */
   readonly winning?: Result | undefined;
   /** In state `new`: checks its input. Has no side effects. */
@@ -108,7 +110,7 @@ export interface StepWork {
 /** What all kinds of steps share: a state, a record, and the promise that the handler has. */
 export class Step implements StepSeed {
   readonly engine: Engine;
-  readonly scope: Scope<Step>;
+  scope: Scope<Step>;
   readonly name: string;
   readonly key: string;
   readonly stored: StoredStep | undefined;
@@ -119,6 +121,8 @@ export class Step implements StepSeed {
   readonly kind: StepWork["kind"];
   /** Its result is the input of another step. */
   isInput = false;
+  /** The handler may return without awaiting it. */
+  isOptional = false;
   hasUndo = false;
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
@@ -160,6 +164,13 @@ export class Step implements StepSeed {
 
   get hasEnded(): boolean {
     return this.#state.is === "ended" || this.#state.is === "closed";
+  }
+
+  /** Makes it a step of that scope, if that is a branch and the step is still open. */
+  joins(scope: Scope<Step>): void {
+    if (scope === this.scope || scope === scope.root || this.#state.is === "closed") return;
+    this.scope = scope;
+    scope.add(this);
   }
 
   /** Settles its promise. */

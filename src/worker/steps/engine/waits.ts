@@ -29,7 +29,7 @@ interface WaitingStep {
   readonly interest: Interest;
   readonly isLost: boolean;
   readonly listeners: { readonly group: object | undefined };
-  readonly work: { waitsOn?(waits: Waits, wakes: boolean): void };
+  readonly work: { readonly isDeaf?: boolean; waitsOn?(waits: Waits, wakes: boolean): void };
 }
 
 /** Collects what the steps of a handler wait for. */
@@ -139,7 +139,7 @@ export class Waits {
 
   #add(step: WaitingStep, wakes: boolean): void {
     const { state } = step;
-    const isDeaf = step.kind === "signal" && step.interest !== "awaited";
+    const { isDeaf } = step.work;
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
     if (state.is === "paused") this.#failing ??= state.failing;

@@ -247,7 +247,8 @@ export class Workflow implements Engine {
     if (this.looseFailures.mayExist) await nextTurn(this.host.runtime.clock);
     this.looseFailures.requireNone();
     if (this.misuse) throw this.misuse;
-    for (const { name, interest, isInput, scope } of this.steps.values()) {
+    for (const { name, interest, isInput, isOptional, scope } of this.steps.values()) {
+      if (isOptional) continue;
       if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
     this.review(true);

@@ -20,6 +20,7 @@ import type { Step, StepWork } from "../engine/step.ts";
 import type { Result } from "../engine/step-state.ts";
 import type { Workflow } from "../engine/workflow.ts";
 import { listenTo } from "../heuristics/awaited.ts";
+import { CallbackWork } from "./callback.ts";
 import { cancelTasks } from "./cancel-tasks.ts";
 
 /** How long a loser may continue with I/O of its own after the end of its handler. */
@@ -216,9 +217,10 @@ function keysIn({ scope, step }: Branch): string[] {
   return (scope?.steps ?? (step ? [step] : [])).map(({ key }) => key);
 }
 
-/** List form: a bare task or map is cancelled, unless other code waits for it. */
+/** List form: a bare task, map or callback is cancelled, unless other code waits for it. */
 function isCancelled({ step }: Branch): boolean {
-  if (step?.kind !== "task" && step?.kind !== "tasks") return false;
+  const hasTasks = step?.kind === "task" || step?.kind === "tasks";
+  if (!step || !(hasTasks || step.work instanceof CallbackWork)) return false;
   return step.state.is !== "closed" && step.interest !== "awaited" && !step.isInput;
 }
 

@@ -1,6 +1,6 @@
 /** `ctx.sleep` and `ctx.waitFor`: a step that ends with its timer, or with a signal before that. */
 import { PART_OPS_MAX } from "../../../store/limits.ts";
-import { del, keyUnchanged } from "../../../store/part.ts";
+import { del, keyUnchanged, type Write } from "../../../store/part.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Entry, RangePage, Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
@@ -56,6 +56,10 @@ export class WaitWork implements StepWork {
     return { due: this.#due, storedAt };
   }
 
+  get isDeaf(): boolean {
+    return this.step.interest !== "awaited";
+  }
+
   postpone(): void {
     this.#storedAt = undefined;
     this.#store();
@@ -71,9 +75,9 @@ export class WaitWork implements StepWork {
   }
 
   async read({ since, time, once }: Reading): Promise<void> {
-    const { host, journal } = this.step.engine;
+    const { journal } = this.step.engine;
     const signal = this.#signal as string;
-    const read = () => journal.patiently(() => unreadSignals(host, signal, since));
+    const read = () => journal.patiently(() => this.unread(since));
     const { entries, revision } = await once(signal, read);
     const [mail] = inOrder(entries);
     this.#mail = mail;
@@ -91,7 +95,7 @@ export class WaitWork implements StepWork {
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
       : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
     const facts = { since: this.#since, done: 1, ...end, position };
-    const stored = await this.step.save(facts, mail ? [del(mail.key)] : []);
+    const stored = await this.step.save(facts, mail ? this.consume(mail) : []);
     this.step.end(stored);
     for (const other of mail ? this.step.engine.open : []) {
       const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
@@ -106,9 +110,19 @@ export class WaitWork implements StepWork {
   }
 
   waitsOn(waits: Waits): void {
-    if (this.step.interest !== "awaited") return;
+    if (this.isDeaf) return;
     waits.time(this.step.name, this.#due ?? Number.POSITIVE_INFINITY);
     if (this.#signal !== undefined) waits.signals.add(this.#signal);
+  }
+
+  /** The signals of which it takes the oldest. */
+  protected unread(since: Revision): Promise<RangePage> {
+    return unreadSignals(this.step.engine.host, this.#signal as string, since);
+  }
+
+  /** The writes that consume a signal. */
+  protected consume(mail: Entry): Write[] {
+    return [del(mail.key)];
   }
 }
 

@@ -1,0 +1,123 @@
+/** `app.callbacks`: sends a value to a callback, and waits until it is accepted or refused. */
+import type { Runtime } from "../base/async/loop.ts";
+import { limitWait, waitMs } from "../base/async/wait-limit.ts";
+import { within } from "../base/async/within.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { type SentValue, sendToCallback, withdrawIfClosed } from "../broker/moves/callback.ts";
+import { untilAnswered } from "../coordination/until-answered.ts";
+import { del } from "../store/part.ts";
+import { type KeyRange, keyRange } from "../store/range.ts";
+import { getSince, StoreSince } from "../store/read-since.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
+import { placeOfToken } from "../task/callback-token.ts";
+import { CallbackClosedError } from "../task/define/callback.ts";
+import type { WaitOptions } from "../task/define/handle.ts";
+import { SignalRefusedError } from "../task/define/steps.ts";
+import { shownFailure } from "../task/failure.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
+import { racesRange, stepKey } from "../task/keys/step-keys.ts";
+import { inputOf } from "../task/read/task-payloads.ts";
+import { readOr, readRecords } from "../task/read/task-reader.ts";
+import { decodeSent } from "../task/records/mail.ts";
+import type { TaskServices } from "./task-services.ts";
+
+/** Completes the waits that workflows have opened with `ctx.callback`. */
+export class Callbacks {
+  readonly #services: TaskServices;
+  readonly #runtime: Runtime;
+
+  /** @internal Use `app.callbacks`. */
+  constructor(services: TaskServices, runtime: Runtime) {
+    this.#services = services;
+    this.#runtime = runtime;
+  }
+
+  /**
+   * Gives a callback its value. Resolves when a worker has accepted it, which happens for at most
+   * one call per token. `timeout` is 30 s by default.
+   *
+   * @throws CallbackClosedError (`CALLBACK_CLOSED`) for a late or second call, or a wrong token.
+   * @throws SignalRefusedError (`SIGNAL_REFUSED`) for an invalid value; the callback stays open.
+   * @throws WaitTimeoutError (`WAIT_TIMEOUT`) if no worker answers in time; the value stays stored.
+   */
+  async complete(token: string, value?: unknown, options: WaitOptions = {}): Promise<void> {
+    const { store, writer, clock, payloadBytesMax, nextSequence } = this.#services;
+    requireKnownKeys("callbacks.complete", options, ["timeout", "signal"]);
+    if (typeof token !== "string") {
+      throw new InvalidOptionsError(
+        `token must be the token of ctx.callback, a string; got ${shown(token)}.`,
+      );
+    }
+    const ms = waitMs(options.timeout ?? "30s");
+    const copy = inputOf(value, payloadBytesMax, "a callback");
+    const place = placeOfToken(token);
+    if (!place) throw new CallbackClosedError("unknown");
+    options.signal?.throwIfAborted();
+    const given = { ...place, token, value: copy, sequence: nextSequence() };
+    const sent = await sendToCallback(writer, clock, given);
+
+    const late = () =>
+      `No worker has answered the callback within ${ms} ms. The value is stored, and completes ` +
+      "the callback if a worker finds it valid.";
+    using limit = limitWait({ clock, ms, signal: options.signal, late });
+    const wait = () => answerTo(store, sent, limit.signal);
+    const answered = await within(untilAnswered(wait, this.#runtime, limit.signal), {
+      signals: [limit.signal],
+    });
+    if (!answered) throw limit.signal.reason;
+    const error = readOr(answered, decodeSent)?.answer?.error;
+    if (!error) return;
+    // Refusals must not pile up. If this fails, the record goes with its task.
+    await store.commit([{ guards: [], writes: [del(sent.sentKey)] }]).catch(() => {});
+    throw new SignalRefusedError(sent.id, sent.own, shownFailure(error));
+  }
+}
+
+/**
+ * The record with the worker's answer; `undefined` once `signal` has aborted.
+ *
+ * @throws CallbackClosedError (`CALLBACK_CLOSED`) if there will be no answer.
+ */
+async function answerTo(
+  store: Store,
+  sent: SentValue,
+  signal: AbortSignal,
+): Promise<Entry | undefined> {
+  const { id, wait, sentKey, revision } = sent;
+  const keys = [sentKey, stepKey(id, wait), taskKey(id, "state")];
+  const ranges = [...keys.map(keyRange), racesRange(id)];
+  for (let since = revision; !signal.aborted; ) {
+    const read = await readRecords(new StoreSince(store, since), id);
+    const entry = await getSince(store, sentKey, read.readRevision);
+    if (!entry) {
+      // The task was removed, perhaps after it had accepted the value.
+      const next = await nextChange(store, [keyRange(sentKey)], revision, signal);
+      if (next?.type === "delete") throw new CallbackClosedError("unknown");
+      return next?.entry;
+    }
+    if (entry.modRevision > revision) return entry;
+    const reason = await withdrawIfClosed(store, read, sent);
+    if (reason) throw new CallbackClosedError(reason);
+    try {
+      since = (await nextChange(store, ranges, read.readRevision, signal))?.modRevision ?? since;
+    } catch (error) {
+      if (!(error instanceof HistoryLostError)) throw error;
+    }
+  }
+  return undefined;
+}
+
+/** The first change that any of the ranges reports; `undefined` once `until` has aborted. */
+async function nextChange(store: Store, ranges: KeyRange[], after: Revision, until: AbortSignal) {
+  const over = new AbortController();
+  const signal = AbortSignal.any([until, over.signal]);
+  const first = async (range: KeyRange) => {
+    for await (const { events } of store.watch(range, { after, signal })) {
+      if (events.length > 0) return events[0];
+    }
+    return undefined;
+  };
+  return Promise.race(ranges.map(first)).finally(() => over.abort());
+}

@@ -1,0 +1,44 @@
+/** Callbacks: waits that the holder of a token completes. */
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { EtaskError } from "../../base/errors.ts";
+import type { Duration } from "../../base/time/duration.ts";
+
+/** Options of `ctx.callback`. */
+export interface CallbackOptions<Value = unknown> {
+  /** Counts from the call of `ctx.callback`. At most 10 years. Default: no limit. */
+  readonly timeout?: Duration;
+  /** A value that does not match is refused, and the wait stays open. Its output must be JSON. */
+  readonly schema?: StandardSchemaV1<unknown, Value>;
+}
+
+/** One wait of a workflow. */
+export interface Callback<Value = unknown> {
+  /** A secret for `app.callbacks.complete`. It is safe in a URL, and the same in every replay. */
+  readonly token: string;
+  /** The value, `true` if there is none; `undefined` if the timeout passes first. */
+  result(): Promise<Value | undefined>;
+}
+
+/** Why a token completes nothing. */
+export type CallbackClosedReason = "completed" | "timed-out" | "lost-race" | "ended" | "unknown";
+
+const REASONS: Readonly<Record<CallbackClosedReason, string>> = {
+  completed: "The callback has already been completed.",
+  "timed-out": "The callback has timed out.",
+  "lost-race": "The callback has lost a race, so its workflow no longer waits for it.",
+  ended: "The callback's workflow has ended, or is being cancelled or undone.",
+  unknown:
+    "No callback has this token. The token is wrong, or its workflow has started over, was " +
+    "retried from an earlier step, or was removed.",
+};
+
+/** A token's callback accepts no value. The message reveals nothing else about its task. */
+export class CallbackClosedError extends EtaskError {
+  readonly code = "CALLBACK_CLOSED";
+  readonly reason: CallbackClosedReason;
+
+  constructor(reason: CallbackClosedReason) {
+    super(`${REASONS[reason]} Nothing was changed.`);
+    this.reason = reason;
+  }
+}

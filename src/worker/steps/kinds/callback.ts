@@ -1,0 +1,84 @@
+/** The wait of `ctx.callback` (rule 15). It checks each value, and answers its sender. */
+import { within } from "../../../base/async/within.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { del, put, type Write } from "../../../store/part.ts";
+import type { Entry, RangePage, Revision } from "../../../store/store.ts";
+import { callbackSignal } from "../../../task/callback-token.ts";
+import type { CallbackOptions } from "../../../task/define/callback.ts";
+import { parseWith } from "../../../task/define/input.ts";
+import { sentKey } from "../../../task/keys/step-keys.ts";
+import { resultOf } from "../../../task/read/task-payloads.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
+import { decodeMail, inOrder, type SentRecord } from "../../../task/records/mail.ts";
+import type { Step } from "../engine/step.ts";
+import { WaitWork } from "./wait.ts";
+
+/** No event is delivered while an asynchronous schema checks a value. */
+const CHECK_MS_MAX = 10_000;
+const MESSAGE_LENGTH_MAX = 2_000;
+
+type Answer = NonNullable<SentRecord["answer"]>;
+
+/** A wait for the first valid value. */
+export class CallbackWork extends WaitWork {
+  /** It has lost a race. */
+  isStopped = false;
+  readonly #schema: CallbackOptions["schema"];
+
+  constructor(step: Step, dueOf: () => number | undefined, schema: CallbackOptions["schema"]) {
+    super(step, callbackSignal(step.key), dueOf);
+    this.#schema = schema;
+  }
+
+  /** A sender gets its answer even while the handler waits for something else. */
+  override get isDeaf(): boolean {
+    return this.step.interest === "no longer";
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    if (!this.step.hasEnded) this.step.state = { is: "blocked" };
+  }
+
+  /** The sender has its answer, so `ctx.answer` has nothing to add. */
+  override delivering(): undefined {}
+
+  /** Refuses invalid values up to the first valid one, which it returns as the schema's output. */
+  protected override async unread(since: Revision): Promise<RangePage> {
+    const { host, journal } = this.step.engine;
+    const page = await super.unread(Math.max(since, journal.revision));
+    for (const entry of inOrder(page.entries)) {
+      const mail = readOr(entry, decodeMail);
+      const { value, error } = await this.#check(mail?.value);
+      if (!error) {
+        return { ...page, entries: [{ ...entry, value: WITH_STEPS.encode({ ...mail, value }) }] };
+      }
+      const writes = this.consume(entry, { error });
+      const refusedAt = await host.commits.commit({ guards: [], writes });
+      journal.revision = Math.max(journal.revision, refusedAt);
+    }
+    return page.more ? this.unread(since) : { ...page, entries: [] };
+  }
+
+  protected override consume(mail: Entry, answer: Answer = {}): Write[] {
+    const { attempt, runtime } = this.step.engine.host;
+    const { ask } = readOr(mail, decodeMail) ?? {};
+    if (ask === undefined) return [del(mail.key)];
+    const sent: SentRecord = { at: runtime.clock.now(), answer };
+    return [del(mail.key), put(sentKey(attempt.id, ask), WITH_STEPS.encode(sent))];
+  }
+
+  async #check(given: unknown): Promise<Answer> {
+    const { runtime, resultBytesMax } = this.step.engine.host;
+    try {
+      const parsing = parseWith(this.#schema, "value", given).then((output) => ({ output }));
+      const parsed = await within(parsing, { ms: CHECK_MS_MAX, clock: runtime.clock });
+      if (!parsed) throw new Error(`The schema took more than ${CHECK_MS_MAX} ms. Try again.`);
+      return { value: resultOf("the callback's schema", parsed.output, resultBytesMax) };
+    } catch (error) {
+      // The sender may be a stranger, so it gets no stack.
+      return { error: { name: "Error", message: messageOf(error).slice(0, MESSAGE_LENGTH_MAX) } };
+    }
+  }
+}
