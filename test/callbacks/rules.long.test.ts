@@ -82,7 +82,7 @@ test("each of 70 rounds has its own token, and leaves no unread value", async ()
     expect(await mailOf(desk.store)).toEqual([]);
     const impatient = () =>
       outcomeOf(
-        desk.sender.callbacks.complete(`${desk.tokens[round]}`, { n: round }, { timeout: 0 }),
+        desk.sender.callbacks.complete(`${desk.tokens[round]}`, { n: round }, { timeout: 1 }),
       );
     await desk.drive(Promise.all([impatient(), impatient()]));
   }

@@ -39,6 +39,7 @@ test("protocol: a call is on the wire what agent.proto says", () => {
     order: "401MAFSBB0AA79FVNG73VD5PVCT",
     begun: 2,
     expiresAt: 1_800_000_000_000,
+    hasCodec: true,
   };
   const bytes = AGENT_SERVICE.Call.requestSerialize(request);
   expect(reread("CallRequest", bytes)).toEqual({ ...request, input: "e30=" });
