@@ -221,6 +221,15 @@ export {
   type UndoOptions,
 } from "./task/define/steps.ts";
 export {
+  defineStream,
+  type StreamEvent,
+  type StreamOptions,
+  type StreamReader,
+  type StreamSource,
+  type StreamWriter,
+  type TaskStream,
+} from "./task/define/stream.ts";
+export {
   BaseTask,
   defineTask,
   type Handler,

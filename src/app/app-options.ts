@@ -24,6 +24,7 @@ import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import type { LayoutNeed } from "../task/records/meta.ts";
+import { STREAM_BYTES_DEFAULT } from "../task/stream-records.ts";
 import type { App } from "./app.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
 
@@ -50,6 +51,8 @@ export interface AppOptions {
   readonly beat?: boolean | BeatOptions;
   /** Maximum size of an input or a result as JSON. Default 256 KiB, at most 1 MiB. */
   readonly payloadBytesMax?: ByteSize;
+  /** Maximum size of the chunks in one task's streams. Default 16 MiB, at most 256 MiB. */
+  readonly streamBytesMax?: ByteSize;
   /**
    * Receives the events of this process, such as failed attempts and tasks that no worker takes;
    * `false` turns this off. Default: warnings and errors go to the console.
@@ -89,6 +92,7 @@ const OPTIONS = [
   "schedules",
   "beat",
   "payloadBytesMax",
+  "streamBytesMax",
   "logger",
   "telemetry",
   "middleware",
@@ -97,6 +101,7 @@ const OPTIONS = [
   "random",
 ];
 const PAYLOAD_BYTES_DEFAULT = 262_144;
+const STREAM_BYTES_MAX = 268_435_456;
 
 /** The checked options of an app. */
 export interface AppPlan {
@@ -111,6 +116,7 @@ export interface AppPlan {
   readonly registry: Registry;
   readonly beat: BeatOptions | undefined;
   readonly payloadBytesMax: number;
+  readonly streamBytesMax: number;
   readonly logger: Logger | false;
   readonly telemetry: Telemetry | undefined;
   readonly middleware: readonly Middleware[];
@@ -152,6 +158,12 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   return {
     ...runtime,
+    streamBytesMax: wholeBytes(
+      "streamBytesMax",
+      options.streamBytesMax ?? STREAM_BYTES_DEFAULT,
+      1,
+      STREAM_BYTES_MAX,
+    ),
     coder,
     name,
     schedules,

@@ -219,6 +219,7 @@ export class App implements AsyncDisposable {
       host: this.host,
       middleware: this.#plan.middleware,
       resultBytesMax: this.#plan.payloadBytesMax,
+      streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),

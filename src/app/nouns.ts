@@ -4,6 +4,7 @@
  */
 
 import { followLog } from "../backend/follow-log.ts";
+import { readStreamNames } from "../backend/stream-reader.ts";
 import { readTree, type WholeTree } from "../backend/task-tree.ts";
 import { type TaskChange, watchStart, watchTasks } from "../backend/watch-tasks.ts";
 import type { Arrived } from "../base/async/arrived.ts";
@@ -54,6 +55,7 @@ import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
 import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
+import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import type { IfRevision } from "../task/if-revision.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
@@ -284,6 +286,21 @@ export class Tasks {
       signal,
     });
     yield* awaited(lines, signal);
+  }
+
+  /** The events of a task's stream; see `TaskHandle.stream`. */
+  stream<Value = unknown>(
+    id: string,
+    stream: TaskStream<Value> | string,
+    options?: StreamOptions,
+  ): StreamReader<Arrived<Value>> {
+    return this.handle(id).stream(stream, options);
+  }
+
+  /** The names of the streams that a task has written, sorted. @throws TaskNotFoundError */
+  async streams(id: string, ...extra: []): Promise<string[]> {
+    requireNoOptions("streams", extra);
+    return readStreamNames(this.#services.parts.streams.store, requireId(id));
   }
 
   /** Failed tasks with their reasons, by queue and with the oldest failure first. */

@@ -1,5 +1,6 @@
 import { Attendance, type OwnWorker } from "../backend/attendance.ts";
 import { BackendHandle, type HandleFacts, type HandleParts } from "../backend/backend-handle.ts";
+import { StreamWatch } from "../backend/stream-watch.ts";
 import { Waiters } from "../backend/waiters.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -55,7 +56,17 @@ export class TaskServices {
     const { coder = new Coder(undefined, runtime.clock), stored = store } = options.codec ?? {};
     const waiters = new Waiters(stored, runtime);
     const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
-    this.parts = { store, coder, clock: runtime.clock, control, waiters, attendance, watched: [] };
+    const streams = new StreamWatch(stored, runtime);
+    this.parts = {
+      store,
+      streams,
+      coder,
+      clock: runtime.clock,
+      control,
+      waiters,
+      attendance,
+      watched: [],
+    };
   }
 
   /** The ids of the tasks that this app is currently waiting for or watching. */
@@ -74,8 +85,8 @@ export class TaskServices {
   }
 
   /** Fails all waits with `STORE_CLOSED`. */
-  endWaits(): Promise<void> {
+  async endWaits(): Promise<void> {
     this.parts.attendance.close();
-    return this.parts.waiters.close();
+    await Promise.all([this.parts.waiters.close(), this.parts.streams.close()]);
   }
 }

@@ -17,6 +17,7 @@ import type {
 } from "../task/define/control.ts";
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/steps.ts";
+import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import {
   shownFailure,
   TaskCancelledError,
@@ -35,6 +36,8 @@ import { type JoiningCall, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";
+import { readerOfEvents, type StreamEvents, streamEvents } from "./stream-reader.ts";
+import type { StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 
 const WAIT_OPTIONS = ["timeout", "signal"];
@@ -46,6 +49,7 @@ export interface HandleParts {
   readonly store: Store;
   readonly clock: Clock;
   readonly waiters: Waiters;
+  readonly streams: StreamWatch;
   readonly coder: Coder;
   readonly attendance: Attendance;
   /** Tasks that are currently watched individually. */
@@ -178,6 +182,30 @@ export class BackendHandle implements TaskHandle {
   log(options?: LogOptions): Promise<LogPage> {
     const read = ({ store }: HandleParts) => readLog(store, this.id, options);
     return this.#use(read, () => read(this.#backend()));
+  }
+
+  stream(stream: TaskStream | string, options: StreamOptions = {}): StreamReader<never> {
+    return readerOfEvents(stream, options, (name) => this.#events(name, options));
+  }
+
+  async *#events(name: string, options: StreamOptions): StreamEvents {
+    const backend = this.#backend();
+    let { after } = options;
+    backend.attendance.begin();
+    const events = streamEvents(backend, this.id, name, options);
+    try {
+      if (backend.store.inbox) await this.#arrived(backend.store, options.signal);
+      for (let next = await events.next(); ; next = await events.next()) {
+        if (next.done) return next.value;
+        after = next.value.cursor;
+        yield next.value;
+      }
+    } catch (error) {
+      if (!this.#hasMoved(backend, error)) throw error;
+      return yield* this.#events(name, { ...options, after });
+    } finally {
+      await events.return(undefined);
+    }
   }
 
   cancel(options?: CancelOptions): Promise<CancelReceipt> {

@@ -8,11 +8,15 @@ import { runTask } from "../task/define/run-task.ts";
 import { reportIn } from "../task/progress.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
+import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
 import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 
 /** What {@link runHandler} gives a handler. */
-export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskSteps | "progress">> {
+export interface HandlerOptions
+  extends Partial<Omit<TaskContext, keyof TaskSteps | "progress" | "stream">> {
+  /** Gets each chunk that counts, with the name of its stream, once the handler has ended. */
+  stream?(name: string, value: unknown): void;
   /** Gets each report. One without a percentage has that of the report before. */
   progress?(percent: number, detail?: unknown): void;
   /**
@@ -24,7 +28,7 @@ export interface HandlerOptions extends Partial<Omit<TaskContext, keyof TaskStep
 
 const CONTEXT = [
   ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence"],
-  ...["signal", "progress", "advance", "log", "store", "app"],
+  ...["signal", "progress", "advance", "log", "stream", "store", "app"],
 ];
 
 /**
@@ -63,6 +67,7 @@ export async function runHandler(
   };
   let percent = 0;
   return runStandalone(alone, async (workflow) => {
+    const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...place,
       headers: {},
@@ -77,6 +82,7 @@ export async function runHandler(
         percent = own ?? percent;
         fields.progress?.(percent, ...(own === undefined ? [detail] : rest));
       },
+      stream: (stream) => streams.writer(stream),
       get app() {
         if (fields.app) return fields.app;
         throw new InvalidOptionsError(`${name} uses ctx.app: pass the app option to runHandler.`);
@@ -92,10 +98,12 @@ export async function runHandler(
     const result = await runTask(task, own, context).catch(async (error) => {
       await workflow.fails();
       workflow.hasReturned = false;
-      await workflow.undos.all();
+      workflow.failedBy(error);
+      await workflow.undos.all().finally(() => streams.close("failed"));
       throw error;
     });
     await workflow.returned();
+    await streams.close("succeeded");
     return arrived(result instanceof GivenResults ? await result.toArray() : result);
   });
 }

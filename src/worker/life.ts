@@ -73,6 +73,7 @@ export interface WorkerDeps {
   readonly middleware: readonly Middleware[];
   readonly options: ResolvedWorkerOptions;
   readonly resultBytesMax: number;
+  readonly streamBytesMax?: number;
   readonly slots: Slots;
   readonly isolation: Isolation;
   readonly room: RoomWatch;
@@ -156,6 +157,7 @@ export class Incarnation {
       takenBatches,
       worker,
       resultBytesMax,
+      streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       book: this.#book,
       retries: this.#retries,

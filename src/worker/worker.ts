@@ -44,6 +44,7 @@ export interface WorkerParts {
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
   readonly resultBytesMax: number;
+  readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;
   /**

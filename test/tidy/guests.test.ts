@@ -97,6 +97,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/engine/step",
     "steps/engine/step-state",
     "steps/rehearsal",
+    "streams/standalone-streams",
   ],
   beat: ["beat-view", "stranded-tasks", "written-ahead"],
   diagnosis: ["availability", "diagnose", "finding", "retries", "space"],

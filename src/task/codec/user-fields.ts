@@ -50,6 +50,7 @@ const TASK: Shape = {
   late: { result: "value" },
 };
 const LOG: Shape = { lines: "lines" };
+const STREAM: Shape = { values: "value" };
 /** The results of races and undos are the engine's own, and a retry without the key reads them. */
 const ENGINE_STEP: Shape = { error: "failure", failure: "failure" };
 const STEP: Shape = { ...ENGINE_STEP, result: "value" };
@@ -120,6 +121,8 @@ function shapeUnder(key: string): readonly [shape?: Shape, id?: string | undefin
       return [TASK, parseFailedKey(key)?.id];
     case "log/":
       return [LOG, id];
+    case "stream/":
+      return [STREAM, id];
     case "step/":
       return [key === stepKey(id, PASSED_STEPS) ? ENGINE_STEP : STEP, id];
     case "mail/":

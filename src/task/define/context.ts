@@ -1,5 +1,6 @@
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskSteps } from "./steps.ts";
+import type { StreamWriter, TaskStream } from "./stream.ts";
 
 /** Additional fields of the context, for tasks that run on an agent. */
 export interface AttemptFacts {
@@ -107,6 +108,11 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything but text.
    */
   log(text: string): void;
+  /**
+   * The writer of one of the task's streams, for live output such as the text of a model. If the
+   * step or attempt is repeated, readers are told to drop what it has written.
+   */
+  stream<Value = unknown>(stream: TaskStream<Value> | string): StreamWriter<Value>;
   /** The app whose worker runs the task. */
   readonly app: HandlerApp;
   /** The app's store, for data that the task keeps there. */

@@ -13,6 +13,7 @@ import type {
   RetryPlanOptions,
 } from "./control.ts";
 import type { SendSignalOptions, Signal } from "./steps.ts";
+import type { StreamOptions, StreamReader, TaskStream } from "./stream.ts";
 
 /** Limits of a wait; the first one reached ends the wait, never the task. */
 export interface WaitOptions {
@@ -62,6 +63,11 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<TaskView<Progress>>;
   /** The newest 128 KiB of what its attempts logged, in order. */
   log(options?: LogOptions): Promise<LogPage>;
+  /** The events of one of its streams, from the beginning or a cursor, until the task has ended. */
+  stream<Value = unknown>(
+    stream: TaskStream<Value> | string,
+    options?: StreamOptions,
+  ): StreamReader<Arrived<Value>>;
 
   /**
    * Cancels the task: at once if it waits. If it runs, its `ctx.signal` aborts, and after the grace

@@ -266,7 +266,7 @@ export const COUNTED = {
   unbegun: "number?",
   /** 1, plus the number of retries by hand after it had ended; absent: 1. */
   generation: "number?",
-  /** 1 if there may be entries under `log/`. */
+  /** 1 if there may be entries under `log/` or `stream/`. */
   logged: "number?",
   /** 1 if there may be entries under `step/`, and tasks that are its steps. */
   steps: "number?",

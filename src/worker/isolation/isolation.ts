@@ -26,6 +26,7 @@ import { modulesOf } from "./origin-modules.ts";
 import type { Report, ReturnedValue, RunnerAnswer, TaskPlace } from "./protocol.ts";
 import type { Runner, RunnerMake } from "./runner.ts";
 import { RunnerPool } from "./runner-pool.ts";
+import { ChunkRelay } from "./runner-streams.ts";
 import { thrownThere } from "./thrown-elsewhere.ts";
 
 const OBEY_MS = 5_000;
@@ -187,7 +188,9 @@ export class Isolation {
       ...place,
     };
     using _listening = this.#forwardAborts(runner, signal);
-    return resultOf(await runner.run(call, (report) => pass(report, context)));
+    const chunks = new ChunkRelay(context, (receipt) => runner.confirm(receipt));
+    const answer = runner.run(call, (report) => pass(report, context, chunks));
+    return resultOf(await answer.finally(() => chunks.close()));
   }
 
   #forwardAborts(runner: Runner, signal: AbortSignal): Disposable {
@@ -219,8 +222,9 @@ async function load(runner: Runner, place: TaskPlace): Promise<void> {
   throw new TaskNotLoadableError(message, cause === undefined ? {} : { cause });
 }
 
-function pass(report: Report, context: TaskContext): void {
+function pass(report: Report, context: TaskContext, chunks: ChunkRelay): void {
   if (report.kind === "log") context.log(report.text);
+  else if (report.kind === "chunk") void chunks.pass(report);
   else context.progress(report.percent, report.detail);
 }
 

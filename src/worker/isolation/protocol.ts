@@ -42,10 +42,26 @@ export interface RunCall extends TaskPlace {
 export type ToRunner =
   | { readonly kind: "load"; readonly place: TaskPlace }
   | { readonly kind: "run"; readonly call: RunCall }
-  | { readonly kind: "abort"; readonly reason: AbortReason };
+  | { readonly kind: "abort"; readonly reason: AbortReason }
+  | ChunkReceipt;
+
+/** A chunk of a stream. With `waits`, the handler waits for a receipt. */
+export interface ChunkReport {
+  readonly kind: "chunk";
+  readonly name: string;
+  readonly json: string;
+  readonly waits: boolean;
+}
+
+/** The worker has room for more chunks, or has refused one. */
+export interface ChunkReceipt {
+  readonly kind: "receipt";
+  readonly failure?: TaskFailure;
+}
 
 /** Reports of a handler while it runs. */
 export type Report =
+  | ChunkReport
   | { readonly kind: "progress"; readonly percent: number; readonly detail?: unknown }
   | { readonly kind: "log"; readonly text: string };
 

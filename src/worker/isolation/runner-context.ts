@@ -14,6 +14,7 @@ import { requireLogText } from "../../task/log.ts";
 import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/progress.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
 import type { Report, RunCall } from "./protocol.ts";
+import { RunnerStreams } from "./runner-streams.ts";
 
 const PERIOD_MS = 50;
 const LOG_LENGTH_MAX = 131_072;
@@ -45,6 +46,7 @@ function noSteps(task: string, startedAt: number): TaskSteps {
 
 /** Creates the context of one attempt and sends its reports. */
 export class RunnerContext {
+  readonly streams: RunnerStreams;
   readonly #send: (report: Report) => void;
   readonly #clock: Clock;
   #latest: Progress | undefined;
@@ -57,6 +59,7 @@ export class RunnerContext {
 
   constructor(send: (report: Report) => void, clock: Clock) {
     this.#send = send;
+    this.streams = new RunnerStreams(send);
     this.#clock = clock;
   }
 
@@ -90,12 +93,14 @@ export class RunnerContext {
         this.#progress(percent, detail ?? this.#latest?.detail);
       },
       log: (text) => this.#add(text),
+      stream: (stream) => this.streams.writer(stream, abort),
     };
   }
 
   /** Sends what is left, and ignores all later reports. */
   close(): void {
     this.#closed = true;
+    this.streams.isClosed = true;
     this.#flush();
   }
 

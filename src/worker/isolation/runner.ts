@@ -17,7 +17,15 @@ import { shownBytes } from "../../base/values/byte-size.ts";
 import { type AbortReason, rebuildError, type TaskFailure } from "../../task/failure.ts";
 import { MemoryLimitError, RunnerDiedError } from "./isolation-errors.ts";
 import { startProcessRunner } from "./process-runner.ts";
-import type { FromRunner, Report, RunCall, RunnerAnswer, TaskPlace, ToRunner } from "./protocol.ts";
+import type {
+  ChunkReceipt,
+  FromRunner,
+  Report,
+  RunCall,
+  RunnerAnswer,
+  TaskPlace,
+  ToRunner,
+} from "./protocol.ts";
 import type { RunnerBody, RunnerEnd } from "./runner-body.ts";
 import { startThreadRunner } from "./thread-runner.ts";
 
@@ -107,6 +115,11 @@ export class Runner {
     else this.#abort ??= reason;
   }
 
+  /** Answers the chunks of the running handler, if there is one. */
+  confirm(receipt: ChunkReceipt): void {
+    if (this.#asked) this.#body.send(receipt);
+  }
+
   /** Kills it, whatever it does; `ended` follows. The first reason stays. */
   kill(reason: KillReason): void {
     this.#killed ??= reason;
@@ -130,6 +143,7 @@ export class Runner {
         break;
       case "progress":
       case "log":
+      case "chunk":
         this.#asked?.report(message);
         break;
       case "crashed":

@@ -49,26 +49,30 @@ export function serveRunner(port: RunnerPort): void {
     });
   }
   const tasks = new Map<string, RegisteredTask>();
-  let current: AttemptAbort | undefined;
+  let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
   const load = async (place: TaskPlace): Promise<RegisteredTask> => {
     const task = tasks.get(place.name) ?? (await findTask(place));
     tasks.set(place.name, task);
     return task;
   };
-  const answer = async (message: Exclude<ToRunner, { kind: "abort" }>): Promise<void> => {
+  const answer = async (
+    message: Exclude<ToRunner, { kind: "abort" | "receipt" }>,
+  ): Promise<void> => {
     const abort = new AttemptAbort();
-    current = abort;
+    const context = new RunnerContext(port.send, systemClock);
+    current = { abort, context };
     port.busy(true);
     const outcome =
       message.kind === "run"
-        ? await outcomeOf(message.call, abort, port, load)
+        ? await outcomeOf(message.call, abort, context, load)
         : await load(message.place).then(() => LOADED, thrown);
     current = undefined;
     port.busy(false);
     port.send({ ...outcome, usedBytes: port.usedBytes() });
   };
   port.receive((message) => {
-    if (message.kind === "abort") current?.abort(message.reason);
+    if (message.kind === "abort") current?.abort.abort(message.reason);
+    else if (message.kind === "receipt") current?.context.streams.receive(message);
     else answer(message);
   });
   port.send({ kind: "ready" });
@@ -78,10 +82,9 @@ export function serveRunner(port: RunnerPort): void {
 async function outcomeOf(
   call: RunCall,
   abort: AttemptAbort,
-  port: RunnerPort,
+  context: RunnerContext,
   load: (place: TaskPlace) => Promise<RegisteredTask>,
 ): Promise<RunOutcome> {
-  const context = new RunnerContext(port.send, systemClock);
   let task: RegisteredTask | undefined;
   try {
     isolatedTask.id = call.id;

@@ -1,3 +1,4 @@
+import { requireNoOptions } from "../../base/values/options.ts";
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
@@ -6,11 +7,13 @@ import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/define/co
 import type { TaskHeaders } from "../../task/define/headers.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
+import { requireStreamName } from "../../task/define/stream.ts";
 import { reportIn } from "../../task/progress.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
+import { createStreamWriter, refuseLateWrite } from "../streams/stream-writer.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { HandlerOutput } from "./handler-output.ts";
 
@@ -67,6 +70,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
     next.headers = this.headers;
     next.#prefix = prefix;
     this.#isOver = true;
+    this.#run.streams?.begin(prefix);
     return next;
   }
 
@@ -200,6 +204,16 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
       // The shared call has the async context of none of its tasks, but belongs to their app.
       batch?.join(call, (...given) => runFor(this.#deps.host, () => together(...given)));
     return batch && { join };
+  }
+
+  get stream(): TaskContext["stream"] {
+    return (stream, ...extra: []) => {
+      requireNoOptions("ctx.stream", extra);
+      const name = requireStreamName(stream);
+      if (!this.#isOver) return this.#run.usesStreams(this.#prefix).writer(name);
+      const add = () => refuseLateWrite(name);
+      return createStreamWriter(name, { add, pipes: () => this.#run.signal });
+    };
   }
 
   get log(): TaskContext["log"] {

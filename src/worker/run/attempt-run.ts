@@ -17,6 +17,8 @@ import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
+import { AttemptStreams } from "../streams/attempt-streams.ts";
+import { callEndOf } from "../streams/call-end.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
@@ -32,6 +34,7 @@ export interface AttemptRunDeps {
   readonly giveUp: AbortSignal;
   /** The lease time of the worker. */
   readonly leaseTtlMs?: number;
+  readonly streamBytesMax?: number | undefined;
 }
 
 /** Callbacks of an {@link AttemptRun}. */
@@ -83,6 +86,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
   ended: ((end: AttemptReport) => void) | undefined;
+  /** Set once the task uses streams. */
+  streams: AttemptStreams | undefined;
   /** Set once it may have called an agent. */
   agentCalls: AttemptCalls | undefined;
   /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
@@ -185,6 +190,28 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     ]);
   }
 
+  /** Reads the streams of earlier attempts, and takes back what no longer counts. */
+  async recallStreams(): Promise<void> {
+    const streams = new AttemptStreams(this.#deps, this);
+    if (!(await streams.load()) || this.#closed) return;
+    this.streams = streams;
+    streams.begin("");
+  }
+
+  /** Its streams, from now on; `prefix` is that of the current call of the handler. */
+  usesStreams(prefix: string): AttemptStreams {
+    if (this.streams) return this.streams;
+    this.streams = new AttemptStreams(this.#deps, this);
+    this.streams.begin(prefix);
+    if (this.#closed) void this.streams.close("stopped");
+    return this.streams;
+  }
+
+  /** The history of the task, if it has steps. */
+  get journal(): AttemptSteps["journal"] | undefined {
+    return this.#steps?.journal;
+  }
+
   /** The steps of the attempt. */
   get steps(): AttemptSteps {
     // In a batch only chunks may have steps: their inputs are remembered like steps.
@@ -260,7 +287,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    */
   ending(): Attempt {
     const { attempt } = this;
-    const output = this.#output?.facts;
+    const facts = this.#output?.facts;
+    const output = this.streams?.exist ? { ...facts, logged: 1 } : facts;
     const agent = this.agentCalls?.facts;
     if (!output && !this.#keeps && !agent) return attempt;
     const steps = this.#keeps ? withSteps(attempt) : undefined;
@@ -273,6 +301,17 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    */
   close(outcome: Outcome): readonly Write[] | Promise<readonly Write[]> {
     this.#closed = true;
+    const { streams } = this;
+    const writes = this.#closeOutput(outcome);
+    if (!streams) return writes;
+    const end = callEndOf(outcome, Boolean(this.cancelRequest ?? this.#steps?.cancel));
+    // The parts are judged once the last records of the steps are stored.
+    return Promise.resolve(writes)
+      .then(() => streams.close(end))
+      .then(() => writes);
+  }
+
+  #closeOutput(outcome: Outcome): readonly Write[] | Promise<readonly Write[]> {
     const progress = this.#output?.closeProgress() ?? [];
     if (this.#steps) return this.#closeSteps(this.#steps, outcome, progress);
     return this.#output?.closeLog(false)?.then((log) => [...progress, ...log]) ?? progress;

@@ -89,6 +89,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal
   readonly middleware: readonly Middleware[];
   readonly leaseTtlMs: number;
   readonly resultBytesMax: number;
+  readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
   readonly permits: Pick<PermitView, "late" | "back">;
   readonly isolation: Isolation;
@@ -345,6 +346,7 @@ export class Executor {
       const own = place ? spec.input : copyJson(spec.input);
       const input = place ? own : await checkedInput(task, spec, own);
       if (!place && !run.batch && mayHaveHistory(run.attempt)) await run.recall();
+      if (run.attempt.state.logged) await run.recallStreams();
       // An abort that came while the spec was read must keep the handler from starting.
       if (run.isCalledOff) return unfinished(run, this.#deps, run.signal.reason);
       if (isOver(spec, runtime.clock)) return totalTimeoutVerdict(judged());

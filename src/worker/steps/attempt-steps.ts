@@ -76,6 +76,10 @@ export class AttemptSteps implements StepsHost {
     return this.run.aborted;
   }
 
+  get streams(): StepsHost["streams"] {
+    return this.run.streams;
+  }
+
   get calledAt(): number {
     return this.run.handlerCalledAt;
   }

@@ -13,7 +13,7 @@ import type { QueueSettings } from "../take/queue-settings.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
-import type { StepsDeps } from "./engine/host.ts";
+import type { HostStreams, StepsDeps } from "./engine/host.ts";
 import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNews } from "./step-news.ts";
 
@@ -28,6 +28,7 @@ export interface StepsRun {
   readonly isCalling: boolean;
   readonly slot: SlotHandle | undefined;
   readonly timeout: TimeoutRecord | undefined;
+  readonly streams: HostStreams | undefined;
   marks(done: Promise<Attempt | undefined>): Promise<void>;
   lostBy(attempt: Attempt): Promise<boolean>;
   stepsAt(percent: number, goesOn: boolean): boolean;

@@ -21,6 +21,9 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
   const reports: [number, unknown][] = [];
   const looks = new Set<() => void>();
   const context: TaskContext<unknown> = {
+    stream: () => {
+      throw new Error("These tasks write no streams.");
+    },
     id: "task-1",
     name: "test",
     queue: "default",

@@ -90,6 +90,26 @@ export interface HostPolicy {
   runs(ownCode: boolean): void;
 }
 
+/**
+ * How a call of the handler has ended. `stopped`: by a cancel or the total timeout. `retried`: it
+ * has failed, and is called again. `paused`: it is called again without having failed.
+ */
+export type CallEnd = "succeeded" | "failed" | "stopped" | "retried" | "paused";
+
+/** What the streams of a task need to know about its steps. */
+export interface HostStreams {
+  /** The handler requests a step or a race. Throws if it has used a stream in a wrong way. */
+  requests(): void;
+  /** The handler is about to receive the event of this step or race. */
+  delivers(key: string): void;
+  /** This function is tried again, now or later. */
+  repeats(key: string): void;
+  /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
+  flush(): Promise<void>;
+  /** The same, after the call of the handler has ended. */
+  end(end: CallEnd): Promise<void>;
+}
+
 /** The attempt in which a handler runs: a worker's, or that of `runHandler`. */
 export interface StepsHost extends StepsDeps {
   readonly attempt: Attempt;
@@ -98,6 +118,8 @@ export interface StepsHost extends StepsDeps {
   readonly commits: HostCommits;
   readonly slot: HostSlot;
   readonly policy: HostPolicy;
+  /** Set once the task uses streams. */
+  readonly streams?: HostStreams | undefined;
   /** Why the attempt was told to stop. */
   readonly aborted: AbortReason | undefined;
   /** When the handler was called, by the monotonic clock. */

@@ -9,8 +9,9 @@ import { AsyncLocalStorage } from "node:async_hooks";
 
 /** One try of a function. */
 export interface RunningTry {
-  /** The name of its step. */
+  /** The name and the key of its step. */
   readonly step: string;
+  readonly key: string;
   /** From 1. */
   readonly attempt: number;
   /** How many tries have followed a failed one, also before a manual retry. */
@@ -21,6 +22,8 @@ export interface RunningTry {
   readonly isUndo: boolean;
   /** It has returned. Code that it has left behind still runs in its context. */
   readonly isOver: boolean;
+  /** It has returned, or the workflow has stopped waiting for it. */
+  readonly hasEnded: boolean;
 }
 
 /** The workflow, one input of a chunk, or a branch of a race. */
@@ -37,6 +40,11 @@ export class Scope<Step = unknown> {
     this.#parent = parent;
     this.root = parent?.root ?? this;
     this.name = name;
+  }
+
+  /** The names of the branches that lead to it. */
+  get path(): string {
+    return this.#parent ? `${this.#parent.path}/${this.name}` : "";
   }
 
   /** Whether this scope or an enclosing one is recorded as the loser of a race. */

@@ -60,6 +60,8 @@ export class Workflow implements Engine {
   hasReturned = false;
   /** See `heuristics/renamed.ts`. */
   hasCountedLap = false;
+  /** The key of the last step or race whose event the handler has received. */
+  lastDelivered = "";
   /** In tests: called for each step that the handler requests. */
   onRequest: ((step: Step, input: unknown) => void) | undefined;
   readonly #root = new Scope<Step>();
@@ -129,6 +131,7 @@ export class Workflow implements Engine {
       this.loop.onHandlerActivity();
       throw misuse;
     }
+    if (!this.isClosed) this.host.streams?.requests();
     const stored = history.records.get(key);
     const facts: StepFacts = {
       kind,
@@ -159,6 +162,7 @@ export class Workflow implements Engine {
       create,
     );
     this.#races.set(key, race);
+    if (!this.isClosed) this.host.streams?.requests();
     return this.#add(race);
   }
 
@@ -307,6 +311,8 @@ export class Workflow implements Engine {
       if ("error" in result) this.looseFailures.gives(error);
       this.open.delete(step);
       this.host.delivers();
+      this.lastDelivered = step.key;
+      this.host.streams?.delivers(step.key);
       const before = step.work.delivering?.();
       if (!before) return step.settle(result);
       step.state = { is: "closed" };

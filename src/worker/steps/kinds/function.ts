@@ -74,6 +74,7 @@ export class FunctionWork implements StepWork {
       (call) => this.#call(call),
       () => ({}),
     );
+    if (end && host.streams) await host.streams.flush();
     if (!end || this.step.engine.isClosed) return;
     const done = {
       since,
@@ -112,6 +113,7 @@ export class FunctionWork implements StepWork {
   #snooze({ delayMs, reason }: Snooze): void {
     const { host, journal } = this.step.engine;
     const until = host.runtime.clock.now() + delayMs;
+    host.streams?.repeats(this.step.key);
     journal.note(this.step.key, { ...this.step.facts, tries: this.#tries.count, until });
     this.step.state = {
       is: "paused",

@@ -25,11 +25,13 @@ const GRACE_MS = 10_000;
 /** One call of user code. */
 class Try implements RunningTry {
   readonly step: string;
+  readonly key: string;
   readonly attempt: number;
   readonly retries: number;
   readonly isSource: boolean;
   readonly isUndo: boolean;
   isOver = false;
+  hasEnded = false;
   readonly abort = new AttemptAbort();
   /** Rejects when the workflow stops waiting for the call. */
   readonly cutOff = createDeferred<never>();
@@ -37,6 +39,7 @@ class Try implements RunningTry {
 
   constructor({ name, key, kind, facts }: Step, attempt: number) {
     this.step = name;
+    this.key = key;
     this.attempt = attempt;
     this.retries = (facts.retried ?? 0) + attempt - 1;
     this.isSource = kind === "tasks";
@@ -109,6 +112,7 @@ export class Tries {
     const { host } = this.#step.engine;
     const call = new Try(this.#step, this.count + 1);
     this.failed = undefined;
+    host.streams?.repeats(call.key);
     let thrown: unknown;
     try {
       return { value: await this.#call(call, work) };
@@ -129,6 +133,7 @@ export class Tries {
       this.#step.state = { is: "deferred" };
       return undefined;
     }
+    host.streams?.repeats(call.key);
     const { delayMs, error } = outcome;
     const failing = { tries: this.count, at: host.runtime.clock.now(), error: briefFailure(error) };
     const until = failing.at + delayMs;
@@ -164,6 +169,7 @@ export class Tries {
     } finally {
       for (const cancel of call.timers) cancel();
       this.#try = undefined;
+      call.hasEnded = true;
       if (!call.isOver) this.#step.engine.loop.trackTimedOut(running);
     }
   }

@@ -109,6 +109,7 @@ export async function runChunk(
     current = index;
     // The handler may have steps itself, with the same names for each input.
     const got = await endOf(steps, () => run(input, `${index}.`));
+    if (steps.streams) await steps.streams.end("instead" in got ? "failed" : "succeeded");
     const scope = steps.endCall();
     const isPaused = "instead" in got && (await steps.policy.pausesLimit(got.instead));
     const end = "instead" in got ? judged(steps, got.instead, memory.triesOf(index)) : got;

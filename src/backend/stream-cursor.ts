@@ -1,0 +1,90 @@
+/** Turns the entries of a stream into the events for one reader. */
+import { InvalidOptionsError } from "../base/errors.ts";
+import { digestOf } from "../base/values/digest.ts";
+import { shown } from "../base/values/options.ts";
+import type { Entry } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
+import type { StreamEvent } from "../task/define/stream.ts";
+import { isStreamOffset, parseStreamEntryKey, shiftedOffset } from "../task/keys/stream-keys.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+
+/**
+ * How far a reader has got. As text it is `{stream}-{offset}`, followed by `-{floor}` while the
+ * reader is below the floor at which it began: it has seen nothing that was removed before that.
+ */
+export class StreamCursor {
+  /** Everything up to here is delivered or skipped. */
+  offset = "";
+  readonly #what: string;
+  readonly #stream: string;
+  #floor = "";
+  /** The reader may have chunks of the parts up to this id, except for those in `#hidden`. */
+  #lastPart = "";
+  readonly #resumedAt: string;
+  #hidden: ReadonlySet<string> = new Set();
+
+  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `after` is a cursor of this stream. */
+  constructor({ id, createRevision }: StoredTask, name: string, after: unknown) {
+    this.#what = `the stream ${name} of task ${id}`;
+    this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
+    const [stream, ...offsets] = typeof after === "string" ? after.split("-", 4) : [];
+    const isValid = [1, 2].includes(offsets.length) && offsets.every(isStreamOffset);
+    if (after !== undefined && !(isValid && stream === this.#stream)) {
+      const whose = isValid ? ", which belongs to another stream or task" : "";
+      throw new InvalidOptionsError(
+        `after must be a cursor of ${this.#what}; got ${shown(after)}${whose}. Omit it to read ` +
+          "from the beginning.",
+      );
+    }
+    [this.offset = "", this.#floor = ""] = offsets;
+    this.#resumedAt = this.offset;
+    this.#lastPart = this.offset;
+  }
+
+  /** Whether the reader has no chunk yet, so that it may still begin anywhere. */
+  get isFresh(): boolean {
+    return this.#lastPart === "";
+  }
+
+  /** Begins at a floor, without the chunks of the `hidden` parts. */
+  begin(floor: string, hidden: ReadonlySet<string>): void {
+    if (this.isFresh) this.#floor = floor;
+    this.#hidden = hidden;
+  }
+
+  /** Whether nothing that the reader needs was removed. */
+  isAbove(floor: string): boolean {
+    return this.offset >= floor || this.#floor >= floor;
+  }
+
+  tooOld(): HistoryLostError {
+    const text = `The cursor is older than what is kept of ${this.#what}.`;
+    return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
+  }
+
+  /** The new events of an entry that has these values; a reset has none. */
+  *eventsOf({ key }: Entry, values: readonly unknown[]): Generator<StreamEvent, void> {
+    const { offset: last, part } = parseStreamEntryKey(key);
+    if (values.length === 0) return yield* this.resetAt(last, part);
+    for (const [index, value] of values.entries()) {
+      const offset = shiftedOffset(last, index + 1 - values.length);
+      if (offset <= this.offset) continue;
+      this.offset = offset;
+      if (this.#hidden.has(part)) continue;
+      if (part > this.#lastPart) this.#lastPart = part;
+      yield { type: "chunk", value, part, cursor: this.#text };
+    }
+  }
+
+  /** The reset of a part, if it is new and the reader may have chunks of the part. */
+  *resetAt(offset: string, part: string): Generator<StreamEvent, void> {
+    if (offset <= this.offset) return;
+    this.offset = offset;
+    const lastKnown = this.#hidden.has(part) ? this.#resumedAt : this.#lastPart;
+    if (part <= lastKnown) yield { type: "reset", part, cursor: this.#text };
+  }
+
+  get #text(): string {
+    return `${this.#stream}-${this.offset}${this.#floor > this.offset ? `-${this.#floor}` : ""}`;
+  }
+}

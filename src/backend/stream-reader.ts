@@ -1,0 +1,293 @@
+/**
+ * Reads a stream: from the store until it has caught up, and then from the shared watch.
+ *
+ * Entries may be deleted under a reader. So after each page it checks that the floor has not passed
+ * it, and that the task still exists. Chunks are stored before the outcome, so the stream is complete
+ * once it has been read as of the task's end.
+ */
+import { onAbort } from "../base/async/aborted.ts";
+import { within } from "../base/async/within.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
+import { requireBoolean, requireKnownKeys, shown } from "../base/values/options.ts";
+import { SILENCE_MS } from "../coordination/live-watch.ts";
+import { untilAnswered } from "../coordination/until-answered.ts";
+import { StoreSince } from "../store/read-since.ts";
+import type { Entry, Store } from "../store/store.ts";
+import type { Coder } from "../task/codec/coder.ts";
+import {
+  requireStreamName,
+  type StreamEvent,
+  type StreamOptions,
+  type StreamReader,
+} from "../task/define/stream.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
+import { streamEntriesRange, streamOffset, streamsPrefix } from "../task/keys/stream-keys.ts";
+import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { malformed } from "../task/records/record-members.ts";
+import { type FinalState, isFinal } from "../task/records/state.ts";
+import { readAllSteps } from "../task/step-record.ts";
+import {
+  decodeStreamEntry,
+  fateOfTries,
+  readStreamHead,
+  readStreams,
+  streamFloor,
+} from "../task/stream-records.ts";
+import { StreamCursor } from "./stream-cursor.ts";
+import { StreamSubscription, type StreamWatch } from "./stream-watch.ts";
+import type { Waiters } from "./waiters.ts";
+
+/** A reader's pages grow while they are smaller than this. */
+const PAGE_BYTES = 262_144;
+const PAGE_MIN = 16;
+const PAGE_MAX = 256;
+
+/** What readers share. */
+export interface StreamReaderDeps {
+  readonly streams: StreamWatch;
+  readonly waiters: Waiters;
+  readonly coder: Coder;
+}
+
+/** The events of a stream, and then how its task has ended. */
+export type StreamEvents = AsyncGenerator<StreamEvent, FinalState | undefined>;
+
+/** A reader. `opened` gets the task before the first event, and may refuse it by throwing. */
+export function streamReader<Value>(
+  deps: StreamReaderDeps,
+  id: string,
+  stream: unknown,
+  options: StreamOptions = {},
+  opened?: (task: StoredTask) => void,
+): StreamReader<Value> {
+  return readerOfEvents(stream, options, (name) => streamEvents(deps, id, name, options, opened));
+}
+
+/** Checks the arguments of a reader. Each loop over it calls `read`. */
+export function readerOfEvents<Value>(
+  stream: unknown,
+  options: StreamOptions,
+  read: (name: string) => StreamEvents,
+): StreamReader<Value> {
+  const reader = {
+    ended: undefined as FinalState | undefined,
+    async *[Symbol.asyncIterator]() {
+      requireKnownKeys("stream", options, ["after", "follow", "signal"]);
+      const { signal, follow = true } = options;
+      requireBoolean("follow", follow);
+      if (signal !== undefined && typeof Object(signal).addEventListener !== "function") {
+        throw new InvalidOptionsError(`signal must be an AbortSignal; got ${shown(signal)}.`);
+      }
+      const name = requireStreamName(stream);
+      reader.ended = undefined;
+      try {
+        reader.ended = yield* read(name);
+      } catch (error) {
+        if (!signal?.aborted) throw error;
+      }
+    },
+  };
+  return reader as StreamReader<Value>;
+}
+
+/** The events for a reader whose arguments are checked. Throws when `signal` aborts. */
+export async function* streamEvents(
+  deps: StreamReaderDeps,
+  id: string,
+  name: string,
+  { after, signal, follow = true }: StreamOptions,
+  opened?: (task: StoredTask) => void,
+): StreamEvents {
+  const over = new AbortController();
+  const forget = signal && onAbort(signal, () => over.abort());
+  try {
+    const task = await patiently(deps, over.signal, () => readTask(deps.streams.store, id));
+    if (!task) throw new TaskNotFoundError(id);
+    const cursor = new StreamCursor(task, name, after);
+    const reading = new StreamReading(deps, task, name, cursor, over.signal);
+    await reading.begin();
+    opened?.(task);
+    return yield* reading.events(follow);
+  } finally {
+    forget?.();
+    over.abort();
+  }
+}
+
+/** The names of the streams that a task has written. @throws TaskNotFoundError */
+export async function readStreamNames(store: Store, id: string): Promise<string[]> {
+  const task = await readTask(store, id);
+  if (!task) throw new TaskNotFoundError(id);
+  const head = await readStreamHead(store, streamsPrefix(id, task.createRevision));
+  return Object.keys(head?.floors ?? {}).sort();
+}
+
+async function patiently<T>(deps: StreamReaderDeps, signal: AbortSignal, read: () => Promise<T>) {
+  const answer = untilAnswered(read, deps.streams.runtime, signal);
+  const value = await within(answer, { signals: [signal] });
+  signal.throwIfAborted();
+  return value as T;
+}
+
+/** One loop over a stream. */
+class StreamReading {
+  readonly #deps: StreamReaderDeps;
+  readonly #name: string;
+  readonly #prefix: string;
+  readonly #cursor: StreamCursor;
+  readonly #signal: AbortSignal;
+  readonly #news = new StreamSubscription();
+  /** As it was last read. */
+  #task: StoredTask;
+  #limit = PAGE_MIN;
+  #awaitsEnd = false;
+  #failure: unknown;
+
+  constructor(
+    deps: StreamReaderDeps,
+    task: StoredTask,
+    name: string,
+    cursor: StreamCursor,
+    signal: AbortSignal,
+  ) {
+    this.#deps = deps;
+    this.#task = task;
+    this.#name = name;
+    this.#prefix = streamsPrefix(task.id, task.createRevision);
+    this.#cursor = cursor;
+    this.#signal = signal;
+    this.#news.since = task.readRevision;
+  }
+
+  /** Finds out which parts no longer count. */
+  async begin(): Promise<void> {
+    const { head, parts, revision } = await this.#read((store) => readStreams(store, this.#prefix));
+    const hidden = new Set(await this.#unsettledParts());
+    for (const [id, { reset, round }] of parts) {
+      if (reset || round < (head?.firstRound ?? 1)) hidden.add(id);
+    }
+    const floor = streamFloor(head, this.#name) ?? "";
+    this.#news.skipTo(revision);
+    this.#cursor.begin(floor, hidden);
+    if (!this.#cursor.isAbove(floor)) throw this.#cursor.tooOld();
+  }
+
+  async *events(follows: boolean): StreamEvents {
+    const { streams } = this.#deps;
+    const news = this.#news;
+    const { start } = streamEntriesRange(this.#prefix, this.#name);
+    let subscribed: Disposable | undefined;
+    try {
+      for (;;) {
+        if (follows && !this.#end) subscribed ??= streams.subscribe(start, news);
+        const isPage = news.isBehind;
+        for (const entry of isPage ? await this.#nextPage() : news.take()) {
+          for (const event of this.#cursor.eventsOf(entry, await this.#valuesIn(entry))) {
+            this.#signal.throwIfAborted();
+            yield event;
+          }
+        }
+        if (news.isBehind) continue;
+        if (this.#end || !follows) break;
+        if (subscribed) await this.#untilNews();
+      }
+    } finally {
+      subscribed?.[Symbol.dispose]();
+    }
+    for (const [index, part] of (await this.#unsettledParts()).entries()) {
+      yield* this.#cursor.resetAt(streamOffset(this.#task.stateRevision, index), part);
+    }
+    return this.#end;
+  }
+
+  get #end(): FinalState | undefined {
+    const state = this.#task.state?.state;
+    return state && isFinal(state) ? state : undefined;
+  }
+
+  async #nextPage(): Promise<readonly Entry[]> {
+    const [news, cursor] = [this.#news, this.#cursor];
+    const { id, createRevision } = this.#task;
+    const range = streamEntriesRange(this.#prefix, this.#name, cursor.offset);
+    news.isBehind = false;
+    const page = await this.#read((store) => store.range(range, { limit: this.#limit }));
+    news.since = Math.max(news.since, page.revision);
+    const head = await this.#read((store) => readStreamHead(store, this.#prefix));
+    const task = await this.#read((store) => readTask(store, id));
+    if (task?.createRevision !== createRevision) throw new TaskNotFoundError(id);
+    this.#task = task;
+    if (!cursor.isAbove(streamFloor(head, this.#name) ?? "")) {
+      await this.begin();
+      return [];
+    }
+    const bytes = page.entries.reduce((sum, { value }) => sum + value.length, 0);
+    this.#limit = bytes < PAGE_BYTES && page.more ? Math.min(PAGE_MAX, 4 * this.#limit) : PAGE_MIN;
+    if (page.more || (this.#end && task.stateRevision > page.revision)) {
+      news.skipTo(task.readRevision);
+    }
+    return page.entries;
+  }
+
+  async #untilNews(): Promise<void> {
+    const { streams } = this.#deps;
+    const { clock } = streams.runtime;
+    if (!this.#awaitsEnd) void this.#awaitEnd();
+    const began = clock.monotonic();
+    await this.#news.wakeup.waitFor(SILENCE_MS, clock, this.#signal);
+    this.#signal.throwIfAborted();
+    if (this.#failure) throw this.#failure;
+    if (clock.monotonic() - began < SILENCE_MS / 2) return;
+    // The watch may have died unnoticed, and no heartbeat is written among the streams.
+    const range = streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
+    const { entries } = await this.#read((store) => store.range(range, { limit: 1 }));
+    streams.expect(entries[0]?.modRevision ?? 0);
+  }
+
+  async #awaitEnd(): Promise<void> {
+    const { id, readRevision } = this.#task;
+    this.#awaitsEnd = true;
+    try {
+      await this.#deps.waiters.wait(id, readRevision, this.#signal);
+      this.#awaitsEnd = false;
+      this.#news.isBehind = true;
+    } catch (error) {
+      this.#failure = error;
+    }
+    this.#news.wakeup.wake();
+  }
+
+  /**
+   * The parts that do not count, if the task has succeeded without a worker that resets them: it was
+   * resolved, or an older version has run it.
+   */
+  async #unsettledParts(): Promise<string[]> {
+    const { id, spec, state, stateRevision } = this.#task;
+    if (state?.state !== "succeeded") return [];
+    return this.#read(async (store) => {
+      const head = await readStreamHead(store, this.#prefix);
+      if (!head || (head.settledBy === state.takenAt && !state.resolved)) return [];
+      const { parts } = await readStreams(store, this.#prefix);
+      const fateOf = fateOfTries(spec, (await readAllSteps(store, id, stateRevision)).records);
+      // What was read may belong to a retry, whose worker does the resets.
+      if ((await readTask(store, id))?.stateRevision !== stateRevision) return [];
+      return [...parts].flatMap(([part, { name, round, reset, step, fence, once, input }]) => {
+        if (name !== this.#name || reset || round !== (spec.round ?? 1)) return [];
+        if (step === undefined) return once && input === "" ? part : [];
+        const { is, hasLost } = fateOf(step, fence);
+        return is === "succeeded" && !hasLost ? [] : part;
+      });
+    });
+  }
+
+  async #valuesIn(entry: Entry): Promise<readonly unknown[]> {
+    const { count, values = [] } = decodeStreamEntry(entry.value);
+    const plain = Array.isArray(values) ? values : await this.#deps.coder.decode(values);
+    if (Array.isArray(plain) && plain.length === count) return plain;
+    throw malformed("values");
+  }
+
+  #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
+    const store = new StoreSince(this.#deps.streams.store, this.#news.since);
+    return patiently(this.#deps, this.#signal, () => read(store));
+  }
+}

@@ -1,0 +1,87 @@
+/** The public types of streams; `docs/reference/stream-rules.md` has their rules. */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireNoOptions, shown } from "../../base/values/options.ts";
+import type { FinalState } from "../records/state.ts";
+
+/** A named output of a task, which others can read while the task runs. */
+export interface TaskStream<Value = unknown> {
+  readonly name: string;
+  /** Only carries the type of its chunks; never set. */
+  readonly chunk?: Value;
+}
+
+/** Writes to one stream of the running task. */
+export interface StreamWriter<Value = unknown> {
+  /**
+   * Appends a chunk: JSON of at most 256 KiB. Resolves at once, unless too much is waiting for the
+   * store. The chunk is stored before the result of its step or task.
+   *
+   * @throws NotJsonError, PayloadTooLargeError; AttemptStaleError once its work has ended.
+   */
+  write(value: Value): Promise<void>;
+  /**
+   * Writes all values of a source, and returns them. If the step or attempt is aborted, it cancels
+   * the source and throws, even if the source is silent or ends quietly.
+   *
+   * @throws StepMisusedError (`STEP_MISUSED`) in a workflow, outside of `ctx.step`.
+   */
+  pipe(source: StreamSource<Value>): Promise<Value[]>;
+}
+
+/** An async iterable, or a `ReadableStream`. */
+export type StreamSource<Value> =
+  | AsyncIterable<Value>
+  | {
+      getReader(): {
+        read(): Promise<{ readonly done: boolean; readonly value?: Value | undefined }>;
+        cancel(reason?: unknown): Promise<void>;
+      };
+    };
+
+/** A chunk, or the instruction to drop all chunks of a part. Resume after it with `cursor`. */
+export type StreamEvent<Value = unknown> =
+  | {
+      readonly type: "chunk";
+      readonly value: Value;
+      readonly part: string;
+      readonly cursor: string;
+    }
+  | { readonly type: "reset"; readonly part: string; readonly cursor: string };
+
+/** Which events of a stream to read. */
+export interface StreamOptions {
+  /** The cursor of the last event that was handled. Default: from the beginning. */
+  readonly after?: string | undefined;
+  /** `false`: read what is stored now, and do not wait for more. */
+  readonly follow?: boolean | undefined;
+  /** Ends the loop without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The events of a stream, until its task has ended. The loop throws `TASK_NOT_FOUND` if the task is
+ * removed, `HISTORY_LOST` if the cursor is too old, and `INVALID_OPTIONS` if it is another stream's.
+ */
+export interface StreamReader<Value = unknown> extends AsyncIterable<StreamEvent<Value>> {
+  /** How the task has ended; `undefined` unless the loop has read the stream to its end. */
+  readonly ended: FinalState | undefined;
+}
+
+/**
+ * Defines a stream. A handler writes it with `ctx.stream`, and `handle.stream` reads it.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
+ */
+export function defineStream<Value = unknown>(name: string, ...extra: []): TaskStream<Value> {
+  requireNoOptions("defineStream", extra);
+  return { name: requireStreamName(name) };
+}
+
+/** The name of a stream, given the stream or its name. @throws InvalidOptionsError */
+export function requireStreamName(stream: unknown): string {
+  const name: unknown = Object(stream).name ?? stream;
+  if (typeof name === "string" && /^[\w.-]{1,64}$/.test(name)) return name;
+  throw new InvalidOptionsError(
+    `The name of a stream must be 1 to 64 letters, digits, "_", "." or "-"; got ${shown(name)}.`,
+  );
+}

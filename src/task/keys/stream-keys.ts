@@ -1,0 +1,58 @@
+/** The keys of streams; see `task/stream-records.ts`. */
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+import type { Revision } from "../../store/store.ts";
+
+/** The streams of all tasks that have had an id, or of all tasks. */
+export function streamsRange(id?: string): KeyRange {
+  return prefixRange(id === undefined ? "stream/" : `stream/${id}#`);
+}
+
+/** `stream/{id}#{created}/`: the streams of the task that was created at that revision. */
+export function streamsPrefix(id: string, created: Revision): string {
+  return `stream/${id}#${created}/`;
+}
+
+/** `…/!`: the head. The key of a part's record is this, followed by the part's id. */
+export function streamHeadKey(prefix: string): string {
+  return `${prefix}!`;
+}
+
+/** `…/{name}/{offset}.{part}`: a batch that ends at this offset, or the reset of the part. */
+export function streamEntryKey(prefix: string, name: string, offset: string, part: string): string {
+  return `${prefix}${name}/${offset}.${part}`;
+}
+
+/** The fields of such a key; `stream` is the start of its {@link streamEntriesRange}. */
+export function parseStreamEntryKey(key: string): { stream: string; offset: string; part: string } {
+  const start = key.lastIndexOf("/") + 1;
+  const [offset = "", part = ""] = key.slice(start).split(".");
+  return { stream: key.slice(0, start), offset, part };
+}
+
+/** The entries of one stream: all, or those after an offset, up to and including another. */
+export function streamEntriesRange(prefix: string, name: string, after = "", last = "~"): KeyRange {
+  return { start: `${prefix}${name}/${after && `${after}/`}`, end: `${prefix}${name}/${last}/` };
+}
+
+const REVISION_DIGITS = 11;
+const COUNT_DIGITS = 8;
+
+/**
+ * The place of an event in its stream, as text that sorts. `revision` is that of the task's state
+ * under which it was written, so an attempt need not find out where the last one stopped.
+ */
+export function streamOffset(revision: Revision, count: number): string {
+  const first = revision.toString(36).padStart(REVISION_DIGITS, "0");
+  return first + count.toString(36).padStart(COUNT_DIGITS, "0");
+}
+
+/** The offset that is `by` events later. */
+export function shiftedOffset(offset: string, by: number): string {
+  const count = Number.parseInt(offset.slice(REVISION_DIGITS), 36) + by;
+  return offset.slice(0, REVISION_DIGITS) + count.toString(36).padStart(COUNT_DIGITS, "0");
+}
+
+/** Whether text is an offset. */
+export function isStreamOffset(text: string): boolean {
+  return text.length === REVISION_DIGITS + COUNT_DIGITS && /^[0-9a-z]+$/.test(text);
+}

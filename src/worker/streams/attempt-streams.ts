@@ -1,0 +1,409 @@
+/**
+ * Decides to which part a chunk belongs, and which parts count (`docs/reference/stream-rules.md`).
+ *
+ * A try's part is judged by the records of its step. What a workflow writes between steps forms one
+ * part for each place in its history. A replay skips as many writes there as that part has, and
+ * resets the part if it passes the place without writing. Until a handler requests a step it counts
+ * as a plain task, whose part no later call continues.
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { shownBytes } from "../../base/values/byte-size.ts";
+import { PayloadTooLargeError } from "../../base/values/payload.ts";
+import { StepMisusedError } from "../../task/define/steps.ts";
+import type { StreamWriter } from "../../task/define/stream.ts";
+import { AttemptStaleError } from "../../task/failure.ts";
+import { isForgotten, isUndoKey } from "../../task/forgotten-steps.ts";
+import { compare, START } from "../../task/history-position.ts";
+import { isRaceKey } from "../../task/keys/step-keys.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { racesIn, type StoredStep } from "../../task/step-record.ts";
+import {
+  fateOfTries,
+  type HandlerPlace,
+  STREAM_BYTES_DEFAULT,
+  type StreamPartRecord,
+  streamFloor,
+  type TryFate,
+} from "../../task/stream-records.ts";
+import { isUndoing } from "../../task/undo.ts";
+import type { CallEnd, HostStreams } from "../steps/engine/host.ts";
+import type { Journal } from "../steps/engine/journal.ts";
+import { type Context, currentContext, type Scope } from "../steps/engine/scope.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import { type LoggedPart, StreamLog, type StreamLogDeps, type StreamLogRun } from "./stream-log.ts";
+import { trimStreams } from "./stream-tail.ts";
+import { createStreamWriter, refuseLateWrite } from "./stream-writer.ts";
+
+const NAMES_MAX = 100;
+
+/** Dependencies of {@link AttemptStreams}. */
+export interface StreamsDeps extends StreamLogDeps {
+  readonly streamBytesMax?: number | undefined;
+}
+
+/** The attempt whose handler writes. */
+export interface StreamsRun extends StreamLogRun {
+  readonly spec: SpecRecord | undefined;
+  readonly signal: AbortSignal;
+  readonly workflow: Workflow | undefined;
+  readonly journal: Journal | undefined;
+  /** The signal that a try sees, if that is not its own. */
+  signalOfTry?(own: AbortSignal): AbortSignal;
+}
+
+type PartWork = Pick<StreamPartRecord, "name" | "step" | "place" | "once">;
+
+/** One call of the handler. */
+class HandlerCall {
+  readonly input: string;
+  hasSteps = false;
+  hasPiped = false;
+  hasEnded = false;
+  /** The parts that a write continues, by {@link identityOf}. */
+  readonly parts = new Map<string, LoggedPart>();
+  /** The parts of earlier calls, with the number of writes that are still to be skipped. */
+  readonly skips = new Map<LoggedPart, number>();
+  /** The parts that it has written or skipped outside of steps, with their scopes. */
+  readonly reached = new Map<LoggedPart, Scope | undefined>();
+  /** The steps that it has received, and after which it has gone on. */
+  readonly handled = new Set<string>();
+  delivered: string | undefined;
+
+  constructor(input: string) {
+    this.input = input;
+  }
+}
+
+/** The streams of one attempt. */
+export class AttemptStreams implements HostStreams {
+  readonly #run: StreamsRun;
+  readonly #spec: SpecRecord;
+  readonly #round: number;
+  readonly #bytesMax: number;
+  readonly #log: StreamLog;
+  #call = new HandlerCall("");
+  /** At least the size of this round's chunks that count; `Infinity` until it is measured. */
+  #bytes = Number.POSITIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(deps: StreamsDeps, run: StreamsRun) {
+    this.#run = run;
+    this.#spec = run.spec as SpecRecord;
+    this.#round = this.#spec.round ?? 1;
+    this.#bytesMax = deps.streamBytesMax ?? STREAM_BYTES_DEFAULT;
+    this.#log = new StreamLog(deps, run);
+  }
+
+  /** Whether the task has written a chunk, in any attempt. */
+  get exist(): boolean {
+    return Object.keys(this.#log.head.floors).length > 0;
+  }
+
+  /** Reads the parts of earlier attempts. Returns whether the task has streams. */
+  async load(): Promise<boolean> {
+    const [log, round] = [this.#log, this.#round];
+    if (!(await log.load())) return false;
+    const { steps, generation = 1 } = this.#run.attempt.state;
+    // A manual retry that keeps neither steps nor rounds begins at the start.
+    if (generation > 1 && !steps && !this.#spec.round) {
+      for (const part of log.parts) if (part.record.generation < generation) log.reset(part);
+      await log.flush();
+      log.head = { ...log.head, firstRound: 1 };
+    }
+    this.#trim();
+    const kept = new Set([...log.parts].flatMap(({ id, state }) => (state === "kept" ? id : [])));
+    for (const part of log.parts) {
+      const isOld = part.record.round < round && part.state === "kept";
+      if (isOld || kept.has(part.record.copyOf ?? "")) log.reset(part);
+    }
+    return true;
+  }
+
+  /** Called before each call of the handler, with the prefix of its input. */
+  begin(input: string): void {
+    const call = new HandlerCall(input);
+    this.#call = call;
+    call.hasSteps = [...this.#records.keys()].some((key) => !isRaceKey(key));
+    call.hasSteps ||= Boolean(this.#run.workflow?.steps.size);
+    for (const part of this.#isUndoing ? [] : this.#parts) {
+      const { place, once } = part.record;
+      if (!place) continue;
+      if (once || this.#runsAgain(place.event)) this.#log.reset(part);
+      else {
+        call.parts.set(identityOf(part.record), part);
+        call.skips.set(part, part.count);
+        call.hasSteps = true;
+      }
+    }
+    this.#judge();
+  }
+
+  /** The writer of a stream. It works during the current call of the handler. */
+  writer<Value>(name: string): StreamWriter<Value> {
+    const own = this.#call;
+    // A callback may run in another async context than the step that has set it up.
+    const made = this.#context;
+    const context = () => {
+      const now = this.#context;
+      return now?.call || !made?.call ? now : made;
+    };
+    return createStreamWriter(name, {
+      add: (json) =>
+        own !== this.#call ? refuseLateWrite(name) : this.#add(name, json, context()),
+      pipes: () => {
+        const call = context()?.call;
+        if (call) return this.#run.signalOfTry?.(call.signal) ?? call.signal;
+        if (this.#call.hasSteps) throw this.#misuse(PIPE_OUTSIDE);
+        this.#call.hasPiped = true;
+        return this.#run.signal;
+      },
+    });
+  }
+
+  requests(): void {
+    const call = this.#call;
+    if (call.hasEnded) return;
+    if (call.hasPiped) throw this.#misuse(PIPE_OUTSIDE);
+    if (!call.hasSteps) for (const part of call.reached.keys()) this.#log.update(part, { once: 0 });
+    call.hasSteps = true;
+    if (call.delivered) call.handled.add(call.delivered);
+    this.#judge();
+  }
+
+  delivers(key: string): void {
+    const call = this.#call;
+    if (!isRaceKey(key) && !this.#isUndoing) {
+      if (call.delivered) call.handled.add(call.delivered);
+      call.delivered = key;
+      this.#restore((step) => step === key, "succeeded");
+    }
+    this.#judge();
+  }
+
+  repeats(step: string): void {
+    if (this.#call.hasEnded) return;
+    for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);
+    this.#trim();
+  }
+
+  flush(): Promise<void> {
+    return this.#log.flush();
+  }
+
+  end(end: CallEnd): Promise<void> {
+    if (!this.#call.hasEnded) this.#judge(end);
+    if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
+      const { passed, generation } = this.#run.journal ?? {};
+      this.#restore((step) => passed?.fatal?.[step] === generation, "failed");
+    }
+    this.#call.hasEnded = true;
+    return this.flush();
+  }
+
+  /** Ends the attempt, and resolves when its outcome may be recorded. */
+  async close(end: CallEnd): Promise<void> {
+    const log = this.#log;
+    this.#isClosed = true;
+    if (!this.exist) return;
+    const { takenAt: settledBy = 0 } = this.#run.attempt.state;
+    if (end === "succeeded") log.head = { ...log.head, settledBy };
+    try {
+      await this.end(end);
+      await log.finish();
+    } catch (error) {
+      // The store refuses the outcome as well.
+      if (!(error instanceof AttemptStaleError)) throw error;
+    }
+  }
+
+  get #context(): Context | undefined {
+    const context = currentContext();
+    return context?.scope.root === this.#run.workflow?.scope.root ? context : undefined;
+  }
+
+  get #records(): ReadonlyMap<string, StoredStep> {
+    return this.#run.journal?.recordsOf(this.#call.input) ?? new Map();
+  }
+
+  get #isUndoing(): boolean {
+    return isUndoing(this.#run.attempt.state);
+  }
+
+  /** The parts that this call may still take back. */
+  get #parts(): LoggedPart[] {
+    return [...this.#log.parts].filter(
+      ({ state, record: { round, input } }) =>
+        state !== "reset" && round === this.#round && input === this.#call.input,
+    );
+  }
+
+  #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {
+    const { call: tried, scope } = context ?? {};
+    const call = this.#call;
+    const isOver = this.#isClosed || call.hasEnded || this.#log.failure;
+    if (isOver || tried?.hasEnded || (tried && scope?.isLost)) {
+      return refuseLateWrite(name, (tried ?? this.#run).signal);
+    }
+    if (tried?.isSource) throw this.#misuse(WRITE_IN_SOURCE);
+    if (tried) return this.#append({ name, step: tried.key }, json);
+    if (this.#isUndoing || scope?.isLost) return undefined;
+    const work = { name, place: this.#placeIn(scope), once: call.hasSteps ? 0 : 1 };
+    if (this.#skips(work, scope)) return undefined;
+    const room = this.#append(work, json, scope);
+    // A wait between steps would let events overtake the handler, but not its replay.
+    return call.hasSteps ? undefined : room;
+  }
+
+  #placeIn(scope: Scope | undefined): HandlerPlace {
+    const { history, steps, lastDelivered: event = "" } = this.#run.workflow ?? {};
+    const isLate = Boolean(steps?.size) && !history?.isInTurn;
+    return { scope: scope?.path ?? "", event, position: history?.last ?? START, isLate };
+  }
+
+  /** Counts a write outside of a step, if an earlier call has made it. */
+  #skips(work: PartWork, scope: Scope | undefined): boolean {
+    const { parts, skips, reached } = this.#call;
+    if (skips.size === 0) return false;
+    const hasMoved = ({ record: { name, place, generation } }: LoggedPart) =>
+      place?.isLate &&
+      place.scope === work.place?.scope &&
+      name === work.name &&
+      generation === (this.#run.attempt.state.generation ?? 1);
+    const same = parts.get(identityOf(work));
+    const part =
+      same && skips.has(same) ? same : work.place?.isLate && [...skips.keys()].find(hasMoved);
+    if (!part) return false;
+    const left = (skips.get(part) ?? 0) - 1;
+    if (left > 0) skips.set(part, left);
+    else skips.delete(part);
+    reached.set(part, scope);
+    return true;
+  }
+
+  #append(work: PartWork, json: string, scope?: Scope): Promise<void> | undefined {
+    const { parts, reached, input } = this.#call;
+    const bytes = Buffer.byteLength(json);
+    this.#reserve(work.name, bytes);
+    const identity = identityOf(work);
+    let part = parts.get(identity);
+    if (part?.state !== "counts") {
+      const { fence, state } = this.#run.attempt;
+      const { generation = 1 } = state;
+      part = this.#log.begin({ ...work, input, fence, generation, round: this.#round });
+      parts.set(identity, part);
+    }
+    if (work.place) reached.set(part, scope);
+    return this.#log.append(part, json, bytes);
+  }
+
+  #reserve(name: string, bytes: number): void {
+    const { head, parts } = this.#log;
+    if (this.#bytes + bytes > this.#bytesMax) {
+      this.#bytes = [...parts]
+        .filter(({ state, record }) => state === "counts" && record.round === this.#round)
+        .reduce((sum, part) => sum + part.bytes, 0);
+    }
+    if (this.#bytes + bytes > this.#bytesMax) {
+      throw new PayloadTooLargeError(
+        `The streams of ${this.#spec.name} may hold ${shownBytes(this.#bytesMax)}, and a chunk ` +
+          `of ${name} exceeds that. Store the output elsewhere, or raise streamBytesMax.`,
+      );
+    }
+    this.#bytes += bytes;
+    if (streamFloor(head, name) !== undefined) return;
+    if (Object.keys(head.floors).length >= NAMES_MAX) {
+      throw new InvalidOptionsError(
+        `A task can have at most ${NAMES_MAX} streams, and ${name} is one more. Use one stream, ` +
+          "and tell its chunks apart by a field.",
+      );
+    }
+    this.#log.head = { ...head, floors: { ...head.floors, [name]: "" } };
+  }
+
+  /** Resets the parts that no longer count. `end`: how the call has ended, if it has. */
+  #judge(end?: CallEnd): void {
+    const fateOf = fateOfTries(this.#spec, this.#records);
+    for (const part of this.#parts) {
+      const { step, fence, place } = part.record;
+      if (place && !this.#isUndoing) this.#judgeHandler(part, place, end);
+      if (step === undefined) continue;
+      const state = this.#stateOfTry(step, fence, fateOf(step, fence), end);
+      if (state !== "counts") this.#log.reset(part, state);
+    }
+  }
+
+  #stateOfTry(step: string, fence: number, fate: TryFate, end?: CallEnd): LoggedPart["state"] {
+    const { is, hasLost } = fate;
+    if (is === "void") return "reset";
+    if (is === "succeeded") {
+      return hasLost || (end === "succeeded" && this.#wasOutrun(step)) ? "kept" : "counts";
+    }
+    if (is === "failed") {
+      if (hasLost || end === "succeeded" || this.#runsAgain(step)) return "reset";
+      return this.#call.handled.has(step) ? "kept" : "counts";
+    }
+    if (!end && fence === this.#run.attempt.fence) return hasLost ? "kept" : "counts";
+    const isLastWork = this.#isUndoing ? !isUndoKey(step) : end === "stopped";
+    return isLastWork && !hasLost ? "counts" : "reset";
+  }
+
+  #judgeHandler(part: LoggedPart, place: HandlerPlace, end?: CallEnd): void {
+    const { reached, skips, hasSteps } = this.#call;
+    const now = this.#placeIn(undefined);
+    const ahead = compare(now.position, place.position);
+    const isLatest = reached.has(part) && ahead === 0 && now.event === place.event;
+    const isMissed = !reached.has(part) && (end === "succeeded" || (ahead > 0 && !place.isLate));
+    const isRepeated = isLatest && (end === "retried" || (end === "paused" && !hasSteps));
+    if (isMissed || isRepeated || reached.get(part)?.isLost) {
+      skips.delete(part);
+      this.#log.reset(part);
+    } else if (isLatest && end === "failed" && hasSteps) {
+      this.#log.update(part, { once: 1 });
+    }
+  }
+
+  /** Whether a manual retry has forgotten a step, or its failure. */
+  #runsAgain(step: string): boolean {
+    const { error, generation = 1 } = this.#records.get(step)?.record ?? {};
+    if (step !== "" && this.#spec.round && isForgotten(this.#spec, step)) return true;
+    return Boolean(error && this.#run.journal?.retry?.forgets(step, generation));
+  }
+
+  /** Whether a step has lost a race in the list form, and the handler has not awaited it since. */
+  #wasOutrun(step: string): boolean {
+    if (this.#run.workflow?.steps.get(step)?.interest !== "no longer") return false;
+    return racesIn(this.#records).some(({ spared }) => spared?.includes(step));
+  }
+
+  #restore(isMeant: (step: string) => boolean, wanted: TryFate["is"]): void {
+    for (const part of this.#parts) {
+      const { step = "", fence } = part.record;
+      if (part.state !== "kept" || !isMeant(step)) continue;
+      const { is, hasLost } = fateOfTries(this.#spec, this.#records)(step, fence);
+      if (is !== wanted || hasLost) continue;
+      this.#log.restore(part);
+      this.#bytes += part.bytes;
+    }
+  }
+
+  #trim(): void {
+    trimStreams(this.#log, this.#round, this.#bytesMax / 4);
+  }
+
+  #misuse(text: string): StepMisusedError {
+    const error = new StepMisusedError(text);
+    if (this.#run.workflow) this.#run.workflow.misuse ??= error;
+    return error;
+  }
+}
+
+const PIPE_OUTSIDE =
+  "A workflow called pipe() outside of a step, so every replay would read the source again. " +
+  "Create the source and pipe it inside ctx.step.";
+const WRITE_IN_SOURCE =
+  "The source of ctx.map wrote to a stream, but it may be read more than once. Write before or " +
+  "after ctx.map.";
+
+function identityOf({ name, step, place }: PartWork): string {
+  return `${name} ${step ?? `${place?.event} ${place?.position} ${place?.scope}`}`;
+}

@@ -1,0 +1,397 @@
+/**
+ * Stores the streams of one attempt (`task/stream-records.ts`).
+ *
+ * Changes are queued and stored in order, so a crash loses only the end of the queue. One commit is
+ * under way at a time, and the chunks that arrive meanwhile form the next batches. Each commit is
+ * guarded by the fence and by the head. It either creates a batch or rewrites the head, so a late
+ * copy of it changes nothing. Deletions need no guard, because no key is ever used again.
+ */
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { outside } from "../../base/events/outside.ts";
+import { nextTurn } from "../../base/time/clock.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
+import { commitHeld } from "../../coordination/commit-until-known.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import { PART_OPS_MAX } from "../../store/limits.ts";
+import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { pagesOf } from "../../store/range.ts";
+import { StoreSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
+import { cleanupWrite } from "../../task/cleanup.ts";
+import { AttemptStaleError } from "../../task/failure.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import {
+  streamEntriesRange,
+  streamEntryKey,
+  streamHeadKey,
+  streamOffset,
+  streamsPrefix,
+  streamsRange,
+} from "../../task/keys/stream-keys.ts";
+import { encodeRecord, RECORD_VERSION } from "../../task/records/records.ts";
+import {
+  decodeStreamEntry,
+  readStreams,
+  type StreamHead,
+  type StreamPartRecord,
+} from "../../task/stream-records.ts";
+
+/** A batch takes no more chunks from this size on, and a commit no more batches. */
+const BATCH_BYTES = 32_768;
+const COMMIT_BYTES = 262_144;
+/** Leaves room for a change of two writes, the head and the cleanup entry. */
+const WRITES_MAX = PART_OPS_MAX - 4;
+
+/** Dependencies of a {@link StreamLog}. */
+export interface StreamLogDeps {
+  readonly store: Store;
+  readonly runtime: Runtime;
+  readonly giveUp: AbortSignal;
+}
+
+/** The attempt that writes. */
+export interface StreamLogRun extends HeldAttempt {
+  lose(what: string): void;
+}
+
+/** A part. Its `record` follows the commits; the other fields include what is queued. */
+export interface LoggedPart {
+  readonly id: string;
+  record: StreamPartRecord;
+  state: "counts" | "kept" | "reset";
+  count: number;
+  bytes: number;
+}
+
+interface Batch {
+  readonly is: "batch";
+  readonly part: LoggedPart;
+  readonly chunks: string[];
+  bytes: number;
+}
+
+type Change =
+  | Batch
+  | { readonly is: "copy"; readonly part: LoggedPart; readonly from: LoggedPart }
+  | { readonly is: "copied"; readonly part: LoggedPart; readonly value: Uint8Array }
+  | { readonly is: "record" | "reset"; readonly part: LoggedPart; readonly fields: Fields }
+  | { readonly is: "flush"; readonly done: Deferred<void> };
+
+type Fields = Partial<StreamPartRecord>;
+
+/** The parts of a task's streams, and the queue of their changes. */
+export class StreamLog {
+  /** Oldest first. */
+  readonly parts: Set<LoggedPart> = new Set();
+  /** Stored with the next commit after it was replaced. */
+  head: StreamHead;
+  /** Set once nothing more can be stored. */
+  failure: unknown;
+  readonly #deps: StreamLogDeps;
+  readonly #run: StreamLogRun;
+  readonly #base: Revision;
+  #offsets = 0;
+  #created: Revision | undefined;
+  #storedHead: StreamHead;
+  #headRevision: Revision = 0;
+  /** Reads must be as of this revision or later. */
+  #revision: Revision;
+  #queue: Change[] = [];
+  #queuedBytes = 0;
+  /** The queued batches that take more chunks. */
+  readonly #filling = new Map<LoggedPart, Batch>();
+  /** Parts whose stored records lag behind their chunks. */
+  readonly #lagging = new Set<LoggedPart>();
+  #isWriting = false;
+  #room: Promise<void> | undefined;
+  #deleting: Promise<void> = Promise.resolve();
+
+  constructor(deps: StreamLogDeps, run: StreamLogRun) {
+    this.#deps = deps;
+    this.#run = run;
+    this.#base = run.attempt.heldAt ?? run.attempt.fence;
+    this.#revision = this.#base;
+    this.head = { floors: {}, firstRound: 1 };
+    this.#storedHead = this.head;
+  }
+
+  /** Reads what earlier attempts have stored. Returns whether there is anything. */
+  async load(): Promise<boolean> {
+    const range = streamsRange(this.#run.attempt.id);
+    const { entries } = await this.#read((store) => store.range(range, { limit: 1 }));
+    if (entries.length === 0) return false;
+    await this.#findTask();
+    const stored = await this.#read((store) => readStreams(store, this.#prefix));
+    if (!stored.head) return false;
+    this.head = stored.head;
+    this.#storedHead = stored.head;
+    this.#headRevision = stored.headRevision;
+    for (const [id, record] of stored.parts) {
+      const state = record.kept ? "kept" : record.reset ? "reset" : "counts";
+      const part: LoggedPart = { id, record, state, count: record.count, bytes: record.bytes };
+      this.parts.add(part);
+      if (state === "reset" && record.count > 0) this.#deleteBatches(part);
+    }
+    return true;
+  }
+
+  /** Begins a part. Its id is an offset below those of its chunks. */
+  begin(fields: Omit<StreamPartRecord, "count" | "bytes">): LoggedPart {
+    const size = { count: 0, bytes: 0 };
+    const record = { ...fields, ...size };
+    const part: LoggedPart = { id: this.#advance(1), record, state: "counts", ...size };
+    this.parts.add(part);
+    return part;
+  }
+
+  /** Queues a chunk. Returns a promise if the writer should wait. */
+  append(part: LoggedPart, json: string, bytes: number): Promise<void> | undefined {
+    let batch = this.#filling.get(part);
+    if (!batch || batch.bytes >= BATCH_BYTES) {
+      batch = { is: "batch", part, chunks: [], bytes: 0 };
+      this.#filling.set(part, batch);
+      this.#enqueue(batch);
+    }
+    batch.chunks.push(json);
+    batch.bytes += bytes;
+    part.count += 1;
+    part.bytes += bytes;
+    if (!isNumbered(part)) this.#lagging.add(part);
+    this.#queuedBytes += bytes;
+    if (this.#queuedBytes < COMMIT_BYTES) return undefined;
+    const free = () => {
+      this.#room = undefined;
+    };
+    this.#room ??= this.#stored().then(free, free);
+    return this.#room;
+  }
+
+  /** Changes the record of a part. */
+  update(part: LoggedPart, fields: Fields): void {
+    this.#enqueue({ is: "record", part, fields });
+  }
+
+  /** Takes a part back. With `"kept"` its batches stay, for {@link restore}. */
+  reset(part: LoggedPart, state: "kept" | "reset" = "reset"): void {
+    if (part.state === state || part.state === "reset") return;
+    const is = part.state === "counts" ? "reset" : "record";
+    part.state = state;
+    this.#lagging.delete(part);
+    if (isNumbered(part) && part.record.count === 0) {
+      // Every replay writes the beginning of a branch before it learns that the branch has lost.
+      this.#queue = this.#queue.filter((change) => !("part" in change) || change.part !== part);
+      this.#queuedBytes -= part.bytes;
+      this.#filling.delete(part);
+      this.parts.delete(part);
+      return;
+    }
+    this.#enqueue({ is, part, fields: { kept: state === "kept" ? 1 : 0 } });
+    if (state === "reset") this.#deleteBatches(part);
+  }
+
+  /** Appends the chunks of a kept part again, as a new part. */
+  restore(from: LoggedPart): void {
+    const { reset: _reset, kept: _kept, ...fields } = from.record;
+    const part = this.begin({ ...fields, copyOf: from.id });
+    part.bytes = from.bytes;
+    this.#enqueue({ is: "copy", part, from });
+    this.update(part, { bytes: from.bytes });
+    this.reset(from);
+  }
+
+  /** Deletes all of a part. The head must already tell readers that it is gone. */
+  remove(part: LoggedPart): void {
+    this.parts.delete(part);
+    this.#afterStored(async () => {
+      await this.#delete((await this.#entriesOf(part)).map(({ key }) => key));
+      await this.#delete([streamHeadKey(this.#prefix) + part.id]);
+    });
+  }
+
+  /** Resolves when all changes so far are stored. Rejects if the attempt has lost its task. */
+  flush(): Promise<void> {
+    for (const part of this.#lagging) this.update(part, {});
+    this.#lagging.clear();
+    return this.#stored();
+  }
+
+  /** The same, and also waits for deletions. */
+  async finish(): Promise<void> {
+    await this.#deleting;
+    await this.flush();
+  }
+
+  get #prefix(): string {
+    return streamsPrefix(this.#run.attempt.id, this.#created ?? 0);
+  }
+
+  #stored(): Promise<void> {
+    if (this.failure) return Promise.reject(this.failure);
+    if (!this.#isWriting && this.head === this.#storedHead) return Promise.resolve();
+    const done = createDeferred<void>();
+    this.#enqueue({ is: "flush", done });
+    return done.promise;
+  }
+
+  #enqueue(change: Change): void {
+    if (this.failure) return;
+    this.#queue.push(change);
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    void outside(() => this.#writeQueue());
+  }
+
+  async #writeQueue(): Promise<void> {
+    const taken: Change[] = [];
+    try {
+      await nextTurn(this.#deps.runtime.clock);
+      if (this.#created === undefined) await this.#findTask();
+      for (let [first] = this.#queue; first; [first] = this.#queue) {
+        if (first.is === "copy") await this.#readCopy(first.part, first.from);
+        await this.#commit(this.#nextWrites(taken));
+        for (const change of taken.splice(0)) if (change.is === "flush") change.done.resolve();
+      }
+    } catch (error) {
+      this.failure = error;
+      for (const change of [...taken, ...this.#queue.splice(0)]) {
+        if (change.is === "flush") change.done.reject(error);
+      }
+    }
+    this.#isWriting = false;
+  }
+
+  async #readCopy(part: LoggedPart, from: LoggedPart): Promise<void> {
+    const batches = (await this.#entriesOf(from)).slice(0, -1);
+    const copied = batches.map(({ value }): Change => ({ is: "copied", part, value }));
+    this.#queue = [...copied, ...this.#queue.slice(1)];
+  }
+
+  /** Moves as many changes as fit one commit to `taken`, and returns their writes. */
+  #nextWrites(taken: Change[]): { entries: Write[]; records: Write[] } {
+    const entries: Write[] = [];
+    const changed = new Set<LoggedPart>();
+    let bytes = 0;
+    const add = ({ id, record }: LoggedPart, offset: string, value: Uint8Array) => {
+      entries.push(put(streamEntryKey(this.#prefix, record.name, offset, id), value));
+      bytes += value.length;
+    };
+    for (const change of this.#queue) {
+      const isFull = bytes >= COMMIT_BYTES || entries.length + changed.size > WRITES_MAX;
+      if (change.is === "copy" || (isFull && change.is !== "flush")) break;
+      taken.push(change);
+      if (change.is === "flush") continue;
+      const { part } = change;
+      const { record } = part;
+      if ("fields" in change) {
+        const reset = change.is === "reset" && this.#advance(1);
+        part.record = { ...record, ...change.fields, ...(reset && { reset }) };
+        if (reset) add(part, reset, encodeRecord({ count: 0 }));
+        changed.add(part);
+        continue;
+      }
+      const [value, count, size] =
+        change.is === "batch"
+          ? [this.#encode(change), change.chunks.length, change.bytes]
+          : [change.value, decodeStreamEntry(change.value).count, 0];
+      const last = this.#advance(count);
+      part.record = { ...record, count: record.count + count, bytes: record.bytes + size, last };
+      add(part, last, value);
+      if (record.count === 0 || isNumbered(part)) changed.add(part);
+    }
+    this.#queue.splice(0, taken.length);
+    const key = streamHeadKey(this.#prefix);
+    const records = [...changed].map(({ id, record }) => put(key + id, encodeRecord(record)));
+    return { entries, records };
+  }
+
+  #encode(batch: Batch): Uint8Array {
+    const { part, chunks, bytes } = batch;
+    if (this.#filling.get(part) === batch) this.#filling.delete(part);
+    this.#queuedBytes -= bytes;
+    return Buffer.from(`{"v":${RECORD_VERSION},"count":${chunks.length},"values":[${chunks}]}`);
+  }
+
+  async #commit({ entries, records }: { entries: Write[]; records: Write[] }): Promise<void> {
+    const { store, runtime, giveUp } = this.#deps;
+    const { id } = this.#run.attempt;
+    const [head, prefix] = [this.head, this.#prefix];
+    const headKey = streamHeadKey(prefix);
+    const witness = records.length > 0 || head !== this.#storedHead ? headKey : entries[0]?.key;
+    if (witness === undefined) return;
+    const guards = [keyUnchanged(headKey, this.#headRevision)];
+    const writes = [...entries, ...records];
+    if (witness !== headKey) guards.push(keyAbsent(witness));
+    else writes.push(put(headKey, encodeRecord({ ...head, nonce: this.#advance(1) })));
+    if (!this.#headRevision) writes.push(cleanupWrite(id, `streams${this.#created}`, { prefix }));
+    for (;;) {
+      const { attempt } = this.#run;
+      const part = { guards: [attemptHolds(attempt), ...guards], writes, witness };
+      const revision = await commitHeld(store, part, runtime, giveUp);
+      if (revision !== undefined) {
+        this.#revision = revision;
+        this.#storedHead = head;
+        if (witness === headKey) this.#headRevision = revision;
+        return;
+      }
+      if (await this.#run.lostBy(attempt)) break;
+    }
+    this.#run.lose("stream");
+    throw new AttemptStaleError(`This attempt no longer holds task ${id}.`);
+  }
+
+  #deleteBatches(part: LoggedPart): void {
+    this.#afterStored(async () => {
+      await this.#delete((await this.#entriesOf(part)).slice(0, -1).map(({ key }) => key));
+      if (this.parts.has(part)) this.update(part, { count: 0 });
+    });
+  }
+
+  /** If a deletion fails, the next attempt repeats it, or the removal of the task. */
+  #afterStored(action: () => Promise<void>): void {
+    const ready = Promise.all([this.#deleting, this.#stored()]);
+    this.#deleting = outside(() => ready.then(action).catch(() => {}));
+  }
+
+  async #delete(keys: string[]): Promise<void> {
+    const parts = [];
+    while (keys.length > 0) {
+      parts.push({ guards: [], writes: keys.splice(0, PART_OPS_MAX).map(del) });
+    }
+    if (parts.length > 0) await commitEach(this.#deps.store, parts);
+  }
+
+  /** The batches of a part that has ended, followed by its reset if it has one. */
+  #entriesOf({ id, record }: LoggedPart): Promise<Entry[]> {
+    const range = streamEntriesRange(this.#prefix, record.name, id, record.reset ?? record.last);
+    return this.#read(async (store) => {
+      const own: Entry[] = [];
+      for await (const { entries } of pagesOf(store, range, { limit: 200 })) {
+        own.push(...entries.filter(({ key }) => key.endsWith(id)));
+      }
+      return own;
+    });
+  }
+
+  /** If the spec is missing or a later task's, the fence refuses every commit. */
+  async #findTask(): Promise<void> {
+    const key = taskKey(this.#run.attempt.id, "spec");
+    this.#created = (await this.#read((store) => store.get(key)))?.createRevision ?? 0;
+  }
+
+  #read<T>(read: (store: Store) => Promise<T>): Promise<T> {
+    const { store, runtime, giveUp } = this.#deps;
+    return untilAnswered(() => read(new StoreSince(store, this.#revision)), runtime, giveUp);
+  }
+
+  #advance(count: number): string {
+    this.#offsets += count;
+    return streamOffset(this.#base, this.#offsets);
+  }
+}
+
+/** Whether a replay skips the part's chunks. Then its stored count must always be exact. */
+function isNumbered({ record }: LoggedPart): boolean {
+  return record.step === undefined && !record.once;
+}

@@ -1,0 +1,98 @@
+/** What `ctx.stream` returns, the same in a worker and in a runner. */
+import { onAbort } from "../../base/async/aborted.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireNoOptions, shown } from "../../base/values/options.ts";
+import { NotJsonError, payloadOf } from "../../base/values/payload.ts";
+import type { StreamWriter } from "../../task/define/stream.ts";
+import { AttemptStaleError } from "../../task/failure.ts";
+
+const CHUNK_BYTES_MAX = 262_144;
+
+/** Takes the chunks of one stream. */
+export interface ChunkSink {
+  /** Takes a chunk as JSON. Returns a promise if the writer must wait. */
+  add(json: string): Promise<void> | undefined;
+  /** Called when a pipe begins. Returns the signal that ends it. */
+  pipes(): AbortSignal;
+}
+
+/** Creates the writer of a stream. */
+export function createStreamWriter<Value>(name: string, sink: ChunkSink): StreamWriter<Value> {
+  const rules = { what: "chunk", of: `the stream ${name}`, bytesMax: CHUNK_BYTES_MAX };
+  const add = (value: unknown) => {
+    if (value !== undefined) return sink.add(JSON.stringify(payloadOf(value, rules)));
+    throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
+  };
+  return {
+    write: (value) => {
+      try {
+        return add(value) ?? Promise.resolve();
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    },
+    pipe: async (source, ...extra: []) => {
+      requireNoOptions("pipe", extra);
+      const signal = sink.pipes();
+      return drain(iteratorOf(source), add, signal);
+    },
+  };
+}
+
+/** Rejects a write whose work has ended. A callback that ignores the promise does no harm. */
+export function refuseLateWrite(name: string, signal?: AbortSignal): Promise<never> {
+  const text = `The stream ${name} was written after its step or attempt had ended.`;
+  const refused = Promise.reject(signal?.reason ?? new AttemptStaleError(text));
+  refused.catch(() => {});
+  return refused;
+}
+
+function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {
+  const source = Object(given);
+  // The iterator of a ReadableStream cannot cancel it while a read is pending.
+  if (typeof source.getReader === "function") {
+    const reader = source.getReader();
+    return { next: () => reader.read(), return: (reason) => reader.cancel(reason) };
+  }
+  if (typeof source[Symbol.asyncIterator] !== "function") {
+    const got = given instanceof Promise ? "a promise. Await it first" : shown(given);
+    throw new InvalidOptionsError(`pipe takes an async iterable or a ReadableStream; got ${got}.`);
+  }
+  const iterator = source[Symbol.asyncIterator]();
+  const stop = () => {
+    // The same holds for a stream of Node.js.
+    if (typeof source.pipe === "function") source.destroy?.();
+    return iterator.return?.();
+  };
+  return { next: () => iterator.next(), return: stop };
+}
+
+async function drain<Value>(
+  source: AsyncIterator<Value>,
+  add: (value: Value) => Promise<void> | undefined,
+  signal: AbortSignal,
+): Promise<Value[]> {
+  const copy = async () => {
+    const values: Value[] = [];
+    while (!signal.aborted) {
+      const next = await source.next();
+      if (next.done || signal.aborted) break;
+      values.push(next.value);
+      await add(next.value);
+    }
+    return values;
+  };
+  let forget = () => {};
+  try {
+    return await new Promise((resolve, reject) => {
+      forget = onAbort(signal, reject);
+      copy().then(resolve, reject);
+    });
+  } catch (error) {
+    // Not awaited: a generator returns only after its pending step.
+    (async () => source.return?.(error))().catch(() => {});
+    throw error;
+  } finally {
+    forget();
+  }
+}
