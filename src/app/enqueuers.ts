@@ -1,5 +1,6 @@
 /** How tasks reach the producer of their app, also of one that their first use opens. */
 
+import { readerOfEvents } from "../backend/stream-reader.ts";
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -122,6 +123,12 @@ function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHand
       yield* (await handle()).watch(...given);
     },
     log: async (...given) => (await handle()).log(...given),
+    stream: (stream, options = {}) =>
+      readerOfEvents(stream, options, async function* (name) {
+        const reader = (await handle()).stream(name, options);
+        yield* reader;
+        return reader.ended;
+      }),
     cancel: async (...given) => (await handle()).cancel(...given),
     signal: async (...given) => (await handle()).signal(...given),
     ask: async (...given) => (await handle()).ask(...given),

@@ -5,7 +5,7 @@ import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { cleanUpAfter } from "./cleanup.ts";
+import { cleanUpTrees } from "./cleanup.ts";
 import { deadlineDeletes } from "./deadline-entries.ts";
 import {
   TaskEndedError,
@@ -122,21 +122,21 @@ export async function removeTask(
   const decide = async (task: StoredTask) => {
     const { parent } = task.spec;
     if (parent) throw new TaskHasParentError(id, parent.id);
-    const { state, steps } = currentState(task.spec, task.state);
+    const { state, steps, logged } = currentState(task.spec, task.state);
     if (state === "running") {
       throw new TaskRunningError(`Task ${id} is running; a running task cannot be removed.`);
     }
     const ended = { id, since: task.stateRevision, guards: taskAsRead(task) };
     const done = steps !== 1 || (isFinal(state) && (await removeSteps(store, ended)));
-    if (done) return { part: removePart(task), answer: task.spec.tags };
+    if (done) return { part: removePart(task), answer: task.spec.tags ?? steps ?? logged };
     throw new TaskRunningError(
       `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
     );
   };
   try {
-    const { answer: tags, revision } = await changeTask(store, id, decide, options);
+    const { answer: mayLeaveKeys, revision } = await changeTask(store, id, decide, options);
     // The task is gone in any case, and after a failure the Beat cleans up.
-    if (tags) await cleanUpAfter(store, new Map([[id, revision]])).catch(() => {});
+    if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, revision]])).catch(() => {});
     return true;
   } catch (error) {
     if (error instanceof TaskNotFoundError) return false;

@@ -16,9 +16,14 @@ import { isKey, PART_OPS_MAX } from "../store/limits.ts";
 import { PageReader, type RangeSource } from "../store/page-reader.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../store/part.ts";
 import { afterKey, type KeyRange, overlap, pagesOf, prefixRange } from "../store/range.ts";
-import { getSince, readingSince } from "../store/read-since.ts";
+import { getSince, readingSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { cleanupKey, cleanupRange, idOfCleanupKey } from "./keys/cleanup-keys.ts";
+import {
+  cleanupBelowRange,
+  cleanupKey,
+  cleanupRange,
+  idOfCleanupKey,
+} from "./keys/cleanup-keys.ts";
 import { taskKey } from "./keys/keyspace.ts";
 import { readOr } from "./read/task-reader.ts";
 import { type Decoder, decoder, isListOf } from "./records/record-members.ts";
@@ -83,6 +88,20 @@ async function entriesIn(source: RangeSource, ranges: readonly KeyRange[]): Prom
     },
   );
   return found;
+}
+
+/** The same, and first after the tasks that were below them, which a repetition would not find. */
+export async function cleanUpTrees(
+  store: Store,
+  gone: ReadonlyMap<string, Revision>,
+): Promise<void> {
+  await inLanes([...gone], async ([id, at]) => {
+    const since = new StoreSince(store, at);
+    for await (const { entries } of pagesOf(since, cleanupBelowRange(id))) {
+      await cleanUpOrphans(since, entries);
+    }
+  });
+  await cleanUpAfter(store, gone);
 }
 
 /** Reads the tasks of some entries, and cleans up after those that are gone. */

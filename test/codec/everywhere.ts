@@ -49,6 +49,7 @@ const flow = defineTask({
   name: "flow",
   async run(_: string, ctx) {
     ctx.log(secret("log"));
+    await ctx.stream("text").write(secret("streamed"));
     ctx.progress(1, { text: secret("progress") });
     const flaky = ({ attempt }: { attempt: number }) => {
       if (attempt > 1) return secret("step");
@@ -103,6 +104,9 @@ export async function plantSecrets(app: App, tx?: () => Promise<unknown>): Promi
   await expect(handle.ask(note, "", WAIT)).rejects.toThrow(secret("answermessage"));
   expect(await handle.result(WAIT)).toBe(secret("result"));
   expect((await handle.log()).lines.map(({ text }) => text)).toEqual([secret("log")]);
+  const events = handle.stream("text")[Symbol.asyncIterator]();
+  expect((await events.next()).value).toMatchObject({ value: secret("streamed") });
+  expect((await events.next()).done).toBe(true);
   expect((await handle.state()).progress?.detail).toEqual({ text: secret("progress") });
 
   const failed = await broken.delay(secret("large").padEnd(10_000, "."));

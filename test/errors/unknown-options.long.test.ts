@@ -60,7 +60,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["testApp", { tasks: [job], ...BAD }],
     ["defineTask", { name: "a", run, ...BAD }],
     ["defineSchedule", { name: "a", ...hourly, ...BAD }],
-    ["defineSignal", "go", BAD],
+    ["defineSignal defineStream", "go", BAD],
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],
     ["batched", { name: "a" }, { size: 2, ...BAD }, run],
     ["each", job, BAD],
@@ -88,6 +88,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   Tasks: [
     ["cancelMany failed list removeMany retryMany watch", BAD],
     ["cancel edit followLog get handle log remove resolve retry take tree why", ID, BAD],
+    ["streams", ID, BAD],
+    ["stream", ID, "a", BAD],
     ["ask signal", ID, go, 1, BAD],
     ["cancelMany editMany removeMany", { name: "job" }, BAD],
     ["editMany", BAD, { priority: 1 }],
@@ -155,6 +157,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["cancel log result retry settle state watch", BAD],
     ["ask signal", go, 1, BAD],
     ["edit setPriority", 1, BAD],
+    ["stream", "a", BAD],
     ["reschedule", { in: "1s", ...BAD }],
     ["reschedule", { at: new Date(), ...BAD }],
     ["reschedule", "now", BAD],
@@ -164,6 +167,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["fail succeed", 1, BAD],
     ["progress", 1, "detail", BAD],
   ],
+  TaskContext: [["stream", "a", BAD]],
+  StreamWriter: [["pipe", new ReadableStream(), BAD]],
   TaskSteps: [
     ["step", "a", run, BAD],
     ["step", "a", run, { retry: BAD }],
@@ -196,7 +201,8 @@ const WITHOUT_ROW = {
     ProbeServer.stop Random.* StepResults.failures StepResults.toArray TaskContext.advance
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
-    Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze`,
+    Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
+    StreamWriter.write`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node`,
   "sends its arguments to the server": `
@@ -242,6 +248,8 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
   TaskHandle: (use) => use(job.handle(ID)),
   TakenTask: async (use, app) => use(await app.tasks.take(ID)),
   TaskSteps: inHandler,
+  TaskContext: inHandler,
+  StreamWriter: (use) => inHandler((ctx) => use(Object(ctx).stream("a"))),
   Worker: (use, app) => use(app.createWorker()),
   Beat: (use, app) => use(app.createBeat()),
   Agent: async (use, app) => use(await agentOf(app, use)),

@@ -51,7 +51,7 @@ export async function whyKept(
 
 /**
  * Removes an ended task if it is still as it was read. The task goes last, so that a repetition
- * finds the rest. Returns the removed tasks that have tags, for `cleanUpAfter`.
+ * finds the rest. Returns the removed tasks that have tags, for `cleanUpTrees`.
  */
 export async function eraseTask(
   store: Store,

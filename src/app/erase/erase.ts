@@ -25,7 +25,7 @@ import { pagesOf, prefixRange } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { listAcceptances } from "../../task/acceptances.ts";
-import { cleanUpAfter } from "../../task/cleanup.ts";
+import { cleanUpTrees } from "../../task/cleanup.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
 import { SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
 import { stepTagPrefix, tagPrefix } from "../../task/keys/tag-keys.ts";
@@ -148,7 +148,7 @@ class Erasure {
         else if (!reason || reason === "running") waits = true;
         return gone;
       };
-      await cleanUpAfter(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
+      await cleanUpTrees(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
     }
     return waits;
   }
@@ -228,7 +228,7 @@ class Erasure {
         return [];
       };
       const tasks = (await inLanes(page.entries, taskOf, PAGE)).flat();
-      if (!dryRun) await cleanUpAfter(store, gone);
+      if (!dryRun) await cleanUpTrees(store, gone);
       yield { tasks, unreadable };
       if (breather.isDue) await breather.breathe();
     }

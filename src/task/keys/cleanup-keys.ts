@@ -11,6 +11,11 @@ export function cleanupRange(id?: string): KeyRange {
   return prefixRange(id === undefined ? "cleanup/" : cleanupKey(id, ""));
 }
 
+/** The entries of the tasks below one, and of others whose ids begin in the same way. */
+export function cleanupBelowRange(id: string): KeyRange {
+  return prefixRange(`cleanup/${id}/`);
+}
+
 /** The id in such a key; `undefined` for other keys. */
 export function idOfCleanupKey(key: string): string | undefined {
   return /^cleanup\/([^#]+)#/.exec(key)?.[1];
