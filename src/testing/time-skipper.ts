@@ -17,6 +17,8 @@ const PATIENT_MS = 30_000;
 const BLIND_MS = 60_000;
 /** So long a handler may continue when its worker stops, in real time. */
 const CLOSING_MS = 1_000;
+/** So long time stands still for a codec that gives no answer, in real time. */
+const CODEC_MS = 3_000;
 
 /** Moves the time of an app. It leaps where nothing is due, and stands while a handler runs. */
 export class TimeSkipper {
@@ -29,6 +31,7 @@ export class TimeSkipper {
   #last: Promise<unknown> = Promise.resolve();
   #moves = 0;
   #closing = false;
+  #codec = { answered: -1, until: 0 };
 
   constructor(app: App, clock: VirtualClock) {
     this.app = app;
@@ -106,7 +109,7 @@ export class TimeSkipper {
     const patientUntil = systemClock.monotonic() + CLOSING_MS;
     for (await this.#clock.settle(); !closed; await this.#clock.settle()) {
       const next = this.#clock.untilNextTimer();
-      const waits = this.active > 0 && systemClock.monotonic() < patientUntil;
+      const waits = this.#standsStill() && systemClock.monotonic() < patientUntil;
       if (waits || next === undefined) await systemClock.sleep(1);
       else await this.#clock.advance(next);
     }
@@ -129,13 +132,22 @@ export class TimeSkipper {
   async #comesTo(end: number): Promise<boolean> {
     do {
       await this.#clock.advance(0);
-      for (let looks = 0; this.active > 0 && !this.#closing; looks += 1) {
+      for (let looks = 0; this.#standsStill() && !this.#closing; looks += 1) {
         // Most handlers are done after a few turns, others wait for something real.
         if (looks > 50) await systemClock.sleep(1);
         await this.#clock.settle();
       }
     } while (this.#clock.untilNextTimer() === 0);
     return this.#clock.now() < end && !this.#closing && !this.failures.isPending;
+  }
+
+  /** Whether a handler or the codec may be waiting for something real. */
+  #standsStill(): boolean {
+    const { open, answered } = this.app.services.parts.coder.calls;
+    if (open === 0) return this.active > 0;
+    const now = systemClock.monotonic();
+    if (answered !== this.#codec.answered) this.#codec = { answered, until: now + CODEC_MS };
+    return this.active > 0 || now < this.#codec.until;
   }
 
   async #isBusy(): Promise<boolean> {

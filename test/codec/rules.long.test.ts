@@ -1,3 +1,4 @@
+import { setTimeout } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { type Codec, encrypt } from "../../src/codec/index.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
@@ -6,6 +7,7 @@ import { put } from "../../src/store/part.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { upgradeLayout } from "../../src/task/layout-upgrade.ts";
+import { testApp } from "../../src/testing/index.ts";
 import { TroubledStore, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { KEY_A, KEY_B, withKeys } from "./keys.ts";
@@ -132,6 +134,84 @@ test("a failing encoder holds the result, and holds up no other tenant", async (
   expect((await world.drive(waited)).created).toBe(true);
   expect(await world.drive(a.result())).toBe(1);
   expect(run).toHaveBeenCalledTimes(2);
+});
+
+test("erasing a tenant whose key is gone frees the worker that holds its results", async () => {
+  await using world = createWorld();
+  let isGone = false;
+  const encode: Codec["encode"] = (plain, task) =>
+    isGone && task.tags.includes("a")
+      ? Promise.reject(new Error("no key"))
+      : AES.encode(plain, task);
+  const job = defineTask({
+    name: "job",
+    run: (n: number, ctx) => (n < 2 ? n : ctx.step("s", () => n)),
+  });
+  const app = await world.app([job], { codec: { ...AES, encode } });
+  await job.delayMany([0, 1, 2, 3], { tags: ["a"] });
+  isGone = true;
+  const worker = app.createWorker({ concurrency: 2 });
+  await world.drive(worker.start());
+  await world.until(() => worker.running === 4);
+  expect(await world.drive(app.erase({ tag: "a" }))).toMatchObject({ complete: true });
+  await world.until(() => worker.running === 0);
+  expect(await world.drive((await job.delay(5)).result())).toBe(5);
+});
+
+test.each(["remove", "retry"])("undos without their key can be given up, then %s", async (next) => {
+  await using world = createWorld();
+  let isGone = false;
+  const keys = () => (isGone ? Promise.reject(new Error("no key")) : Promise.resolve(AES));
+  const codec: Codec = {
+    encode: async (...given) => (await keys()).encode(...given),
+    decode: async (...given) => (await keys()).decode(...given),
+  };
+  const undo = vi.fn();
+  const saga = defineTask({
+    name: "saga",
+    run: (_: number, ctx) => ctx.step("book", () => 1, { undo }).then(() => ctx.waitFor(go)),
+  });
+  const app = await world.app([saga], { codec });
+  await work(world, app);
+  const handle = await saga.delay(1, { tags: ["a"] });
+  await world.until(async () => (await handle.state()).state === "scheduled");
+  isGone = true;
+  const left = async () => (await world.drive(app.erase({ tag: "a" }))).left.map((it) => it.reason);
+  expect(await left()).toEqual(["key-missing"]);
+  expect(await world.drive(handle.cancel())).toMatchObject({ outcome: "already-requested" });
+  await world.drive(handle.cancel({ grace: 0 }));
+  expect(await handle.state()).toMatchObject({ state: "failed", error: { code: "UNDO_FAILED" } });
+  expect(await left()).toEqual(["undo-failed"]);
+  isGone = next === "remove";
+  await world.drive<unknown>(isGone ? app.tasks.remove(handle.id) : handle.retry());
+  expect(await left()).toEqual([]);
+  expect(undo).toHaveBeenCalledTimes(isGone ? 0 : 1);
+});
+
+test("pausing and resuming moves a schedule to the new key", async () => {
+  await using world = createWorld();
+  const old = await world.app([], withKeys(KEY_A));
+  await old.schedules.create("daily", { task: "echo", input: "x", every: "1d" });
+  const { schedules } = await world.app([], withKeys(KEY_B, KEY_A));
+  await schedules.pause("daily");
+  await schedules.resume("daily");
+  const next = await world.app([], withKeys(KEY_B));
+  expect(await next.schedules.get("daily")).toMatchObject({ input: "x" });
+});
+
+test("the clock of testApp stands still while a key service answers", async () => {
+  const codec: Codec = {
+    encode: (...given) => setTimeout(20, AES.encode(...given)),
+    decode: (...given) => setTimeout(20, AES.decode(...given)),
+  } as Codec;
+  const flow = defineTask({
+    name: "flow",
+    run: (n: number, ctx) => ctx.sleep("wait", "1d").then(() => ctx.step("add", () => n + 1)),
+  });
+  await using t = await testApp({ tasks: [flow], codec });
+  const handle = await flow.delay(1);
+  await t.skip("1d");
+  expect(await handle.state()).toMatchObject({ state: "succeeded", result: 2 });
 });
 
 test("a codec that never answers, or returns no bytes, is named", async () => {

@@ -13,6 +13,7 @@ import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
 import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { bellKey, mailRange } from "../../task/keys/step-keys.ts";
+import { waitsForKey } from "../../task/paused.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
@@ -36,6 +37,7 @@ export async function whyKept(
   const isSettled = root.state?.state === "succeeded";
   for await (const { id, state, readRevision } of treeOf(store, root)) {
     const own = calls.get(id) ?? [];
+    if (isUndoing(state) && waitsForKey(state)) return "key-missing";
     if (!state || !isFinal(state.state) || own.some(isUnderWay)) return "running";
     const races = state.undo ? await readRaces(new StoreSince(store, readRevision), id) : undefined;
     const undos = [...undosIn(races?.steps ?? []).values()].map(({ record }) => record);

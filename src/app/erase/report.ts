@@ -14,6 +14,7 @@ export interface EraseOptions {
 /** Why something was not erased. */
 export type LeftReason =
   | "running"
+  | "key-missing"
   | "caller"
   | "undo-failed"
   | "outcome-unknown"
@@ -52,12 +53,16 @@ export interface EraseReport {
 }
 
 const TEXTS: Readonly<Record<LeftReason, string>> = {
-  running: "It, a step or an undo has not ended. Check that a worker runs, and erase again.",
+  running: "It, a step or an undo has not ended. Erase again later, or ask: etask tasks why ID",
+  "key-missing":
+    "Its undos wait for a key. Restore the key, or give them up: etask tasks cancel ID --grace 0",
   caller: "It has called erase. Erase again from elsewhere, or wait for the end of its retention.",
   "undo-failed":
-    "An undo has failed. Retry the task, or remove it after undoing the step yourself.",
-  "outcome-unknown": "It was interrupted. Check what it did, then resolve or remove it.",
-  "enqueued-by-undo": "An undo has enqueued it. Erase again once it has succeeded.",
+    "An undo has failed; etask tasks tree ID shows which. Retry the task that has it, or undo " +
+    "the step yourself and remove this task.",
+  "outcome-unknown": "It or a step was interrupted. Check what it did, then remove it.",
+  "enqueued-by-undo":
+    "An undo has enqueued it. Erase again once it has succeeded; if it fails, retry or remove it.",
   "new-arrival": "It was created during the erasure. Stop what creates it, and erase again.",
   declared: "An app declares it, and would create it again. Remove it from the code.",
   "other-workflow": "It is a step of a workflow without the tag. Remove that workflow.",

@@ -25,6 +25,7 @@ import type { CancelOptions, CancelReceipt } from "../../task/define/control.ts"
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
+import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/paused.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -76,6 +77,9 @@ export async function cancelTask(
     const { state } = current;
     const facts: CancelFacts = { ...author, at: clock.now() };
     if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
+    if (isUndoing(current) && waitsForKey(current) && graceMs === 0) {
+      return failUndos(store, task, current, facts.at);
+    }
     if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
     if (state !== "running") return cancelWaiting(store, task, current, facts);
     if (task.cancel) return { answer: { id, outcome: "already-requested", state } };
@@ -177,6 +181,24 @@ async function cancelWaiting(
     answer: undoesFirst(current, "cancelled")
       ? { id: spec.id, outcome: "requested", state: "pending" }
       : { id: spec.id, outcome: "cancelled", state: "cancelled" },
+  };
+}
+
+/** Ends a workflow whose key may be gone for good. A retry runs its undos, as after a failed one. */
+async function failUndos(
+  store: Store,
+  task: StoredTask,
+  current: StateRecord,
+  at: number,
+): Promise<Decision<Answer>> {
+  const { id, spec } = task;
+  const { failedMs } = await readRetention(store, spec, positionOf(spec, current).queue);
+  const failed = { ...current, error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
+  const final = finalState(failed, "failed", at, failedMs);
+  const part = move(task, final, { parent: await readParent(store, spec) });
+  return {
+    part: await holdingPermits(store, task, part),
+    answer: { id, outcome: "cancelled", state: "failed" },
   };
 }
 

@@ -115,7 +115,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "key-missing": {
     ...MISSING,
     check: "retries",
-    waitFor: () => "a process that can decode their data",
+    waitFor: () => "a process that has the key",
     advice: "Once it has the key, they resume within 30 seconds, or at once with:",
   },
   due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },

@@ -50,7 +50,7 @@ export function whyPaused({ id, error, dueAt, worker }: TaskView, now: number): 
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
   if (error?.code === "DECODE_FAILED") {
     const cause = error.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
-    const text = `Worker ${worker} paused it for lack of a key.${cause} The next try is ${next}`;
+    const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
     return because("key-missing", text, `etask tasks retry ${id}`);
   }
   const text =

@@ -114,7 +114,7 @@ export const CHANGE_COMMANDS: Presentations = {
 function outcomeText({ outcome, state }: CancelReceipt): string {
   switch (outcome) {
     case "cancelled":
-      return "cancelled";
+      return state === "failed" ? "has failed without running its undos" : "cancelled";
     case "requested":
       return state === "running"
         ? "is running; cancellation requested"

@@ -635,6 +635,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "caller",
           "declared",
           "enqueued-by-undo",
+          "key-missing",
           "new-arrival",
           "other-workflow",
           "outcome-unknown",

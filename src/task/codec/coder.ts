@@ -26,6 +26,8 @@ export type Pending = Promise<unknown> | undefined;
 
 /** The codec of one app or agent. Without one, it fails to decode whatever is encoded. */
 export class Coder {
+  /** Calls of an asynchronous codec that are awaited, and that it has answered. For test clocks. */
+  readonly calls = { open: 0, answered: 0 };
   readonly #codec: Codec | undefined;
   readonly #clock: Clock;
   #reportedAt = Number.NEGATIVE_INFINITY;
@@ -99,13 +101,23 @@ export class Coder {
     try {
       const answer = call();
       if (types.isUint8Array(answer)) return void use(bytesIn(answer));
-      const bytes = Promise.resolve(answer).then(bytesIn);
-      return within(bytes, { ms: CALL_MS_MAX, clock: this.#clock }).then((given) => {
-        if (!given) throw new Error(`the codec did not answer within ${CALL_MS_MAX} ms.`);
-        use(given);
-      });
+      return this.#awaited(answer).then(use);
     } catch (error) {
       return Promise.reject(error);
+    }
+  }
+
+  async #awaited(answer: unknown): Promise<Buffer> {
+    const answered = Promise.resolve(answer).finally(() => {
+      this.calls.answered += 1;
+    });
+    this.calls.open += 1;
+    try {
+      const bytes = await within(answered.then(bytesIn), { ms: CALL_MS_MAX, clock: this.#clock });
+      if (bytes) return bytes;
+      throw new Error(`the codec did not answer within ${CALL_MS_MAX} ms.`);
+    } finally {
+      this.calls.open -= 1;
     }
   }
 

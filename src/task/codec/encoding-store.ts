@@ -6,7 +6,7 @@
  *
  * A codec may take its time. Commits that name a key which an earlier one writes still reach the
  * store after that one; all others may overtake it, so one tenant's key holds up no other tenant.
- * If the codec fails, nothing is sent, and the error is that of an outage.
+ * If the codec fails, nothing is written, and the error is that of an outage.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -15,6 +15,8 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Deposit, NewValue, StoreInbox } from "../../store/inbox.ts";
 import type { Part, Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
+import { keyRange } from "../../store/range.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
 import { taskKey } from "../keys/keyspace.ts";
@@ -81,9 +83,22 @@ class EncodingStore extends PassingStore {
     for (const key of keys) this.#unsent.set(key, turn);
     return turn.then(([own]) => {
       for (const key of keys) if (this.#unsent.get(key) === turn) this.#unsent.delete(key);
-      if (own.status === "rejected") throw own.reason;
-      return send();
+      return own.status === "rejected" ? this.#commitIfStale(parts, own.reason) : send();
     });
+  }
+
+  /** A part that can never apply needs no encoding, so an attempt that has lost its task ends. */
+  async #commitIfStale(parts: readonly Part[], failure: unknown): Promise<PartResult[]> {
+    const encoded = parts.map((part) => this.#parts.get(part));
+    const refused: PartResult[] = [];
+    for (const part of parts.filter((_, index) => !encoded[index])) {
+      const refusal = await refusalOf(this.below, part).catch(() => undefined);
+      if (!refusal) throw failure;
+      refused.push(refusal);
+    }
+    const others = encoded.filter((part) => part !== undefined);
+    const sent = others.length > 0 ? [...(await this.below.commit(others))] : [];
+    return encoded.map((part) => (part ? sent : refused).shift() as PartResult);
   }
 
   #unsentBefore(parts: readonly Part[]): Promise<unknown>[] {
@@ -156,6 +171,18 @@ class EncodingStore extends PassingStore {
     const passes = (error: unknown) => isUnavailable(error) && clock.monotonic() < until;
     return untilAnswered(async () => tries.pop() ?? encode(), patience.runtime, NEVER, passes);
   }
+}
+
+/** What the store would answer, if a key has changed that the part needs unchanged. */
+async function refusalOf(store: Store, part: Part): Promise<PartResult | undefined> {
+  for (const guard of part.guards) {
+    if (guard.is !== "unchanged") continue;
+    const { entries, revision } = await store.range(keyRange(guard.key), { limit: 1 });
+    if (revision < guard.modRevision || entries[0]?.modRevision === guard.modRevision) continue;
+    const reads = (part.otherwise ?? []).map((key) => getSince(store, key, revision));
+    return { applied: false, revision, reads: await Promise.all(reads) };
+  }
+  return undefined;
 }
 
 function after(pending: Pending, action: () => void): Pending {

@@ -3,6 +3,7 @@ import { commonMessage } from "../../base/text/common-message.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { ENCRYPTED, type Envelope, isEnvelope } from "../../base/values/envelope.ts";
 import { briefFailure, type TaskFailure } from "../failure.ts";
+import { UNDOS_GIVEN_UP } from "../paused.ts";
 import type { LogRecord } from "../records/records.ts";
 import type { UserField } from "./user-fields.ts";
 
@@ -69,8 +70,9 @@ export function encodedIn({
 }
 
 /** Why a task waits for a key is written and read without one. A thrown error has a stack. */
-function isAboutKey({ name: _, message: _text, code, ...rest }: TaskFailure): boolean {
-  return code === "DECODE_FAILED" && Object.keys(rest).length === 0;
+function isAboutKey({ name: _, message, code, ...rest }: TaskFailure): boolean {
+  const isOurs = code === "DECODE_FAILED" || message === UNDOS_GIVEN_UP.message;
+  return isOurs && Object.keys(rest).length === 0;
 }
 
 /** The plain part of a failure. Similar messages get the same digest, so they are still grouped. */
