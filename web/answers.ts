@@ -9,7 +9,8 @@ import { useEffect, useState } from "preact/hooks";
 import { type DashboardAnswers, DashboardError } from "../src/client/index.ts";
 import { client, lost, past, readSession } from "./state.ts";
 
-const hidden = signal(document.hidden);
+/** Whether the tab has been hidden for a while, and so is to hold no connection. */
+export const hidden = signal(document.hidden);
 let hiding: ReturnType<typeof setTimeout> | undefined;
 const HIDDEN_MS = 10_000;
 document.addEventListener("visibilitychange", () => {

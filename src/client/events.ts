@@ -16,6 +16,7 @@ export function checkClientOptions(what: string, given: object, known: readonly 
 
 const RETRY_MS_MAX = 10_000;
 const RETRY_MS_FIRST = 500;
+const LASTED_MS = 2_000;
 
 /**
  * The data of all events, from one connection after the other, until `signal` aborts. `connect`
@@ -30,17 +31,26 @@ export async function* followEvents(
   let pauseMs = RETRY_MS_FIRST;
   while (!signal?.aborted) {
     let hasYielded = false;
+    // After a routine end the next connection follows at once, or live text would stall.
+    let hasLasted = false;
+    const timer = setTimeout(() => {
+      hasLasted = true;
+    }, LASTED_MS);
     try {
       for await (const data of eventsIn(await connect())) {
+        if (signal?.aborted) return;
         hasYielded = true;
         pauseMs = RETRY_MS_FIRST;
         yield data;
       }
       if (!hasYielded) throw new Error("The connection was closed.");
+      if (hasLasted) continue;
     } catch (error) {
       if (signal?.aborted) return;
       if (isFinal(error)) throw error;
       onLost?.(error as Error);
+    } finally {
+      clearTimeout(timer);
     }
     await pause(pauseMs, signal);
     pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX);

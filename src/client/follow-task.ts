@@ -1,20 +1,32 @@
 /** For your own web pages: the tasks for which a token was made. The feed serves this module. */
 
+import type { StreamEvent, StreamReader } from "../task/define/stream.ts";
 import { checkClientOptions, type FollowOptions } from "./events.ts";
 import type { FollowedTask, FollowedTasks } from "./feed-answers.ts";
-import type { FeedToken } from "./feed-token.ts";
+import { type FeedToken, FollowError } from "./feed-token.ts";
+import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
 import { subscribe } from "./subscription.ts";
 
 export type { CancelledTask, ListedTask, TaskStatus } from "./feed-answers.ts";
 export { FollowError } from "./feed-token.ts";
 export { type RequestCancelOptions, requestCancel } from "./request-cancel.ts";
-export type { FeedToken, FollowedTask, FollowedTasks };
+export type {
+  FeedToken,
+  FollowedTask,
+  FollowedTasks,
+  FollowFromOptions,
+  StreamEvent,
+  StreamReader,
+};
 
 /** Options of {@link followTask}. */
 export interface FollowTaskOptions extends FollowOptions {
   /** The task, if the token is for a tag. */
   readonly id?: string;
 }
+
+/** Options of {@link followStream}. */
+export interface FollowStreamOptions extends FollowTaskOptions, FollowFromOptions {}
 
 /** Options of {@link followTasks}. */
 export interface FollowTasksOptions extends FollowOptions {
@@ -66,4 +78,34 @@ export async function* followTasks<Result = unknown, Detail = unknown>(
   checkClientOptions("followTasks", options, ["limit", "cursor", "signal", "onLost"]);
   const { limit, cursor } = options;
   yield* subscribe<FollowedTasks<Result, Detail>>(url, token, { list: 1, limit, cursor }, options);
+}
+
+/**
+ * Yields the events of a task's stream, each once and in order, until the task has ended; `ended`
+ * then says how. The token must name the stream. It reconnects like {@link followTask}, and shares
+ * its connection.
+ *
+ * ```ts
+ * for await (const event of followStream("/progress", token, "answer")) render(event);
+ * ```
+ *
+ * @throws FollowError from the loop, when the stream cannot be followed (any more).
+ */
+export function followStream<Chunk = unknown>(
+  url: string,
+  token: FeedToken,
+  stream: string,
+  options: FollowStreamOptions = {},
+): StreamReader<Chunk> {
+  if (typeof stream !== "string") {
+    throw new TypeError('followStream takes the name of a stream, such as "answer".');
+  }
+  checkClientOptions("followStream", options, ["id", "after", "signal", "onLost"]);
+  const query = { stream, id: options.id, after: options.after || undefined };
+  return readerOfFrames(async function* () {
+    for await (const frame of subscribe<StreamFrame<Chunk>>(url, token, query, options)) {
+      if (!frame.type) throw new FollowError(501, "The server's etask is too old for streams.");
+      yield frame;
+    }
+  });
 }

@@ -10,6 +10,7 @@
  * ```
  */
 
+import type { StreamReader } from "../task/define/stream.ts";
 import type {
   Act,
   Acted,
@@ -32,6 +33,7 @@ import type {
   WorkerList,
 } from "./contract.ts";
 import { checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
+import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
 
@@ -54,6 +56,10 @@ export interface DashboardAnswers {
   readonly log: readonly [
     query: { readonly id: string; readonly after?: number },
     answer: LogAnswer,
+  ];
+  readonly streams: readonly [
+    query: { readonly id: string },
+    answer: { readonly names: readonly string[] },
   ];
   readonly history: readonly [query: AtQuery & { readonly id: string }, answer: HistoryAnswer];
   readonly payload: readonly [
@@ -183,7 +189,6 @@ export class DashboardClient {
       known.clear();
       options.onLost?.(why);
     };
-    const isFinal = (error: unknown) => error instanceof DashboardError && !isPassing(error);
     for await (const data of followEvents(connect, isFinal, {
       ...(signal && { signal }),
       onLost,
@@ -196,6 +201,32 @@ export class DashboardClient {
       const last = looks[look]?.[0] === "log" && (answer as LogAnswer | undefined)?.lines.at(-1);
       if (last) queries[look] = { ...queries[look], after: last.line };
       yield { ...event, ...(refused && { refused: new DashboardError(refused.status, refused) }) };
+    }
+  }
+
+  /**
+   * The events of a task's stream, each once and in order, until the task has ended. Reconnects
+   * like {@link follow}.
+   *
+   * @throws DashboardError from the loop.
+   */
+  stream<Chunk = unknown>(
+    id: string,
+    name: string,
+    options: FollowFromOptions = {},
+  ): StreamReader<Chunk> {
+    checkClientOptions("stream", options, ["after", "signal", "onLost"]);
+    return readerOfFrames(() => this.#frames<Chunk>(id, name, options));
+  }
+
+  async *#frames<Chunk>(id: string, name: string, options: FollowFromOptions) {
+    let { after, signal = null } = options;
+    const connect = () => this.#send("stream", { id, name, after }, { signal });
+    for await (const data of followEvents(connect, isFinal, options)) {
+      const frame = JSON.parse(data) as StreamFrame<Chunk> | Refusal;
+      if ("cursor" in frame) after = frame.cursor;
+      if (!("status" in frame)) yield frame;
+      else if (frame.status < 500) throw new DashboardError(frame.status, frame);
     }
   }
 
@@ -257,6 +288,10 @@ function textOf(query: object = {}): string {
 /** Creates a client for scripts and programs, or for your own pages. */
 export function createClient(options: ClientOptions = {}): DashboardClient {
   return new DashboardClient(options);
+}
+
+function isFinal(error: unknown): boolean {
+  return error instanceof DashboardError && !isPassing(error);
 }
 
 /** The store may return, and so may a server behind a proxy. */

@@ -1,16 +1,18 @@
-/** Follows one task or list of the feed, over any number of tokens. */
+/** Follows one task, list or stream of the feed, over any number of tokens. */
 
 import type { FollowOptions } from "./events.ts";
 import type { NotFollowed } from "./feed-answers.ts";
 import { currentToken, type FeedToken, FollowError } from "./feed-token.ts";
 import { joinStream } from "./task-streams.ts";
 
+const UPDATES_MAX = 10_000;
+
 /** What a token is used for; empty for the token's own task. */
 type Query = Readonly<Record<string, string | number | undefined>>;
 
 /**
- * Yields each new value until `signal` aborts. A new token continues with the current value, so
- * the caller does not notice a renewal.
+ * Yields each new value until `signal` aborts. A new token continues with the current value, or
+ * after the last cursor, so the caller does not notice a renewal.
  */
 export async function* subscribe<Value>(
   url: string,
@@ -24,13 +26,13 @@ export async function* subscribe<Value>(
   }
   const renews = typeof token === "function";
   // With a query, even an empty one, the server reports an expiry at once.
-  const suffix = renews || `${params}` ? `.${params}` : "";
+  const suffix = () => (renews || `${params}` ? `.${params}` : "");
   let last: string | undefined;
   let refusals = 0;
   while (!options.signal?.aborted) {
-    const asked = `${await currentToken(token)}${suffix}`;
+    const current = await currentToken(token);
     try {
-      for await (const value of valuesOf(url, asked, params.has("list"), options)) {
+      for await (const value of valuesOf(url, () => current + suffix(), params, options)) {
         refusals = 0;
         const text = JSON.stringify(value);
         if (text !== last) yield value as Value;
@@ -44,21 +46,29 @@ export async function* subscribe<Value>(
   }
 }
 
-/** With `newestOnly`, a slow reader skips values that are already outdated. */
+/**
+ * Keeps the last cursor in `params`. A slow reader skips lists that are already outdated. If it is
+ * far behind, this stops receiving, and ends once the reader has caught up.
+ */
 async function* valuesOf(
   url: string,
-  token: string,
-  newestOnly: boolean,
+  tokenOf: () => string,
+  params: URLSearchParams,
   { signal, onLost }: FollowOptions,
 ): AsyncGenerator<object, void> {
   const updates: object[] = [];
   let refusal: NotFollowed | undefined;
+  let isFull = false;
   let wake = () => {};
   const leave = joinStream(url, {
-    token,
+    get token() {
+      return tokenOf();
+    },
     onUpdate: (value) => {
-      if (newestOnly) updates.length = 0;
-      updates.push(value);
+      if (params.has("list")) updates.length = 0;
+      else if ("cursor" in value) params.set("after", String(value.cursor));
+      isFull = updates.push(value) >= UPDATES_MAX;
+      if (isFull) leave();
       wake();
     },
     refused: (why) => {
@@ -74,6 +84,7 @@ async function* valuesOf(
       const value = updates.shift();
       if (value) yield value;
       else if (refusal) throw new FollowError(refusal.status, refusal.message);
+      else if (isFull) return;
       else {
         await new Promise<void>((resolve) => {
           wake = resolve;

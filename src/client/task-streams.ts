@@ -4,12 +4,13 @@
  */
 import { followEvents } from "./events.ts";
 import type { FollowedTask, FollowedTasks, NotFollowed } from "./feed-answers.ts";
+import type { StreamFrame } from "./followed-stream.ts";
 
-/** Somebody who follows a task or a list. */
+/** Somebody who follows a task, a list or a stream. */
 export interface Follower {
-  /** With its query, if it has one. */
+  /** With its query, if it has one. It is read for each connection, because a cursor moves. */
   readonly token: string;
-  readonly onUpdate: (value: FollowedTask | FollowedTasks) => void;
+  readonly onUpdate: (value: FollowedTask | FollowedTasks | StreamFrame) => void;
   /** It cannot be followed, or not any more. */
   readonly refused: (refusal: NotFollowed) => void;
   readonly lost: (why: Error) => void;
@@ -20,6 +21,7 @@ interface FeedEvent {
   readonly of: number;
   readonly task?: FollowedTask;
   readonly list?: FollowedTasks;
+  readonly stream?: StreamFrame;
   readonly refused?: NotFollowed;
 }
 
@@ -101,6 +103,8 @@ class TaskStreams {
     };
     try {
       for await (const data of followEvents(connect, isFinal, { signal, onLost })) {
+        // The next connection has taken over, from the cursors as they were then.
+        if (signal.aborted) return;
         const event = JSON.parse(data) as FollowedTask | FeedEvent;
         this.#notify(asked, "of" in event ? event : { of: 0, task: event });
         if (!asked.some((each) => this.#followers.has(each))) return;
@@ -117,16 +121,16 @@ class TaskStreams {
     }
   }
 
-  #notify(asked: readonly Follower[], { of, task, list, refused }: FeedEvent): void {
+  #notify(asked: readonly Follower[], { of, task, list, stream, refused }: FeedEvent): void {
     const follower = asked[of];
-    const value = task ?? list;
+    const value = task ?? list ?? stream;
     const text = JSON.stringify(value ?? refused);
     if (!follower || !this.#followers.has(follower) || this.#followers.get(follower) === text)
       return;
     this.#followers.set(follower, text);
     if (value) follower.onUpdate(value);
     if (refused) follower.refused(refused);
-    if (refused || task?.ended) this.leave(follower);
+    if (refused || task?.ended || stream?.type === "end") this.leave(follower);
   }
 }
 

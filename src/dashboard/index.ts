@@ -44,7 +44,8 @@ export interface DashboardOptions<Own = OwnRequest> {
   readonly label?: string;
   /**
    * Removes secrets from a task before it leaves the server, and returns the rest. It is not
-   * applied to logs: do not grant `payloads` to users who must not see them.
+   * applied to logs: do not grant `payloads` to users who must not see them. Changing a task's
+   * input or result hides its streams.
    */
   readonly redact?: Redact;
 }

@@ -8,6 +8,7 @@
  * streams are short, and the client reconnects for as long as the server accepts connections.
  */
 
+import { onAbort } from "../base/async/aborted.ts";
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import { printableJson } from "../base/text/printable.ts";
@@ -26,7 +27,7 @@ const TICKS_REFUSED = 10;
 const SILENCE_MS_MAX = 15_000;
 
 /** Response headers of a stream. Compression would delay events. */
-export function streamHeaders(isWatched: boolean): Record<string, string> {
+function streamHeaders(isWatched: boolean): Record<string, string> {
   return {
     "content-type": "text/event-stream; charset=utf-8",
     "cache-control": "no-cache, no-transform",
@@ -37,18 +38,61 @@ export function streamHeaders(isWatched: boolean): Record<string, string> {
 }
 
 /** A source of events, which ends when `signal` aborts. */
-type EventSource = (signal: AbortSignal) => AsyncIterable<string>;
+export type LiveSource<Value = string> = (signal: AbortSignal) => AsyncIterable<Value>;
+
+/** JSON, alone or with the id after which a client can continue. */
+export type SentEvent = string | { readonly id: string; readonly data: string };
+
+function linesOf(event: SentEvent): string {
+  if (typeof event !== "string") return `id: ${event.id}\n${linesOf(event.data)}`;
+  // Some clients take characters for a line break that JSON allows in a text.
+  return `data: ${printableJson(event)}`;
+}
+
+/** How long a stream lasts before its client must reconnect, and is authorized again. */
+export function lifeMs(isWatched: boolean): number {
+  return isWatched ? LIFE_MS : SHORT_LIFE_MS;
+}
+
+/** Answers with streams of events, up to `max` at once, and beyond that with `refuse`. */
+export class EventConnections {
+  readonly #clock: Clock;
+  readonly #refuse: () => Response;
+  #free: number;
+
+  constructor(max: number, clock: Clock, refuse: () => Response) {
+    this.#free = max;
+    this.#clock = clock;
+    this.#refuse = refuse;
+  }
+
+  /** Rejects if `open` does. */
+  async serve(open: () => Promise<LiveSource<SentEvent>>, isWatched: boolean): Promise<Response> {
+    if (this.#free === 0) return this.#refuse();
+    this.#free -= 1;
+    const ended = () => {
+      this.#free += 1;
+    };
+    try {
+      const body = eventStream(await open(), this.#clock, ended);
+      return new Response(body, { headers: streamHeaders(isWatched) });
+    } catch (error) {
+      ended();
+      throw error;
+    }
+  }
+}
 
 /** Sends the results of `source` as events, until the reader disconnects or there are no more. */
 export function eventStream(
-  source: EventSource,
+  source: LiveSource<SentEvent>,
   clock: Clock,
   ended: () => void,
 ): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stop = new AbortController();
   const events = source(stop.signal)[Symbol.asyncIterator]();
-  let next: Promise<IteratorResult<string>> | undefined;
+  let next: Promise<IteratorResult<SentEvent>> | undefined;
   let isOver = false;
   const end = () => {
     if (!isOver) ended();
@@ -63,8 +107,7 @@ export function eventStream(
           if (stop.signal.aborted) return;
           if (found) next = undefined;
           if (!found?.done) {
-            // Some clients take characters for a line break that JSON allows in a text.
-            const text = found ? `data: ${printableJson(found.value)}` : ": nothing new";
+            const text = found ? linesOf(found.value) : ": nothing new";
             controller.enqueue(encoder.encode(`${text}\n\n`));
             return;
           }
@@ -83,17 +126,23 @@ export function eventStream(
   );
 }
 
-/** Ends a source of events {@link SHORT_LIFE_MS} after its first event, by aborting its signal. */
-export function shortLived(source: EventSource, clock: Clock): EventSource {
+/** Ends a source of events `ms` after its first event, by aborting its signal. */
+export function shortLived<Value>(
+  source: LiveSource<Value>,
+  clock: Clock,
+  ms: number = SHORT_LIFE_MS,
+): LiveSource<Value> {
   return async function* (signal) {
     const over = new AbortController();
     let cancel: (() => void) | undefined;
+    const forget = onAbort(signal, () => cancel?.());
     try {
       for await (const event of source(AbortSignal.any([signal, over.signal]))) {
-        cancel ??= clock.after(SHORT_LIFE_MS, () => over.abort());
+        cancel ??= clock.after(ms, () => over.abort());
         yield event;
       }
     } finally {
+      forget();
       cancel?.();
     }
   };
@@ -113,7 +162,7 @@ export async function* liveAnswers(
   const known: string[] = [];
   const sent: string[] = [];
   const rests = looks.map(() => 0);
-  const endsAt = clock.monotonic() + (isWatched ? LIFE_MS : SHORT_LIFE_MS);
+  const endsAt = clock.monotonic() + lifeMs(isWatched);
   while (!signal.aborted && clock.monotonic() < endsAt) {
     const asked = looks.map((look, n) => {
       const rest = rests[n] ?? 0;

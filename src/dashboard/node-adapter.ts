@@ -91,7 +91,7 @@ function webRequestOf(message: Message & Additions, parsed: unknown, signal: Abo
   if (message.readableDidRead && parsed === undefined) {
     throw new Error(
       "The server has already read the request body: pass it to dashboard.node as the third " +
-        "argument.",
+        "argument, or to feed.node.",
     );
   }
   const body = message.readableDidRead

@@ -7,6 +7,7 @@ import { copyJson } from "../base/values/json.ts";
 import { shown } from "../base/values/options.ts";
 import type { TaskFailure, TaskView } from "../index.ts";
 import type { Visitor } from "./access.ts";
+import { Forbidden } from "./refusal.ts";
 
 /**
  * Removes what the user must not see from a task. Every error, including those of earlier attempts
@@ -37,6 +38,34 @@ export function redactionFor({ rights, user }: Visitor, redact: Redact | undefin
       !isDeepStrictEqual(cut({ ...task, input: copyJson(task.input) }).input, task.input));
   if (rights.has("payloads")) return { redact: cut, redacts: redact !== undefined, altersInput };
   return { redact: (task) => withoutPayloads(cut(task)), redacts: true, altersInput };
+}
+
+/**
+ * Returns a check for a task's chunks. A secret may span several chunks, so a stream cannot be
+ * redacted piece by piece: it is hidden if `redact` changes the task's input or result, or a chunk
+ * in the place of the result.
+ *
+ * @throws Forbidden if it is hidden; so does the check.
+ */
+export function requireUnredacted(
+  { redact, altersInput }: Redaction,
+  task: TaskView,
+): (chunk: unknown) => void {
+  if (!altersInput) return () => {};
+  const hidden = () =>
+    new Forbidden("Parts of this task are hidden from you, and so are its streams.");
+  const check = (value: unknown) => {
+    try {
+      if (isDeepStrictEqual(redact({ ...task, result: copyJson(value) }).result, value)) return;
+    } catch {
+      // It expects a result of another shape, and so means to change it.
+    }
+    throw hidden();
+  };
+  // With a copy, because `redact` may modify the result in place.
+  if (task.encrypted || altersInput({ ...task, result: copyJson(task.result) })) throw hidden();
+  check(task.result);
+  return check;
 }
 
 function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskView {

@@ -14,15 +14,21 @@ import { publish } from "../base/events/events.ts";
 import { systemClock as clock } from "../base/time/clock.ts";
 import { VERSION } from "../base/version.ts";
 import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
+import { requireId } from "../task/keys/names.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { viewOf } from "../task/read/view.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
 import { actIn, performAct } from "./acts/act.ts";
 import { assetAnswer, readPage } from "./assets.ts";
-import { eventStream, liveAnswers, streamHeaders } from "./live.ts";
+import { EventConnections, type LiveSource, lifeMs, liveAnswers, shortLived } from "./live.ts";
 import { openApiDocument } from "./openapi.ts";
 import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
+import { requireUnredacted } from "./redaction.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import { readBody } from "./request-body.ts";
+import { cursorIn, openFrames, streamFrames } from "./stream-frames.ts";
 import type { Viewed, Viewer, ViewRequest } from "./viewer.ts";
 import { VIEWS } from "./views/views.ts";
 
@@ -38,7 +44,9 @@ export class Responder {
   readonly #viewer: Viewer;
   readonly #authorize: Authorize<unknown>;
   readonly #label: string | undefined;
-  #streams = 0;
+  readonly #connections = new EventConnections(STREAMS_MAX, clock, () =>
+    tooMany("live connections. Close some of its tabs, or reload later."),
+  );
   #operations = 0;
 
   constructor(app: App, viewer: Viewer, authorize: Authorize<unknown>, label: string | undefined) {
@@ -70,6 +78,7 @@ export class Responder {
     if (name === "openapi.json") return json(JSON.stringify(openApiDocument()));
     if (name.includes(".")) return this.#operate(name, request, visitor);
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
+    if (name === "stream") return this.#stream(request, visitor, isWatched);
     if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor, isWatched);
     return json(
       (await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal)).text,
@@ -79,14 +88,11 @@ export class Responder {
   /**
    * Streams everything that a page shows over one connection, because browsers limit their number.
    */
-  #follow(asked: readonly string[], visitor: Visitor, isWatched: boolean): Response {
+  #follow(asked: readonly string[], visitor: Visitor, isWatched: boolean): Promise<Response> {
     if (asked.length === 0 || asked.length > READS_MAX) {
       throw new InvalidOptionsError(
         `look must be given 1 to ${READS_MAX} times, such as look=overview; got ${asked.length}.`,
       );
-    }
-    if (this.#streams >= STREAMS_MAX) {
-      return tooMany("live connections. Close some of its tabs, or reload later.");
     }
     const looks = asked.map((text) => {
       const [name = "", query] = text.split(/\?(.*)/s, 2);
@@ -100,16 +106,27 @@ export class Responder {
         return viewed;
       };
     });
-    this.#streams += 1;
-    const ended = () => {
-      this.#streams -= 1;
-    };
-    const body = eventStream(
-      (signal) => liveAnswers(looks, clock, signal, isWatched),
-      clock,
-      ended,
-    );
-    return new Response(body, { headers: streamHeaders(isWatched) });
+    const source: LiveSource = (signal) => liveAnswers(looks, clock, signal, isWatched);
+    return this.#connections.serve(async () => source, isWatched);
+  }
+
+  async #stream(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
+    requireRight(visitor, "payloads");
+    const query = new URL(request.url).searchParams;
+    const id = requireId(query.get("id") ?? "");
+    const task = await readTask(this.#app.services.store, id);
+    if (!task) throw new TaskNotFoundError(id);
+    const frames = streamFrames(this.#app, {
+      id,
+      name: query.get("name") ?? "",
+      after: cursorIn(request),
+      admit: ({ createRevision }) => {
+        if (createRevision !== task.createRevision) throw new TaskNotFoundError(id);
+      },
+      admitChunk: requireUnredacted(this.#viewer.redactionFor(visitor), viewOf(task)),
+    });
+    const source = shortLived(frames, clock, lifeMs(isWatched));
+    return this.#connections.serve(() => openFrames(source, request, reported), isWatched);
   }
 
   async #session(visitor: Visitor): Promise<DashboardSession> {
@@ -169,9 +186,15 @@ export class Responder {
 
 /** The answer to a request that failed. */
 export function failedAnswer(error: unknown): Response {
+  const { status, ...body } = reported(error);
+  return json(JSON.stringify(body), status);
+}
+
+/** What the client is told of an error. An unexpected one is logged. */
+function reported(error: unknown) {
   const { status, body } = refusedWith(error);
   if (status === 500) publish("etask:loop:failed", { loop: "dashboard", error });
-  return json(JSON.stringify(body), status);
+  return { status, ...body };
 }
 
 /** @throws NotFound, Forbidden */

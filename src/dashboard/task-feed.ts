@@ -13,17 +13,26 @@ import { appOnUse } from "../base/process/require-app.ts";
 import { bearerOf } from "../base/security/bearer.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { type Duration, durationMs } from "../base/time/duration.ts";
-import { requireBoolean, requireKnownKeys, requireText } from "../base/values/options.ts";
+import { requireBoolean, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
+import type { NotFollowed } from "../client/feed-answers.ts";
+import { requireStreamName } from "../task/define/stream.ts";
 import { requireId } from "../task/keys/names.ts";
 import { requireTag } from "../task/tags.ts";
 import { assetAnswer } from "./assets.ts";
+import { callbackRoute } from "./feed/callback.ts";
 import { type Grant, signGrant } from "./feed/grant.ts";
 import { ListWatch } from "./feed/list-watch.ts";
-import { cancelCovered } from "./feed/one-task.ts";
-import { FeedRefusal, feedRefusalOf } from "./feed/refusal.ts";
-import { type FeedParts, openSubscriptions, requireGrant } from "./feed/subscriptions.ts";
-import { eventStream, shortLived, streamHeaders } from "./live.ts";
+import { cancelCovered, coveredStream } from "./feed/one-task.ts";
+import { feedRefusalOf } from "./feed/refusal.ts";
+import {
+  type FeedParts,
+  openSubscriptions,
+  requireGrant,
+  whileValid,
+} from "./feed/subscriptions.ts";
+import { EventConnections, type LiveSource, shortLived } from "./live.ts";
 import { type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";
+import { cursorIn, openFrames } from "./stream-frames.ts";
 
 /** Options of {@link createTaskFeed}. */
 export interface TaskFeedOptions {
@@ -40,6 +49,8 @@ export interface TokenOptions {
   readonly result?: boolean;
   /** Whether the token also permits cancelling. Default: no. */
   readonly cancel?: boolean;
+  /** The streams that the token opens, or their names. Default: none. */
+  readonly streams?: readonly (string | { readonly name: string })[];
 }
 
 /** Signs tokens, and answers requests with them. */
@@ -51,14 +62,15 @@ export interface TaskFeed {
   token(tasks: string | { readonly tag: string }, options?: TokenOptions): string;
   /** For Hono, Next and others that use `fetch` requests and responses. */
   readonly fetch: (request: Request) => Promise<Response>;
-  /** For Express, Fastify, Koa and `node:http`. */
-  readonly node: (request: NodeRequest, response: NodeResponse) => Promise<void>;
+  /** For Express, Fastify, Koa and `node:http`. `body` is as for the dashboard. */
+  readonly node: (request: NodeRequest, response: NodeResponse, body?: unknown) => Promise<void>;
 }
 
 const SECRET_LENGTH_MIN = 32;
 const SECRET_LENGTH_MAX = 1_024;
 const DAY_MS = 86_400_000;
 const STREAMS_MAX = 10_000;
+const NAMES_MAX = 16;
 const UNAVAILABLE = { status: 503, message: "The tasks cannot be read now. Try again later." };
 /** The part of `etask/client` that a page needs, for pages without a bundler. */
 const SCRIPT = "follow-task.js";
@@ -85,27 +97,21 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
     );
   }
   const feed: FeedParts = { appOf, secret, clock, watch: new ListWatch() };
-  let streams = 0;
+  const connections = new EventConnections(STREAMS_MAX, clock, () =>
+    json(503, { message: "Too many task streams are open. Try again later." }),
+  );
+  const complete = callbackRoute(appOf, reported);
   const answerTo = async (request: Request, isWatched: boolean): Promise<Response> => {
     const { pathname, searchParams } = new URL(request.url);
     if (pathname.endsWith(`/${SCRIPT}`)) return script(request);
     if (searchParams.get("action") === "cancel") return cancel(feed, request, searchParams);
-    const source = await openSubscriptions(feed, bearerOf(request.headers));
-    if (streams >= STREAMS_MAX) {
-      throw new FeedRefusal(503, "Too many task streams are open. Try again later.");
-    }
-    streams += 1;
-    const ended = () => {
-      streams -= 1;
-    };
-    const body = eventStream(isWatched ? source : shortLived(source, clock), clock, ended);
-    return new Response(body, { headers: streamHeaders(isWatched) });
+    const callback = searchParams.get("callback");
+    if (callback !== null) return complete(callback, request);
+    return connections.serve(() => openEvents(feed, request, isWatched), isWatched);
   };
   const answer = (request: Request, _own: unknown, isWatched: boolean) =>
     answerTo(request, isWatched).catch((error: unknown) => {
-      const refusal = feedRefusalOf(error);
-      if (!refusal) publish("etask:loop:failed", { loop: "task feed", error });
-      const { status, message } = refusal ?? UNAVAILABLE;
+      const { status, message } = reported(error);
       return json(status, { message });
     });
   return {
@@ -115,8 +121,28 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
       return signGrant({ ...scopeOf(tasks, now), ...rightsOf(given, clock) }, secret);
     },
     fetch: (request) => answer(request, undefined, false),
-    node: (message, response) => serveNode(answer, message, response),
+    node: (message, response, body) => serveNode(answer, message, response, body),
   };
+}
+
+/** What the sender is told of an error. A fault of the server is logged instead. */
+function reported(error: unknown): NotFollowed {
+  const refusal = feedRefusalOf(error);
+  if (!refusal) publish("etask:loop:failed", { loop: "task feed", error });
+  return refusal ?? UNAVAILABLE;
+}
+
+/** The one stream that the URL names, or else the subscriptions in the header. */
+async function openEvents(feed: FeedParts, request: Request, isWatched: boolean) {
+  const query = new URL(request.url).searchParams;
+  const bearer = bearerOf(request.headers);
+  const bounded = <Value>(source: LiveSource<Value>) =>
+    isWatched ? source : shortLived(source, feed.clock);
+  if (!query.has("stream")) return bounded(await openSubscriptions(feed, bearer));
+  const grant = requireGrant(feed, bearer);
+  query.set("after", cursorIn(request) ?? "");
+  const frames = whileValid(coveredStream(await feed.appOf(), grant, query), grant, feed.clock);
+  return openFrames(bounded(frames), request, reported);
 }
 
 function scopeOf(tasks: string | { readonly tag: string }, now: number): Partial<Grant> {
@@ -126,12 +152,23 @@ function scopeOf(tasks: string | { readonly tag: string }, now: number): Partial
 }
 
 function rightsOf(given: TokenOptions, clock: Clock): Grant {
-  requireKnownKeys("token", given, ["expiresIn", "result", "cancel"]);
+  requireKnownKeys("token", given, ["expiresIn", "result", "cancel", "streams"]);
   return {
     until: clock.now() + durationMs("expiresIn", given.expiresIn ?? "1h", 1_000, 30 * DAY_MS),
     result: requireBoolean("result", given.result ?? false),
     ...(requireBoolean("cancel", given.cancel ?? false) && { cancel: true }),
+    ...(given.streams !== undefined && { streams: namesOf(given.streams) }),
   };
+}
+
+function namesOf(streams: TokenOptions["streams"]): string[] {
+  if (!Array.isArray(streams) || streams.length > NAMES_MAX) {
+    throw new InvalidOptionsError(
+      `streams must be a list of at most ${NAMES_MAX} streams or names, such as ["answer"]; ` +
+        `got ${shown(streams)}.`,
+    );
+  }
+  return streams.map(requireStreamName);
 }
 
 async function cancel(feed: FeedParts, request: Request, query: URLSearchParams) {

@@ -8,7 +8,7 @@ import { allCommands } from "../cli/within.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/sources.ts";
 import { commandsOf, type Told } from "./commands.ts";
-import { type Block, ORM_GUIDES, readPages } from "./pages.ts";
+import { ASSISTANT_GUIDE, type Block, ORM_GUIDES, readPages } from "./pages.ts";
 import { type Project, writeProject } from "./project.ts";
 import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
 
@@ -43,7 +43,7 @@ let project: Project;
 
 beforeAll(async () => {
   // Other tests install the libraries that these pages need, and run them.
-  const elsewhere = [FRAMEWORKS, ...ORM_GUIDES];
+  const elsewhere = [FRAMEWORKS, ASSISTANT_GUIDE, ...ORM_GUIDES];
   project = await writeProject(pages.filter(({ path }) => !elsewhere.includes(path)));
 });
 

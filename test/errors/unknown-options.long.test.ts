@@ -73,6 +73,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["listAgents", store, BAD],
     ["createDashboard createMetrics createProbe createTaskFeed serveProbe", APP, BAD],
     ["requestCancel followTask followTasks", url, "token", BAD],
+    ["followStream", url, "token", "a", BAD],
     ["openStore", "memory:", BAD],
     ["openEmbeddedStore", { directory, ...BAD }],
     ["openEtcdStore", { endpoints: [address], ...BAD }],
@@ -187,6 +188,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   DashboardClient: [
     ["follow", "overview", {}, BAD],
     ["followAll", [], BAD],
+    ["stream", ID, "a", BAD],
   ],
   TestApp: [
     ["restart", BAD],

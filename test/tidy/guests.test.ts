@@ -45,6 +45,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/input",
     "define/run-task",
     "define/steps",
+    "define/stream",
     "define/task-kind",
     "define/task-module",
     "error-fields",
@@ -87,7 +88,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-limit",
     "why/why-queue",
   ],
-  backend: ["deposited", "task-history"],
+  backend: ["deposited", "stream-reader", "task-history"],
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-view"],
   worker: [

@@ -1,4 +1,5 @@
 /** The pages and forms that the first render does not need. They load after it. */
+export { Log } from "../parts/log.tsx";
 export { ErrorPage, ErrorsPage } from "./errors.tsx";
 export { HealthPage } from "./health.tsx";
 export { KindPage, KindsPage } from "./kinds.tsx";
@@ -9,4 +10,5 @@ export { Resolve } from "./resolve.tsx";
 export { RetryFrom } from "./retry-from.tsx";
 export { SchedulePage, SchedulesPage } from "./schedules.tsx";
 export { SendSignal } from "./signal.tsx";
+export { Streams } from "./streams.tsx";
 export { WorkerPage, WorkersPage } from "./workers.tsx";

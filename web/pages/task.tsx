@@ -8,7 +8,6 @@ import { Answer, Bar, Copy, Heading, State } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Json } from "../parts/json.tsx";
-import { Log } from "../parts/log.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, durationText, Since } from "../parts/time.tsx";
@@ -90,7 +89,7 @@ export function TaskPage({
             {cut.input === 0 && !(found.parent && found.finishedAt) && (
               <Edit of={found} inputRedacted={inputRedacted} />
             )}
-            {may("payloads") && <Log id={id} />}
+            {may("payloads") && <Output of={found} />}
             <Facts of={found} />
             <History of={found} />
           </>
@@ -117,6 +116,18 @@ function Forms({
       {hasSteps && <SendSignal to={task} steps={steps} />}
       {hasSteps && <RetryFrom of={task} steps={steps} />}
       {task.state === "failed" && !task.encrypted && <Resolve of={task} steps={steps} />}
+    </>
+  );
+}
+
+/** What the handler writes while it runs. */
+function Output({ of: task }: { readonly of: Task }) {
+  if (typeof secondary.value !== "object") return null;
+  const { Streams, Log } = secondary.value;
+  return (
+    <>
+      {past.value === undefined && !task.encrypted && <Streams of={task} />}
+      <Log id={task.id} />
     </>
   );
 }

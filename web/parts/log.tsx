@@ -1,12 +1,12 @@
 import { useSignal } from "@preact/signals";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import type { LogAnswer } from "../../src/client/index.ts";
 import { useView } from "../answers.ts";
 import { past } from "../state.ts";
+import { useScrollAlong } from "./scroll.ts";
 import { clockText } from "./time.tsx";
 
 const LINES_SHOWN = 500;
-const NEAR_PX = 40;
 
 /** The handler's log, updated live. */
 export function Log({ id }: { readonly id: string }) {
@@ -24,20 +24,10 @@ export function Log({ id }: { readonly id: string }) {
     if (known.length === 0) log.value = { lines, dropped };
     else if (fresh.length > 0) log.value = { ...log.peek(), lines: [...known, ...fresh] };
   });
-  const place = useRef<HTMLDivElement>(null);
   const wanted = useSignal("");
   const { lines, dropped } = log.value;
   const found = lines.filter(({ text }) => text.toLowerCase().includes(wanted.value.toLowerCase()));
-  // Scrolls with new lines only if the user was at the end.
-  const isAtEnd = useRef(true);
-  useEffect(() => {
-    const { current } = place;
-    if (current && isAtEnd.current) current.scrollTop = current.scrollHeight;
-  }, [found.length]);
-  const scrolled = ({ currentTarget }: { readonly currentTarget: HTMLDivElement }) => {
-    const { scrollHeight, scrollTop, clientHeight } = currentTarget;
-    isAtEnd.current = scrollHeight - scrollTop - clientHeight < NEAR_PX;
-  };
+  const scroll = useScrollAlong(found.length);
   if (lines.length === 0 && dropped === 0) return null;
   return (
     <section aria-labelledby="log">
@@ -54,16 +44,7 @@ export function Log({ id }: { readonly id: string }) {
           />
         </label>
       </div>
-      <div
-        class="log"
-        ref={place}
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users scroll it.
-        tabIndex={0}
-        role="log"
-        aria-live="off"
-        aria-label="Log"
-        onScroll={scrolled}
-      >
+      <div class="log" role="log" aria-live="off" aria-label="Log" {...scroll}>
         {dropped > 0 && <p class="faint">{dropped} earlier lines are not kept.</p>}
         {found.slice(-LINES_SHOWN).map((line) => (
           <LogLine key={line.line} of={line} />

@@ -7,6 +7,7 @@ import { CHANGE_COMMANDS } from "./tasks-act.ts";
 import { ERASE_COMMAND } from "./tasks-erase.ts";
 import { LIST_COMMANDS } from "./tasks-list.ts";
 import { SHOW_LOG } from "./tasks-log.ts";
+import { addTasksStream } from "./tasks-stream.ts";
 import { SHOW_TREE } from "./tasks-tree.ts";
 import { addTasksWatch } from "./tasks-watch.ts";
 
@@ -49,6 +50,7 @@ export function addTasks(program: Command, cli: Cli): void {
     ...CHANGE_COMMANDS,
     erase: ERASE_COMMAND,
   });
+  addTasksStream(tasks, cli);
 }
 
 function printOne({ output, clock }: Cli, task: TaskView): void {

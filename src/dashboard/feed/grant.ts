@@ -13,6 +13,8 @@ export interface Grant {
   readonly until: number;
   readonly result: boolean;
   readonly cancel?: true;
+  /** The names of the streams that it opens. */
+  readonly streams?: readonly string[];
 }
 
 /** Whether a grant is for this task: the one that had its id, or a top-level one with its tag. */

@@ -2,14 +2,18 @@
 
 import type { App } from "../../app/app.ts";
 import { undecidedTask } from "../../backend/deposited.ts";
+import { shown } from "../../base/values/options.ts";
 import type { CancelledTask, FollowedTask } from "../../client/feed-answers.ts";
+import type { StreamFrame } from "../../client/followed-stream.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId } from "../../task/keys/names.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
+import type { LiveSource } from "../live.ts";
+import { streamFrames } from "../stream-frames.ts";
 import { followedTask } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
-import { FeedRefusal } from "./refusal.ts";
+import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 
 /**
  * Returns the source of a task's states, which ends with the task.
@@ -31,6 +35,35 @@ export async function openTaskStates(
       const waits = task.state === "scheduled" || task.state === "pending";
       const stored = waits ? await readTask(app.store, id) : undefined;
       yield followedTask(task, stored?.state, grant);
+    }
+  };
+}
+
+/** The source of the stream that a query names. It throws unless the grant covers it. */
+export function coveredStream(
+  app: App,
+  grant: Grant,
+  query: URLSearchParams,
+): LiveSource<StreamFrame> {
+  const name = query.get("stream") ?? "";
+  if (!grant.streams?.includes(name)) {
+    throw new FeedRefusal(
+      403,
+      `The token does not open this stream. It needs { streams: [${shown(name)}] }.`,
+    );
+  }
+  const [id, after] = [idOf(grant, query.get("id")), query.get("after")];
+  const admit = (task: StoredTask | undefined) => {
+    if (!task || !grantFor(grant, task)) throw new TaskNotFoundError(id);
+  };
+  return async function* (signal) {
+    try {
+      yield* streamFrames(app, { id, name, after, admit })(signal);
+    } catch (error) {
+      const refusal = streamRefusalOf(error);
+      // Otherwise a wrong cursor would reveal that somebody else's task exists.
+      if (feedRefusalOf(refusal)) admit(await readTask(app.store, id));
+      throw refusal;
     }
   };
 }

@@ -1,6 +1,6 @@
 /** Why the feed refuses a request, in words that any holder of a token may read. */
 
-import { InvalidOptionsError } from "../../base/errors.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import type { NotFollowed } from "../../client/feed-answers.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 
@@ -17,6 +17,15 @@ export class FeedRefusal extends Error {
 /** The refusal of a token that a page should renew. */
 export function invalidToken(): FeedRefusal {
   return new FeedRefusal(401, "The token is invalid or has expired.");
+}
+
+/** The error as the reader of a stream is to get it. */
+export function streamRefusalOf(error: unknown): unknown {
+  const code = isEtaskError(error) && error.code;
+  if (code === "DECODE_FAILED")
+    return new FeedRefusal(409, "The server cannot decrypt the stream.");
+  if (code !== "HISTORY_LOST") return error;
+  return new FeedRefusal(410, "The cursor is too old. Read the stream again without one.");
 }
 
 /** What the page is told of an error; `undefined` if the fault is the server's. */

@@ -1,9 +1,9 @@
 /**
  * What a page follows over one connection. Its `Authorization` header lists subscriptions, each a
- * token and, after another dot, an optional query such as `id=…` or `list=1&limit=20`. Older
- * versions ignore the query.
+ * token and, after another dot, an optional query such as `id=…`, `list=1&limit=20` or
+ * `stream=answer&after=…`. Older versions ignore the query.
  *
- * An event names its subscription by position: `{ of, task }`, `{ of, list }` or `{ of, refused }`.
+ * An event names its subscription by position, `of`, beside `task`, `list`, `stream` or `refused`.
  * A single token without a query gets bare tasks instead, and its refusal as the HTTP status.
  */
 
@@ -11,9 +11,10 @@ import type { App } from "../../app/app.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import type { LiveSource } from "../live.ts";
 import { type Grant, grantIn } from "./grant.ts";
 import type { ListWatch } from "./list-watch.ts";
-import { openTaskStates } from "./one-task.ts";
+import { coveredStream, openTaskStates } from "./one-task.ts";
 import { feedRefusalOf, invalidToken } from "./refusal.ts";
 import { TagList } from "./tag-list.ts";
 
@@ -27,8 +28,6 @@ export interface FeedParts {
   readonly watch: ListWatch;
 }
 
-type Source<Value = string> = (signal: AbortSignal) => AsyncIterable<Value>;
-
 /** @throws FeedRefusal unless the token is valid now. */
 export function requireGrant({ secret, clock }: FeedParts, token: string): Grant {
   const grant = grantIn(token, secret);
@@ -37,7 +36,7 @@ export function requireGrant({ secret, clock }: FeedParts, token: string): Grant
 }
 
 /** The source of a connection's events. */
-export async function openSubscriptions(feed: FeedParts, bearer: string): Promise<Source> {
+export async function openSubscriptions(feed: FeedParts, bearer: string): Promise<LiveSource> {
   const all = bearer.split(" ", SUBSCRIPTIONS_MAX);
   if (all.length === 1 && queryIn(bearer) === undefined) return (await open(feed, bearer)).source;
   return async function* (signal) {
@@ -63,28 +62,39 @@ async function open(feed: FeedParts, subscription: string) {
   const grant = requireGrant(feed, subscription);
   const query = new URLSearchParams(queryIn(subscription));
   const app = await feed.appOf();
-  const kind = query.has("list") ? "list" : "task";
-  const values: Source<object> =
-    kind === "list"
-      ? (signal) => new TagList(app, watch, grant, query).pages(clock, signal)
-      : await openTaskStates(app, grant, query.get("id"));
-  return { kind, source: whileValid(values, grant, clock) };
+  const kind = ["list", "stream"].find((each) => query.has(each)) ?? "task";
+  let values: LiveSource<object>;
+  if (kind === "task") values = await openTaskStates(app, grant, query.get("id"));
+  else if (kind === "stream") values = coveredStream(app, grant, query);
+  else values = (signal) => new TagList(app, watch, grant, query).pages(clock, signal);
+  return { kind, source: distinct(whileValid(values, grant, clock)) };
 }
 
-/** Each new value as JSON. Throws once the token has expired. */
-function whileValid(values: Source<object>, { until }: Grant, clock: Clock): Source {
+/** Each new value as JSON. */
+function distinct(values: LiveSource<object>): LiveSource {
+  return async function* (signal) {
+    let last: string | undefined;
+    for await (const value of values(signal)) {
+      const text = JSON.stringify(value);
+      if (text !== last) yield text;
+      last = text;
+    }
+  };
+}
+
+/** The same source, which throws once the token has expired. */
+export function whileValid<Value>(
+  values: LiveSource<Value>,
+  { until }: Grant,
+  clock: Clock,
+): LiveSource<Value> {
   return async function* (signal) {
     const expired = new AbortController();
     const cancel = clock.after(Math.max(0, until - clock.now()), () => expired.abort());
     const own = AbortSignal.any([signal, expired.signal]);
     own.addEventListener("abort", cancel);
-    let last: string | undefined;
     try {
-      for await (const value of values(own)) {
-        const text = JSON.stringify(value);
-        if (text !== last) yield text;
-        last = text;
-      }
+      yield* values(own);
     } finally {
       own.removeEventListener("abort", cancel);
       cancel();

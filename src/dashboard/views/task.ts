@@ -67,6 +67,12 @@ export const PAYLOAD: View = {
   },
 };
 
+/** `GET api/streams?id=` */
+export const STREAM_NAMES: View = {
+  right: "payloads",
+  read: async ({ app, query }) => ({ names: await app.tasks.streams(query.get("id") ?? "") }),
+};
+
 /** `GET api/log?id=&after=` */
 export const LOG: View = {
   right: "payloads",

@@ -1,0 +1,89 @@
+/** A task's stream over HTTP, for the dashboard and for the task feed. */
+
+import type { App } from "../app/app.ts";
+import { streamReader } from "../backend/stream-reader.ts";
+import { onAbort } from "../base/async/aborted.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { systemClock } from "../base/time/clock.ts";
+import type { NotFollowed } from "../client/feed-answers.ts";
+import type { StreamFrame } from "../client/followed-stream.ts";
+import { whileAvailable } from "../diagnosis/availability.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import type { LiveSource, SentEvent } from "./live.ts";
+
+/** The stream that a request asks for. */
+export interface AskedStream {
+  readonly id: string;
+  readonly name: string;
+  readonly after: string | null;
+  /** Throws unless the sender may read this task. No later task with its id is read. */
+  readonly admit: (task: StoredTask) => void;
+  /** Throws unless the sender may read this chunk. */
+  readonly admitChunk?: (value: unknown) => void;
+}
+
+/** `open`, the events after the cursor, and `end` once the task has ended. */
+export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFrame> {
+  return async function* (signal) {
+    const opened = createDeferred<StoredTask>();
+    const options = { signal, ...(asked.after && { after: asked.after }) };
+    const reader = streamReader(app.services.parts, asked.id, asked.name, options, (task) => {
+      asked.admit(task);
+      opened.resolve(task);
+    });
+    const events = reader[Symbol.asyncIterator]();
+    // A client that has gone does not resume this generator.
+    const close = () => void events.return?.().catch(() => {});
+    const forget = onAbort(signal, close);
+    try {
+      const first = events.next();
+      await whileAvailable(app.store, systemClock, Promise.race([opened.promise, first]));
+      yield { type: "open" };
+      for (let next = await first; !next.done; next = await events.next()) {
+        if (next.value.type === "chunk") asked.admitChunk?.(next.value.value);
+        yield next.value;
+      }
+      if (reader.ended && !signal.aborted) yield { type: "end", state: reader.ended };
+    } finally {
+      forget();
+      close();
+    }
+  };
+}
+
+/**
+ * The frames as events whose ids are their cursors. Rejects if the stream cannot be opened, so that
+ * the response has a status. A later error becomes the last frame.
+ */
+export async function openFrames(
+  source: LiveSource<StreamFrame>,
+  request: Request,
+  refusalOf: (error: unknown) => NotFollowed,
+): Promise<LiveSource<SentEvent>> {
+  const stop = new AbortController();
+  onAbort(request.signal, () => stop.abort());
+  const frames = source(stop.signal)[Symbol.asyncIterator]();
+  const first = await frames.next().catch((error: unknown) => {
+    stop.abort();
+    throw error;
+  });
+  async function* events(): AsyncGenerator<SentEvent, void> {
+    try {
+      for (let next = first; !next.done; next = await frames.next()) {
+        const data = JSON.stringify(next.value);
+        yield "cursor" in next.value ? { id: next.value.cursor, data } : data;
+      }
+    } catch (error) {
+      yield JSON.stringify({ type: "refused", ...refusalOf(error) });
+    }
+  }
+  return (signal) => {
+    onAbort(signal, () => stop.abort());
+    return events();
+  };
+}
+
+/** Where to continue. An `EventSource` keeps its URL when it reconnects, so its header wins. */
+export function cursorIn({ headers, url }: Request): string | null {
+  return headers.get("last-event-id") || new URL(url).searchParams.get("after");
+}
