@@ -19,6 +19,7 @@ import {
 } from "../task/codec/codec.ts";
 import { Coder } from "../task/codec/coder.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
+import { BUDGET_LAYOUT, hasBudget } from "../task/define/limit-options.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
@@ -156,6 +157,8 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const coder = new Coder(requireCodec(options.codec), clock);
   if (coder.encodes) requireRoomToEncode(payloadBytesMax);
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
+  const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];
+  if (limited.some(({ limit }) => hasBudget(limit))) layoutNeeds.push(BUDGET_LAYOUT);
   return {
     ...runtime,
     streamBytesMax: wholeBytes(

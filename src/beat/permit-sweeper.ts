@@ -1,7 +1,7 @@
 /**
  * Removes rate limit (`starts`) permits whose period has passed. They are harmless, because whoever
  * needs a permit reuses them. But if each customer has a limit of its own, nobody may ever need
- * them again.
+ * them again. The same goes for the records of budgets.
  *
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
@@ -11,14 +11,17 @@
 
 import { pause } from "../base/async/loop.ts";
 import { isFromAhead } from "../base/time/clock.ts";
-import { readLimit } from "../broker/limits/limit-settings.ts";
+import { readLimit, type StoredLimit } from "../broker/limits/limit-settings.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
-import { del, keyUnchanged, type Part } from "../store/part.ts";
+import { del, keyUnchanged, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
-import type { Entry, Store } from "../store/store.ts";
-import { PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
+import type { Entry } from "../store/store.ts";
+import { decodeBudget } from "../task/budget-record.ts";
+import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
+import { numberFor } from "../task/limit-record.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodePermit } from "../task/records/decode-limit.ts";
+import { encodeRecord } from "../task/records/records.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SWEEP_MS = 60_000;
@@ -37,9 +40,26 @@ export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Pro
 }
 
 /** The period of a limit. Infinite if its settings are unreadable, as it could be any length. */
-async function periodMs(store: Store, name: string): Promise<number> {
-  const { settings, revision } = await readLimit(store, name);
-  return !settings && revision > 0 ? Number.POSITIVE_INFINITY : (settings?.perMs ?? 0);
+function periodMs({ settings, revision }: StoredLimit, key: string): number {
+  if (!settings) return revision > 0 ? Number.POSITIVE_INFINITY : 0;
+  return numberFor(settings, key).perMs ?? 0;
+}
+
+/** Removes the slices of a budget that no longer count, and its record with the last one. */
+function sweepBudget(
+  entry: Entry,
+  perMs: number,
+  ageMs: (start: string, at: number) => number,
+): Part[] {
+  const { key, modRevision } = entry;
+  const record = readOr(entry, decodeBudget);
+  if (!record) return [];
+  const countsMs = Math.max(record.perMs, perMs) + LATE_MS;
+  const slices = record.slices.filter(([, last]) => ageMs(`${key}@${last}`, last) < countsMs);
+  if (slices.length > 0 && slices.length === record.slices.length) return [];
+  const rest = encodeRecord({ perMs: record.perMs, slices, next: record.next });
+  const write = slices.length === 0 ? del(key) : put(key, rest);
+  return [{ guards: [keyUnchanged(key, modRevision)], writes: [write] }];
 }
 
 async function sweepPermits(
@@ -47,12 +67,17 @@ async function sweepPermits(
   seen: FirstSeen,
   signal: AbortSignal,
 ): Promise<FirstSeen> {
-  /** The current period of each limit, which may have been changed. */
-  const times = new Map<string, number>();
+  const limits = new Map<string, StoredLimit>();
+  /** The current period of a pool, which may have been changed. */
+  const periodOf = async (pool: string) => {
+    const name = pool.slice(0, pool.indexOf("/"));
+    const limit = limits.get(name) ?? (await readLimit(store, name));
+    limits.set(name, limit);
+    return periodMs(limit, pool.slice(name.length + 1));
+  };
   const ahead = new Map<string, number>();
-  const ageMs = ({ key, modRevision }: Entry, at: number) => {
+  const ageMs = (start: string, at: number) => {
     if (!isFromAhead(at, clock.now())) return clock.now() - at;
-    const start = `${key}@${modRevision}`;
     const first = seen.get(start) ?? clock.monotonic();
     ahead.set(start, first);
     return clock.monotonic() - first;
@@ -60,12 +85,13 @@ async function sweepPermits(
   for await (const page of pagesOf(store, PERMITS_RANGE)) {
     const parts: Part[] = [];
     for (const entry of page.entries) {
-      const { name } = parsePermitKey(entry.key) ?? {};
-      const { at, perMs = 0 } = (name && readOr(entry, decodePermit)) || {};
-      if (name === undefined || at === undefined) continue;
-      if (!times.has(name)) times.set(name, await periodMs(store, name));
-      const countsMs = Math.max(perMs, times.get(name) ?? 0);
-      if (ageMs(entry, at) < countsMs + LATE_MS) continue;
+      const budget = budgetPool(entry.key);
+      if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
+      const { pool } = parsePermitKey(entry.key) ?? {};
+      const { at, perMs = 0 } = (pool && readOr(entry, decodePermit)) || {};
+      if (pool === undefined || at === undefined) continue;
+      const countsMs = Math.max(perMs, await periodOf(pool));
+      if (ageMs(`${entry.key}@${entry.modRevision}`, at) < countsMs + LATE_MS) continue;
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       parts.push({ guards, writes: [del(entry.key)] });
     }

@@ -41,7 +41,7 @@ import { Parents } from "./moves/parents.ts";
 import { freePermits, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
 import { forgetHandPart } from "./moves/rescue.ts";
-import { isTooLate, mayPass, type TakerFacts, takeBatch } from "./moves/take.ts";
+import { isTooLate, mayPass, type TakerFacts, takeBatch, waiterOf } from "./moves/take.ts";
 import { readQueueSettings } from "./queues/queue-settings.ts";
 
 const SESSION_TTL_MS = 15_000;
@@ -125,9 +125,15 @@ export class Consumer {
     const waiting = { key, modRevision, record, position, bytes: value.byteLength };
     if (isTooLate(waiting, this.#runtime.clock.now())) return undefined;
     const limits = openLimits(record, record);
-    const permits = await permitsFor(this.#store, limits, this.#runtime.clock.now(), START_MS);
+    const deps = { store: this.#store, runtime: this.#runtime, giveUp: this.#closing.signal };
+    const permits = await permitsFor(deps, record, START_MS);
     if (!permits) return undefined;
     const { session, worker } = await this.#open();
+    const { costs } = permits;
+    if (costs && !(await costs.charge(waiterOf(waiting, this.#runtime.clock.now()), START_MS))) {
+      await costs.close();
+      return undefined;
+    }
     const batch = this.#batches++;
     const limited = limits.length > 0 && { permits };
     const facts: TakerFacts = {
@@ -146,6 +152,7 @@ export class Consumer {
     this.#refusedAt.set(worker, late.refusedAt);
     const [attempt] = [...take.attempts(results), ...late.attempts];
     if (attempt) return this.#takenTask(attempt, task.spec, settings.record, session.lost);
+    if (costs) await costs.close();
     // If this delete fails, the entry lists tasks that are not held, which is harmless. Without a
     // session nothing was found out, so the rescuer needs the entry.
     const forget = { guards: [], writes: [del(handKey(worker, batch))] };
@@ -208,9 +215,10 @@ export class Consumer {
    * Releases the task if it was taken so late that its start would count too briefly for its limit.
    */
   async #takenTask(attempt: Attempt, ...facts: TakenFacts): Promise<TakenTask | "again"> {
-    const task = this.#heldTask(attempt, ...facts);
-    if (!attempt.start || this.#runtime.clock.now() <= attempt.start.by) return task;
-    await task.release();
+    const { start, costs, state } = attempt;
+    if (!start || this.#runtime.clock.now() <= start.by) return this.#heldTask(attempt, ...facts);
+    const refunded = costs ? { ...state, paid: await costs.close() } : state;
+    await this.#heldTask({ ...attempt, state: refunded }, ...facts).release();
     return "again";
   }
 

@@ -14,7 +14,7 @@ import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
 import type { IfRevision } from "../task/if-revision.ts";
 import { keyText } from "../task/keys/key-text.ts";
 import { requireTaskName } from "../task/keys/names.ts";
-import type { LimitKind, LimitSettings } from "../task/limit-record.ts";
+import type { LimitSettings } from "../task/limit-record.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
 import {
@@ -113,10 +113,12 @@ export class Limits {
     const of = key === undefined ? undefined : storedLimitKey("key", key);
     const taken = Object.values(numbers).every((number) => number === null);
     if (taken && (of === undefined || Object.keys(numbers).length === 0)) limitNumberIn("set", {});
-    const number = taken ? undefined : limitNumberIn("set", numbers as Record<LimitKind, unknown>);
+    const number = taken ? undefined : limitNumberIn("set", numbers, true);
     const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       if (number) requireKind(name, number.kind, before);
+      // Only a budget may have so high a number.
+      if (number && !before.budget) limitNumberIn("set", numbers);
       if (of === undefined) return { ...before, ...number };
       requireKeyed(name, of, before);
       const { [of]: _before, ...keys } = before.keys ?? {};

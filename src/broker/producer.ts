@@ -3,6 +3,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
+import { unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
 import { claimOf } from "../task/claim.ts";
@@ -221,8 +222,10 @@ export class Producer {
   async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
     const inbox = inboxFor(store, requests);
     const [first] = requests as readonly [EnqueueRequest];
+    const get = async (key: string) => (await inbox.read(first.tx, [key])).map(unwritten)[0];
     for (const { options } of requests) {
       const { limits } = options.settings;
+      if (limits) await this.#limits.budgets.require({ get }, limits);
       // A transaction waits for no other connection. Until a limit is stored, the task's own number
       // applies; after a failure, the next enqueue stores it.
       if (limits) this.#limits.use(limits).catch(() => {});

@@ -5,7 +5,7 @@ import {
   TASK_OPTIONS,
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
-import { type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
+import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
 import type { StoredRetryOptions } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import type { TimeoutOptions } from "../task/define/timeout.ts";
@@ -66,7 +66,8 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   const changes = changesOf(task);
   const { name, queue, priority, totalTimeout, expiresIn, limit, tags } = task;
   const keyed = limitsFollowInput(limit);
-  if (keyed && changes?.limit && isListed(task)) throw needsName(task, "function in limit.key");
+  if (keyed && changes?.limit && isListed(task))
+    throw needsName(task, `function in ${hasBudget(limit) ? "limit" : "limit.key"}`);
   const tagged = tagsFollowInput(tags);
   if (tagged && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
   // Workers take the policy and time limit of a listed task from their own definition.

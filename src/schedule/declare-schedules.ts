@@ -29,6 +29,7 @@
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
+import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import type { Store } from "../store/store.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import {
@@ -79,6 +80,9 @@ export async function declareSchedules(
     declarations.map(async (each) => {
       const stored = await readSchedule(store, each.name);
       if (stored) requireOwn(each, stored);
+      // A budget that was lowered since must not keep the app from opening.
+      if (stored?.record.declared?.hash === each.hash) return;
+      await new BudgetCheck().require(store, each.definition.limits);
     }),
   );
   await Promise.all(declarations.map((each) => declare(store, runtime, each, isNewest)));

@@ -9,6 +9,7 @@ import {
   shown,
 } from "../base/values/options.ts";
 import { type EnqueueReceipt, receiptOf } from "../broker/enqueue/enqueue.ts";
+import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
 import { dropClaimPart, holderOf, requireJoinable } from "../broker/moves/claim-holder.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
@@ -301,10 +302,12 @@ export class Schedules {
     return untilHeld(attempt, () => new ScheduleConflictError(busy));
   }
 
-  #resolve<In>(name: string, options: ScheduleOptions<In>): Promise<DefinitionRecord> {
+  async #resolve<In>(name: string, options: ScheduleOptions<In>): Promise<DefinitionRecord> {
     requireScheduleName(name);
     const given = options as unknown as ScheduleOptions<never>;
-    return resolveSchedule(given, (task) => this.#app.find(task));
+    const definition = await resolveSchedule(given, (task) => this.#app.find(task));
+    await new BudgetCheck().require(this.#store, definition.limits);
+    return definition;
   }
 
   #created(definition: DefinitionRecord): ScheduleChange {

@@ -1,6 +1,7 @@
 import { type Guard, keyUnchanged } from "../store/part.ts";
 import type { Revision } from "../store/store.ts";
 import type { Acceptance } from "./acceptances.ts";
+import type { Paid } from "./budget-record.ts";
 import { taskKey } from "./keys/keyspace.ts";
 import type { ReadyPosition } from "./keys/ready-keys.ts";
 import type { LimitRecord } from "./limit-record.ts";
@@ -23,6 +24,8 @@ export interface Attempt {
    * count long enough.
    */
   readonly start?: { readonly by: number; readonly permits: readonly string[] };
+  /** Present if it has budgets. */
+  readonly costs?: AttemptCosts;
   /** Permits that its worker lends it. */
   readonly lent?: readonly LentPermit[];
   /** Set if the attempt continues although another call of its handler began it: its calls. */
@@ -35,6 +38,19 @@ export interface Attempt {
   readonly bytes: number;
   /** Its position in the queue before it was taken. */
   readonly position: ReadyPosition;
+}
+
+/** What an attempt pays to its budgets; see `broker/limits/start-costs.ts`. */
+export interface AttemptCosts {
+  /** Notes that the handler begins, so the start counts. */
+  begin(): void;
+  /** Sets the real cost for one budget, or for all. Returns whether the task has such a budget. */
+  set(cost: number, limit: string | undefined): boolean;
+  /**
+   * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once
+   * they are stored. Never rejects.
+   */
+  close(isUnbegun?: boolean): Promise<Paid>;
 }
 
 /** A permit that a worker keeps and lends to one task after the other. */

@@ -294,8 +294,11 @@ export interface FailureHints {
   readonly final?: boolean;
   /** Shortest pause before the next attempt, at most 30 days. Text such as `"30s"` is read too. */
   readonly retryAfterMs?: number;
-  /** During that pause no other task under the same limit starts either. */
-  readonly pausesLimit?: boolean;
+  /**
+   * During that pause no other task with the same key starts under the limit of this name. `true`
+   * means the task's last `starts` limit, or without one its last limit.
+   */
+  readonly pausesLimit?: boolean | string;
 }
 
 /** A failure that is not retried. Throw it from a handler. */
@@ -329,10 +332,11 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
 export function hintsOf(thrown: unknown): FailureHints {
   if (!isError(thrown)) return {};
   const retryAfterMs = parseRetryAfter(memberOf(thrown, "retryAfterMs"));
+  const pausesLimit = memberOf(thrown, "pausesLimit");
   return {
     ...(memberOf(thrown, "final") === true ? { final: true } : undefined),
     ...(retryAfterMs === undefined ? undefined : { retryAfterMs }),
-    ...(memberOf(thrown, "pausesLimit") === true ? { pausesLimit: true } : undefined),
+    ...(pausesLimit === true || typeof pausesLimit === "string" ? { pausesLimit } : undefined),
   };
 }
 

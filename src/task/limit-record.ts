@@ -19,6 +19,7 @@ export interface LimitKinds extends Kinds {
   readonly limitKind: LimitKind;
   readonly count: number;
   readonly perMs: number;
+  readonly cost: number;
   readonly numbersByKey: Readonly<Record<string, LimitNumber>>;
   readonly pausesByKey: Readonly<Record<string, LimitPause>>;
 }
@@ -35,6 +36,8 @@ export const LIMIT_RECORD = {
   /** Tasks with the same name and key count together; absent: all with the name. */
   key: "id?",
   kind: "limitKind",
+  /** Of a budget: how much a start of this task counts. */
+  cost: "cost?",
 } as const;
 
 /** A limit of one task, as in its spec. Its number applies unless one is stored for the name. */
@@ -53,8 +56,16 @@ export const LIMIT_SETTINGS = {
 export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTINGS, LimitKinds> {
   /** Tasks use it with keys, so it applies to each key. */
   readonly keyed?: true;
+  /** Of `starts`: it counts costs. */
+  readonly budget?: true;
   /** The last stored definition from code, and those that it replaced. */
   readonly declared?: { readonly hash: string; readonly superseded: readonly string[] };
+}
+
+/** The number for one key of a limit. A key may be any word, such as `constructor`. */
+export function numberFor(settings: LimitSettings, key = ""): LimitNumber {
+  const { keys } = settings;
+  return (keys && Object.hasOwn(keys, key) && keys[key]) || settings;
 }
 
 /** The checked fields of {@link LimitPause}. */

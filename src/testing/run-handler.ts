@@ -4,6 +4,7 @@ import { requireKnownKeys } from "../base/values/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { parseWith } from "../task/define/input.ts";
+import { realCostOf } from "../task/define/limit-options.ts";
 import { runTask } from "../task/define/run-task.ts";
 import { reportIn } from "../task/progress.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
@@ -28,7 +29,7 @@ export interface HandlerOptions
 
 const CONTEXT = [
   ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence"],
-  ...["signal", "progress", "advance", "log", "stream", "store", "app"],
+  ...["signal", "progress", "advance", "setCost", "log", "stream", "store", "app"],
 ];
 
 /**
@@ -74,6 +75,7 @@ export async function runHandler(
       tags: [],
       fence: 1,
       advance: () => {},
+      setCost: (cost, options) => void realCostOf(cost, options),
       log: () => {},
       store: createMemoryStorage().open(),
       ...fields,

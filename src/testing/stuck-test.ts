@@ -13,6 +13,7 @@ const REMEDIES: Partial<Record<WhyCode, string>> = {
   "no-worker": "testApp starts a worker for it unless worker: false is set.",
   paused: "Resume it with t.app.queues.resume(name).",
   "limit-paused": "Resume it with t.app.limits.resume(name).",
+  "over-budget": "Raise it with t.app.limits.set(name, { starts }).",
 };
 
 /** Says why the tasks that somebody waits for do not end, with a remedy; empty if nobody waits. */

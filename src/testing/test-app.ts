@@ -22,6 +22,7 @@ import { appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
 import { enterHost } from "../task/define/bindings.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
+import { ensureLayout, LAYOUT_MAX } from "../task/records/meta.ts";
 import { readJournal } from "../task/step-record.ts";
 import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
 import { HandlerIo } from "./handler-io.ts";
@@ -239,6 +240,7 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   let t: TestApp | undefined;
   // Before the first `await`, where this still is the async context of the test.
   enterHost(() => t?.app.host);
+  await ensureLayout(store, clock, [{ feature: "testApp", layout: LAYOUT_MAX }]);
   const app = await createApp({ ...rest, clock, store });
   const time = new TimeSkipper(app, clock);
   const apps = [app];

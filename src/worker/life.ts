@@ -16,6 +16,7 @@ import { aborted, onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
+import type { BudgetWriterDeps } from "../broker/limits/budget-writer.ts";
 import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
 import { withCanvas } from "../canvas/plan.ts";
@@ -138,7 +139,7 @@ export class Incarnation {
     setMaxListeners(0, giveUp);
     this.#settings = new QueueSettings(options.queues, () => this.#following.assign());
     const callsAgent = (name: string) => registry.find(name)?.callsAgent === true;
-    this.#permits = new PermitView(worker, store, deps.runtime.clock, callsAgent);
+    this.#permits = new PermitView(worker, this.#budgetDeps(giveUp), callsAgent);
     const own = { worker, session, record, permits: this.#permits };
     this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
     this.#inbox = new Inbox(store, deps.runtime, worker, {
@@ -187,6 +188,13 @@ export class Incarnation {
     this.#unattended = this.#createUnattended(takenBatches);
     this.#rescuer = this.#createRescuer();
     this.#taker = this.#createTaker(takenBatches);
+  }
+
+  /** A worker that has lost its session no longer waits to write a budget. */
+  #budgetDeps(ends: AbortSignal): BudgetWriterDeps {
+    const giveUp = AbortSignal.any([ends, this.#session.lost]);
+    setMaxListeners(0, giveUp);
+    return { store: this.#deps.store, runtime: this.#deps.runtime, giveUp };
   }
 
   #createRetryHandoff(): RetryHandoff {

@@ -1,6 +1,7 @@
 // Removing the settings of a limit may lower its number. However a worker learns of the removal,
 // it issues no permit until it knows those that were issued before.
 import { expect, test } from "vitest";
+import { systemRandom } from "../../src/base/values/random.ts";
 import { changeLimit } from "../../src/broker/limits/limit-settings.ts";
 import type { ReadyEntry } from "../../src/broker/moves/take.ts";
 import { put } from "../../src/store/part.ts";
@@ -20,7 +21,9 @@ const ENTRY: ReadyEntry = {
 async function raised(world: World) {
   const { store, clock } = world;
   await changeLimit(store, "api", () => ({ kind: "running", count: 9 }));
-  const view = new PermitView("w", store, clock, () => false);
+  const runtime = { clock, random: systemRandom };
+  const deps = { store, runtime, giveUp: new AbortController().signal };
+  const view = new PermitView("w", deps, () => false);
   const [limits, permits] = [new TroubledStore(store), new TroubledStore(store)];
   let following = new AbortController();
   const ending = new AbortController();

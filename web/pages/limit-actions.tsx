@@ -94,12 +94,12 @@ const LABELS = {
 
 /** The number of a limit, and what a new one would mean for those that wait. */
 function SetLimit({ of, row, close }: Subject & { readonly close: () => void }) {
-  const { limit, kind } = of;
+  const { limit, kind, budget } = of;
   const { count, perMs } = row ?? of;
   const key = row?.key;
   const fields: readonly Field[] = [
     {
-      ...{ name: kind, label: LABELS[kind], type: COUNT, value: count },
+      ...{ name: kind, label: budget ? "Total cost" : LABELS[kind], type: COUNT, value: count },
       ...(key !== undefined && { empty: `default: ${of.count}` }),
     },
     ...(kind === "starts" ? [{ name: "per", label: "in", type: DURATION, value: perMs }] : []),
@@ -118,7 +118,7 @@ function SetLimit({ of, row, close }: Subject & { readonly close: () => void }) 
   return (
     <FieldForm fields={fields} yes="Set" save={save} cancel={close}>
       {({ [kind]: number, per }) => {
-        const next = { kind, count: Number(number), perMs: Number(per), waiting };
+        const next = { kind, budget, count: Number(number), perMs: Number(per), waiting };
         const takes = timeText(next);
         if (!takes) return "Running tasks are not affected.";
         const whose = of.keyed && !row ? " of the busiest key" : "";

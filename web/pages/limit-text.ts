@@ -7,6 +7,7 @@ type Detail = LimitAnswer["limit"];
 /** The number of a limit, and what it counts. */
 export interface Allowed {
   readonly kind: Detail["kind"];
+  readonly budget?: true | undefined;
   readonly count: number;
   readonly perMs?: number | undefined;
 }
@@ -17,12 +18,12 @@ export function tasksText(count: number): string {
 }
 
 /** A number in a table, as in "20 in 1m". */
-export function allowsText({ kind, count, perMs = 0 }: Allowed): string {
+export function allowsText({ kind, budget, count, perMs = 0 }: Allowed): string {
   const number = count.toLocaleString("en");
   const texts = {
     running: `${number} at once`,
     unfinished: `${number} in progress`,
-    starts: `${number} in ${durationText(perMs)}`,
+    starts: `${budget ? "a cost of " : ""}${number} in ${durationText(perMs)}`,
     ready: `${number} in a row`,
   };
   return texts[kind];
@@ -35,14 +36,15 @@ export function mostWaiting({ keyed, perKey, waiting }: Detail): number {
 
 /**
  * How long a rate limit takes at least to start all that wait; the first `count` may start at once.
- * For other limits, that depends on how long the tasks will run, which nobody knows.
+ * For other limits, that depends on how long the tasks will run, or what they will cost.
  */
 export function timeText({
   kind,
+  budget,
   count,
   perMs = 0,
   waiting,
 }: Allowed & { readonly waiting: number }): string | undefined {
-  if (kind !== "starts" || !(count > 0 && waiting > count)) return undefined;
+  if (kind !== "starts" || budget || !(count > 0 && waiting > count)) return undefined;
   return durationText(Math.floor((waiting - 1) / count) * perMs);
 }

@@ -70,6 +70,9 @@ function LimitState({ of: limit }: { readonly of: Limit }) {
     const keys = paused.length === 1 ? "1 key" : `${paused.length} keys`;
     return <span class="state scheduled">{keys} paused</span>;
   }
+  // A budget can have room, but too little for the next task.
+  if (limit.budget && waiting > 0 && (keyed || used < count))
+    return <span class="faint">tasks wait</span>;
   const isFull = !keyed && kind !== "ready" && waiting > 0 && used >= count;
   return isFull ? <span class="state scheduled">full</span> : <span class="faint">open</span>;
 }
@@ -207,8 +210,9 @@ function Waiters({
   );
 }
 
-function letsText({ kind, count, perMs = 0 }: Allowed): string {
-  const tasks = `Lets ${tasksText(count)}`;
+function letsText({ kind, budget, count, perMs = 0 }: Allowed): string {
+  const costing = `tasks with a total cost of ${count.toLocaleString("en")}`;
+  const tasks = `Lets ${budget ? costing : tasksText(count)}`;
   const texts = {
     running: `${tasks} run at once`,
     unfinished: `${tasks} be in progress at once, from first start to end`,
@@ -225,7 +229,7 @@ function KeyRow({ of, row }: { readonly of: Detail; readonly row: Key }) {
     <tr>
       <th scope="row">{key}</th>
       <td>
-        {allowsText({ ...row, kind: of.kind })}
+        {allowsText({ ...row, kind: of.kind, budget: of.budget })}
         {isOwn && <span class="faint"> (override)</span>}
       </td>
       <td class="number">{used.toLocaleString("en")}</td>
@@ -237,7 +241,7 @@ function KeyRow({ of, row }: { readonly of: Detail; readonly row: Key }) {
       <td>
         <LimitActions of={of} row={row} />
       </td>
-      <td>{used > 0 ? <Holders of={row} /> : <span class="faint">–</span>}</td>
+      <td>{used > 0 && !of.budget ? <Holders of={row} /> : <span class="faint">–</span>}</td>
     </tr>
   );
 }

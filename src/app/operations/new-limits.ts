@@ -24,6 +24,7 @@ export async function newLimitOf(
     if (!stored.has(name)) stored.set(name, (await readLimit(app.store, name)).settings);
     const settings = stored.get(name);
     if (settings?.kind !== kind || (key !== undefined && !settings.keyed)) return limit;
+    if (limit.cost !== undefined && !settings.budget) return limit;
   }
   return undefined;
 }

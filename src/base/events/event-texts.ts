@@ -176,6 +176,10 @@ export const LOG_LINES: {
     "a limit changed its type; if this deploy did not change it, two apps share the " +
       `limit's name: rename one with "across"`,
   ],
+  "etask:limit:unknown": [
+    "warn",
+    'a handler named a limit that its task does not have; use the name in "across"',
+  ],
   "etask:schedule:dropped": ({ schedule }) => [
     "warn",
     "a schedule was removed from the code but is still running; if it was renamed or is " +

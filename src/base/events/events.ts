@@ -247,6 +247,8 @@ export interface Events {
   };
   /** Code changed what a limit counts by; see `broker/limits/declare-limits.ts`. */
   "etask:limit:kind-changed": { limit: string; kind: string; before: string };
+  /** A handler named a limit that its task does not have, which had no effect. */
+  "etask:limit:unknown": { id: string; limit: string; option: "pausesLimit" | "setCost" };
   /** The app's code no longer declares a schedule, but the schedule goes on. */
   "etask:schedule:dropped": { schedule: string; app: string };
   /** An app that nobody awaits could not be opened, so its schedules may not be stored. */

@@ -17,6 +17,8 @@ import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
+import { isBudget } from "./budget-book.ts";
+import { BudgetCheck } from "./budget-check.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
 const SUPERSEDED_MAX = 20;
@@ -50,17 +52,17 @@ export async function declareLimit(
   limit: DeclaredLimit,
   isNewest = false,
 ): Promise<void> {
-  const { name, kind, count, perMs, keyed } = limit;
-  const number = { count, ...(perMs !== undefined && { perMs }) };
+  const { name, kind, count, perMs, keyed, budget } = limit;
+  const number = { count, ...(perMs !== undefined && { perMs }), ...(budget && { budget }) };
   const hash = digestOf({ kind, ...number });
-  let inForce: Pick<LimitSettings, "kind" | "count" | "perMs"> = limit;
+  let inForce: Pick<LimitSettings, "kind" | "count" | "perMs" | "budget"> = limit;
   let replaced: LimitSettings | undefined;
   await changeLimit(store, name, (before): LimitSettings => {
     [inForce, replaced] = [limit, undefined];
     const mark = keyed && { keyed };
     if (!before) return { kind, ...number, ...mark, declared: { hash, superseded: [] } };
     const marked = { ...before, ...mark };
-    const { declared, count: _before, perMs: _too, keys, ...rest } = marked;
+    const { declared, count: _before, perMs: _too, budget: _was, keys, ...rest } = marked;
     const { hash: stored, superseded = [] } = declared ?? {};
     if (stored === hash) return marked;
     if (!isNewest && superseded.includes(hash)) {
@@ -72,21 +74,34 @@ export async function declareLimit(
     const others = earlier.filter((each) => each !== hash).slice(-SUPERSEDED_MAX);
     const next = { ...rest, kind, ...number, declared: { hash, superseded: others } };
     // Numbers that were set for single keys do not fit another kind.
-    return keys && before.kind === kind ? { ...next, keys } : next;
+    return keys && kindText(before) === kindText(limit) ? { ...next, keys } : next;
   });
-  if (replaced && replaced.kind !== kind) {
-    publish("etask:limit:kind-changed", { limit: name, kind, before: replaced.kind });
+  if (replaced && kindText(replaced) !== kindText(limit)) {
+    publish("etask:limit:kind-changed", {
+      limit: name,
+      kind: kindText(limit),
+      before: kindText(replaced),
+    });
   }
   const texts = { declared: numberText(number), inForce: numberText(inForce) };
-  if (texts.declared === texts.inForce && inForce.kind === kind) return;
-  publish("etask:limit:superseded", { limit: name, kind, ...texts, kindInForce: inForce.kind });
+  if (texts.declared === texts.inForce && kindText(inForce) === kindText(limit)) return;
+  // Between two budgets, `kind` names the option that sets the number.
+  const kinds =
+    inForce.budget === budget
+      ? { kind, kindInForce: inForce.kind }
+      : { kind: kindText(limit), kindInForce: kindText(inForce) };
+  publish("etask:limit:superseded", { limit: name, ...kinds, ...texts });
+}
+
+function kindText({ kind, budget }: Pick<LimitSettings, "kind" | "budget">): string {
+  return budget ? "starts with a cost" : kind;
 }
 
 function requireSame(
   one: DeclaredLimit & { readonly task: string },
   other: DeclaredLimit & { readonly task: string },
 ): void {
-  const text = (limit: DeclaredLimit) => `${limit.kind} ${numberText(limit)}`;
+  const text = (limit: DeclaredLimit) => `${kindText(limit)} ${numberText(limit)}`;
   if (text(one) === text(other)) return;
   throw new LimitConflictError(
     `Tasks ${one.task} and ${other.task} declare limit ${one.name} with different values: ` +
@@ -97,6 +112,7 @@ function requireSame(
 
 /** Stores limits that are given with single enqueues, each once per process. */
 export class UsedLimits {
+  readonly budgets: BudgetCheck = new BudgetCheck();
   readonly #store: Store;
   readonly #known = new Map<string, Promise<void>>();
 
@@ -106,20 +122,22 @@ export class UsedLimits {
 
   /** Stores those limits that are not stored yet, before tasks with them are enqueued. */
   async use(limits: readonly LimitRecord[] = []): Promise<void> {
+    if (limits.some(isBudget)) await this.budgets.require(this.#store, limits);
     for (const limit of limits) await this.#use(limit);
   }
 
-  #use({ name, key, kind, count, perMs }: LimitRecord): Promise<void> {
-    const id = `${name} ${kind} ${key !== undefined}`;
+  #use({ name, key, kind, count, perMs, cost }: LimitRecord): Promise<void> {
+    const budget = cost !== undefined;
+    const id = `${name} ${kind} ${key !== undefined} ${budget}`;
     const known = this.#known.get(id);
     if (known) return known;
     const use = async () => {
       const { settings } = await readLimit(this.#store, name);
-      if (settings?.kind === kind) {
+      if (settings?.kind === kind && (settings.budget || !budget)) {
         if (key && !settings.keyed) await markKeyed(this.#store, name);
       } else {
         const number = { count, ...(perMs && { perMs }), ...(key && { keyed: true as const }) };
-        await declareLimit(this.#store, { name, kind, ...number });
+        await declareLimit(this.#store, { name, kind, ...number, ...(budget && { budget }) });
       }
     };
     const used = use();

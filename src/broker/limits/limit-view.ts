@@ -13,17 +13,19 @@ import {
   parsePermitKey,
   permitRange,
 } from "../../task/keys/limit-keys.ts";
-import type {
-  LimitKind,
-  LimitNumber,
-  LimitSettings,
-  PermitRecord,
+import {
+  type LimitKind,
+  type LimitNumber,
+  type LimitSettings,
+  numberFor,
+  type PermitRecord,
 } from "../../task/limit-record.ts";
 import { listNodePermits, type NodePermit } from "../../task/read/node-permits.ts";
 import type { Page } from "../../task/read/page.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
 import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
+import { readBudgets, roomTimes } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
 import { type LineKind, lineKinds, sampleKinds } from "./line-sample.ts";
@@ -46,6 +48,8 @@ export interface LimitView {
   readonly count: number;
   /** For `starts`: the period in milliseconds. */
   readonly perMs: number | undefined;
+  /** Set for `starts` with a `cost`: its numbers and `used` are then sums of costs. */
+  readonly budget?: true;
   /** Whether tasks use it with keys. */
   readonly keyed: boolean;
   /** Numbers of single keys that have their own. */
@@ -130,14 +134,18 @@ export async function viewLimit(
 export async function nextRoomAt(store: Store, now: number): Promise<number | undefined> {
   const times = await inLanes([...(await countWaiting(store)).keys()], async (name) => {
     const { settings } = await readLimit(store, name);
-    if (!settings) return [];
+    const budgets =
+      !settings || settings.budget ? roomTimes(await readBudgets(store, name, settings, now)) : [];
+    if (!settings) return budgets;
     const { permits } = await permitsOf(store, name, settings, now);
     const starts = permits.map(({ key, at, perMs = 0 }) => {
-      const number = settings.keys?.[key] ?? settings;
+      const number = numberFor(settings, key);
       return at === undefined ? undefined : at + (number.perMs ?? perMs);
     });
     const pauses = Object.values(settings.paused ?? {}).map(({ until }) => until);
-    return [...starts, ...pauses].filter((at) => at !== undefined && at > now) as number[];
+    return [...starts, ...budgets, ...pauses].filter(
+      (at) => at !== undefined && at > now,
+    ) as number[];
   });
   const all = times.flat();
   return all.length === 0 ? undefined : Math.min(...all);
@@ -156,9 +164,15 @@ async function viewDetail(
   const counts = await inLanes(kinds, ({ queue, names }) => countIn(store, linesOf(queue, names)));
   const lines = await waitingByKey(store, name, kinds);
   const holders = await holdersOf(store, name, permits);
-  const count = complete
-    ? { used: permits.length, usedExact: true }
-    : await usedOf(store, name, settings, now);
+  const budgets = settings.budget && (await readBudgets(store, name, settings, now));
+  for (const [key, { used }] of budgets?.byKey ?? []) {
+    if (used > 0) holders.set(key, { used, tasks: [] });
+  }
+  const count = budgets
+    ? { used: budgets.used, usedExact: budgets.usedExact }
+    : complete
+      ? { used: permits.length, usedExact: true }
+      : await usedOf(store, name, settings, now);
   const waiting = counts.reduce((sum, each) => sum + each, 0);
   const view = viewOf(name, stored, now, { ...count, waiting });
   const paused = new Map(
@@ -168,7 +182,7 @@ async function viewDetail(
   );
   const known = [holders, lines.waiting, paused].flatMap((each) => [...each.keys()]);
   const perKey = [...new Set([...known, ...Object.keys(keys)])].map((key): LimitKeyView => {
-    const { count, perMs } = keys[key] ?? settings;
+    const { count, perMs } = numberFor(settings, key);
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
     return {
       key: key === "" ? undefined : keyText(key),
@@ -186,7 +200,7 @@ async function viewDetail(
     ...view,
     ...(nodes.length > 0 && { nodes: nodes.slice(0, KEYS_MAX) }),
     perKey: first.slice(0, KEYS_MAX),
-    moreKeys: first.length > KEYS_MAX || !complete || !lines.complete,
+    moreKeys: first.length > KEYS_MAX || !complete || !count.usedExact || !lines.complete,
   };
 }
 
@@ -230,7 +244,8 @@ function viewOf(
       reason,
     };
   });
-  return { limit, kind, count, perMs, keyed, keys, paused: pauses, ...counts, revision };
+  const budget = settings.budget && { budget: settings.budget };
+  return { limit, kind, count, perMs, ...budget, keyed, keys, paused: pauses, ...counts, revision };
 }
 
 type Used = Pick<LimitView, "used" | "usedExact">;
@@ -241,6 +256,10 @@ async function usedOf(
   settings: LimitSettings,
   now: number,
 ): Promise<Used> {
+  if (settings.budget) {
+    const { used, usedExact } = await readBudgets(store, name, settings, now);
+    return { used, usedExact };
+  }
   const { permits, complete } = await permitsOf(store, name, settings, now);
   if (complete || settings.kind === "starts") return { used: permits.length, usedExact: complete };
   return { used: await countIn(store, permitRange({ name })), usedExact: true };
@@ -253,7 +272,7 @@ async function holdersOf(
   store: Store,
   name: string,
   permits: readonly PermitSeen[],
-): Promise<ReadonlyMap<string, { readonly used: number; readonly tasks: readonly string[] }>> {
+): Promise<Map<string, { readonly used: number; readonly tasks: readonly string[] }>> {
   const holders = new Map<string, { used: number; readonly tasks: string[] }>();
   const of = (key: string) => {
     const known = holders.get(key) ?? { used: 0, tasks: [] };
@@ -271,7 +290,7 @@ async function holdersOf(
 async function permitsOf(
   store: Store,
   name: string,
-  { kind, perMs: perMsNow }: LimitSettings,
+  { kind, budget, perMs: perMsNow }: LimitSettings,
   now: number,
 ): Promise<{
   readonly permits: readonly PermitSeen[];
@@ -284,7 +303,8 @@ async function permitsOf(
     const permit = readOr(entry, decodePermit);
     if (key === undefined || !permit) return [];
     const { at, perMs = 0 } = permit;
-    const isOver = at !== undefined && (kind !== "starts" || at + (perMsNow ?? perMs) <= now);
+    const isOver =
+      at !== undefined && (kind !== "starts" || budget || at + (perMsNow ?? perMs) <= now);
     return isOver ? [] : [{ key, ...permit }];
   });
   return { permits, complete: !more };

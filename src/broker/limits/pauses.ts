@@ -8,7 +8,7 @@ export function pauseOf(
 ): LimitPause | undefined {
   const { paused } = settings ?? {};
   if (!paused) return undefined;
-  const holds = [paused[""], paused[key]].filter(
+  const holds = [paused[""], Object.hasOwn(paused, key) ? paused[key] : undefined].filter(
     (pause) => pause !== undefined && (pause.until ?? Number.POSITIVE_INFINITY) > now,
   ) as LimitPause[];
   const until = (pause: LimitPause) => pause.until ?? Number.POSITIVE_INFINITY;

@@ -13,17 +13,21 @@
  * What a limit counts may change, too. Tasks that wait follow the new kind as far as possible
  * (`inForce`), so that no task waits behind them for an old rate. Past starts then no longer count,
  * and their permits are taken over. Permits of running tasks count for every kind.
+ *
+ * A budget has no permits: its costs are reserved here, and charged before the take (`budget.ts`).
  */
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { LentPermit } from "../../task/attempt.ts";
-import { parsePermitKey, permitKey, poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
+import { budgetPool, parsePermitKey, permitKey, poolOf } from "../../task/keys/limit-keys.ts";
+import { type LimitNumber, type LimitRecord, numberFor } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
+import { BudgetBook, type BudgetLimit, isBudget } from "./budget-book.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";
 import { type HeldPermit, PermitPool } from "./permit-pool.ts";
+import type { StartCosts } from "./start-costs.ts";
 
 /** No permit is issued while more than this many are held above a lowered limit. */
 const ABOVE_MAX = 8;
@@ -42,6 +46,8 @@ export interface Permits {
   readonly lent: readonly LentPermit[];
   /** The task must start by this time, or its permit does not count long enough. */
   readonly startBy?: number;
+  /** Present if the task has budgets. */
+  readonly costs?: StartCosts;
 }
 
 /** A permit to take. */
@@ -84,12 +90,15 @@ export interface Supply {
 export interface PermitLack {
   readonly pool: string;
   readonly until: number;
+  /** Set if it is a budget without room. */
+  readonly budget?: BudgetLimit;
 }
 
 const NO_GUARDS: Guard[] = [];
 
 /** Records which permits are held, and reserves free ones for takes. */
 export class PermitBook {
+  readonly budgets: BudgetBook = new BudgetBook((limit) => this.numberOf(limit));
   readonly #settings = new KnownSettings();
   readonly #pools = new Map<string, PermitPool>();
   readonly #preemptible = new Set<string>();
@@ -132,8 +141,10 @@ export class PermitBook {
     return this.#settings.newest > before;
   }
 
-  /** Records that a permit is held. Returns its pool. */
+  /** Records that a permit is held, and returns its pool; or records a budget. */
   taken({ key, value, modRevision }: Entry): string | undefined {
+    const budget = budgetPool(key);
+    if (budget !== undefined) this.budgets.note(budget, { key, value }, modRevision);
     const { pool, number = 0 } = parsePermitKey(key) ?? {};
     if (pool === undefined) return undefined;
     const before = this.#pools.get(pool)?.held.get(number);
@@ -156,10 +167,18 @@ export class PermitBook {
   /** A task's limit, adapted to the stored kind if that has changed since the task was enqueued. */
   inForce(limit: LimitRecord): LimitRecord {
     const { record } = this.#settings.of(limit.name);
+    if (
+      record?.kind === "starts" &&
+      limit.kind === "starts" &&
+      !record.budget === isBudget(limit)
+    ) {
+      const { cost: _uncounted, ...plain } = limit;
+      return record.budget ? { ...plain, cost: 1 } : plain;
+    }
     if (!record || record.kind === limit.kind || record.kind === "starts") return limit;
     if (record.kind === "ready") return { ...limit, kind: "ready" };
     const { perMs: _over, ...own } = limit;
-    const { count } = record.keys?.[limit.key ?? ""] ?? record;
+    const { count } = numberFor(record, limit.key);
     return { ...own, kind: limit.kind === "unfinished" ? "unfinished" : "running", count };
   }
 
@@ -170,6 +189,7 @@ export class PermitBook {
     const isShut = pauseOf(record, limit.key, now) || revision > this.#permitsSeen;
     if (isShut) return { free: Number.NEGATIVE_INFINITY, givenBack: [] };
     if (limit.kind === "ready") return { free: Number.POSITIVE_INFINITY, givenBack: [] };
+    if (isBudget(limit)) return { free: this.#fitting(limit, now), givenBack: [] };
     const pool = poolOf(limit);
     const { count, perMs } = this.numberOf(limit);
     const permits = this.#pools.get(pool) ?? this.#untouched;
@@ -201,6 +221,7 @@ export class PermitBook {
     for (const [pool, { held }] of [...this.#pools]) {
       for (const [number, permit] of [...held]) this.#noteAbsent(pool, number, permit);
     }
+    this.budgets.clear();
     for (const entry of entries) this.taken(entry);
   }
 
@@ -208,16 +229,41 @@ export class PermitBook {
   numberOf(limit: LimitRecord): LimitNumber {
     const { record } = this.#settings.of(limit.name);
     if (record?.kind !== limit.kind) return limit;
-    return record.keys?.[limit.key ?? ""] ?? record;
+    return numberFor(record, limit.key);
+  }
+
+  /** The budgets that a task with these limits must pay. */
+  budgetsOf(limits: readonly LimitRecord[]): readonly BudgetLimit[] {
+    return limits.map((limit) => this.inForce(limit)).filter(isBudget);
+  }
+
+  /** Whether a task costs more than the whole of this budget. */
+  isOverBudget(given: LimitRecord): boolean {
+    const limit = this.inForce(given);
+    return isBudget(limit) && limit.cost > this.numberOf(limit).count;
+  }
+
+  /** How many tasks of this cost fit into a budget now. */
+  #fitting(limit: BudgetLimit, now: number): number {
+    const { rate, used } = this.budgets.expected(limit, now);
+    return used > rate.count
+      ? 0
+      : limit.cost === 0
+        ? rate.count
+        : Math.floor((rate.count - used) / limit.cost);
   }
 
   /** The first pool that keeps a task with these limits from starting; `undefined` if none does. */
   obstacle(limits: readonly LimitRecord[], now: number, lender?: Lender): PermitLack | undefined {
+    // Budgets come last: they keep no room for a task that could not use it.
+    let budget: PermitLack | undefined;
     for (const limit of limits) {
       const found = this.#choose(limit, now, lender);
-      if ("until" in found) return found;
+      if (!("until" in found)) continue;
+      if (!found.budget) return found;
+      budget ??= found;
     }
-    return undefined;
+    return budget;
   }
 
   /** About how many more tasks with these limits could start now. */
@@ -225,6 +271,7 @@ export class PermitBook {
     const rooms = limits.map((given) => {
       const limit = this.inForce(given);
       if (limit.kind === "ready") return Number.POSITIVE_INFINITY;
+      if (isBudget(limit)) return this.#fitting(limit, now);
       const { count, perMs } = this.numberOf(limit);
       return count - (this.#pools.get(poolOf(limit))?.count(0, perMs, now) ?? 0);
     });
@@ -254,6 +301,7 @@ export class PermitBook {
     for (const { limit, number, revision, perMs, above } of choices) {
       guards.push(this.#settings.of(limit.name).guard, ...above);
       const pool = poolOf(limit);
+      if (isBudget(limit)) this.budgets.reserve(pool, limit.cost);
       const spare = number === "spare" && lender?.take(pool, this.numberOf(limit).count);
       if (spare) lent.push(spare);
       if (typeof number !== "number") continue;
@@ -305,6 +353,10 @@ export class PermitBook {
     const paused = pauseOf(record, limit.key, now);
     if (paused) return { pool, until: paused.until ?? Number.POSITIVE_INFINITY };
     if (limit.kind === "ready") return { limit, revision: 0, above: [] };
+    if (isBudget(limit)) {
+      const until = this.budgets.expected(limit, now).fitsAt(limit.cost);
+      return until > now ? { pool, until, budget: limit } : { limit, revision: 0, above: [] };
+    }
     if (revision > this.#permitsSeen) {
       return { pool, until: Number.POSITIVE_INFINITY };
     }

@@ -2,9 +2,13 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
-import { limitKey, lineOf, permitRange } from "../../task/keys/limit-keys.ts";
+import { budgetKey, limitKey, lineOf, permitRange, poolOf } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
+import type { ReadyRecord } from "../../task/records/records.ts";
+import { BudgetWriter, type BudgetWriterDeps } from "./budget-writer.ts";
 import { PermitBook, type Permits } from "./permit-book.ts";
+import { StartCosts } from "./start-costs.ts";
 
 /** Most keys of a limit that are read one by one; with more, all its permits are read. */
 const KEYS_APART = 16;
@@ -27,6 +31,10 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
       for (const entry of entries) book.taken(entry);
     });
   });
+  await inLanes([...new Set(book.budgetsOf(limits).map(poolOf))], async (pool) => {
+    const entry = await store.get(budgetKey(pool));
+    if (entry) book.taken(entry);
+  });
   return book;
 }
 
@@ -35,13 +43,24 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
  * not follow the permits all the time, such as `app.tasks.take`.
  */
 export async function permitsFor(
-  store: Store,
-  limits: readonly LimitRecord[],
-  now: number,
+  deps: BudgetWriterDeps,
+  task: ReadyRecord,
   leadMs: number,
 ): Promise<Permits | undefined> {
+  const [limits, now] = [openLimits(task, task), deps.runtime.clock.now()];
   if (limits.length === 0) return { guards: [], wanted: [], lent: [] };
-  return (await bookOf(store, limits)).reserve(limits, now, leadMs);
+  const book = await bookOf(deps.store, limits);
+  const permits = book.reserve(limits, now, leadMs);
+  return withCosts(permits, new BudgetWriter(deps, book.budgets), task, book.budgetsOf(limits));
+}
+
+/** Adds the costs of a task that has budgets to its reserved permits. */
+export function withCosts(
+  permits: Permits | undefined,
+  ...[writer, task, charges]: ConstructorParameters<typeof StartCosts>
+): Permits | undefined {
+  if (!permits || (charges.length === 0 && !task.paid)) return permits;
+  return { ...permits, costs: new StartCosts(writer, task, charges) };
 }
 
 /** Tells for each waiting task whether its limits would let it start, if it were the only one. */
@@ -51,7 +70,7 @@ export type MayStart = (tasks: readonly (readonly LimitRecord[])[]) => Promise<r
 export function mayStartAt(store: Store, now: number): MayStart {
   const known = new Map<string, boolean>();
   return async (tasks) => {
-    const lines = tasks.map(lineOf);
+    const lines = tasks.map((limits) => `${lineOf(limits)} ${limits.map(({ cost }) => cost)}`);
     const news = new Map(
       tasks.flatMap((limits, index) => {
         const line = lines[index] as string;

@@ -10,6 +10,8 @@ import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts";
+import { isBudget } from "../limits/budget-book.ts";
+import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import type { NewInput } from "./edit.ts";
 import { withOwnLimits } from "./inherit-permits.ts";
@@ -42,6 +44,7 @@ export async function resolveNewInput(
   const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);
   const others = limits.filter((limit) => !declared.includes(limit.name));
   const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
+  if (computed.some(isBudget)) await new BudgetCheck().require(store, computed);
   return { value, agent, limits: [...others, ...computed] };
 }
 
@@ -64,7 +67,7 @@ async function withoutDeclaredKeys(store: Store, task: string, limits: readonly 
     const { settings } = await readLimit(store, limit.name);
     // The limit of `unique` with `again` is stored as declared, but its key is that of `unique`.
     const isDeclared = settings?.declared && limit.name !== onceMoreName(task);
-    if (limit.key === undefined || !isDeclared) kept.push(limit);
+    if ((limit.key === undefined && !isBudget(limit)) || !isDeclared) kept.push(limit);
   }
   return kept;
 }

@@ -11,7 +11,13 @@ import type { Entry, PartResult, Revision } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
 import type { Attempt, LentPermit } from "../../task/attempt.ts";
 import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
-import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
+import { lineRange } from "../../task/keys/limit-keys.ts";
+import {
+  type ReadyPosition,
+  readyLevel,
+  readyOrder,
+  sequenceFloor,
+} from "../../task/keys/ready-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import type { LimitKind } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -28,6 +34,7 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { lentKey, NO_TASKS, refusedKey } from "../../task/stopping-key.ts";
+import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-book.ts";
 
 /**
@@ -65,6 +72,12 @@ export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
 /** Whether a task is idle work, to be given back when others need its resources. */
 export function givesBack({ position, record }: Pick<ReadyEntry, "position" | "record">): boolean {
   return position.idle === true && isPreemptible(record);
+}
+
+/** A task as a budget ranks it from `now` on; `count` orders those of one millisecond. */
+export function waiterOf({ key, record }: ReadyEntry, now: number, count = 0): Waiter {
+  const since = `${sequenceFloor(now)}${String(count).padStart(16, "0")}`;
+  return { id: record.id, line: lineRange(key).start, rank: readyLevel(readyOrder(key)) + since };
 }
 
 /** The worker that takes tasks, and its guards. */
@@ -142,7 +155,8 @@ export function takeBatch(
   const fresh = running(freshState(taker.worker, batch, at), form);
   const states = entries.map((entry) => {
     const state = entry.record.attempt === undefined ? fresh.state : stateAgain(fresh.state, entry);
-    const permitted = withPermits(state, entry);
+    const { costs } = entry.permits ?? {};
+    const permitted = withPermits(costs ? { ...state, paid: costs.paid } : state, entry);
     return permitted === fresh.state ? fresh : running(permitted, form);
   });
   const hand = {
@@ -236,7 +250,8 @@ function attemptOf(
 ): Attempt {
   const { id } = record;
   if (!permits) return { id, fence, state, ready: record, position, bytes };
-  const { startBy: by, wanted } = permits;
+  const { startBy = Number.POSITIVE_INFINITY, wanted, costs } = permits;
+  const by = Math.min(startBy, costs?.startBy ?? startBy);
   const attempt = {
     id,
     fence,
@@ -245,8 +260,9 @@ function attemptOf(
     position,
     bytes,
     lent: lentBy(permits, fence),
+    ...(costs && { costs }),
   };
-  if (by === undefined) return attempt;
+  if (!Number.isFinite(by)) return attempt;
   const starts = wanted.filter(({ kind }) => kind === "starts").map(({ key }) => key);
   return { ...attempt, start: { by, permits: starts } };
 }

@@ -127,7 +127,8 @@ export function nextRound(attempt: Attempt, again: NextRound, facts: FinishFacts
   // A round uses up no attempt, and none of its failures counts against the next one.
   const spent = attempt.state.attempt - 1;
   const fresh = { spent, lost: 0, accused: 0, stopped: 0, snoozed: 1, undo: 0, told: 0, toldAt: 0 };
-  const counts = countsOf({ ...attempt.state, ...fresh, attempt: spent, pausedAt: 0 });
+  const { paid: _lastRound, ...before } = attempt.state;
+  const counts = countsOf({ ...before, ...fresh, attempt: spent, pausedAt: 0 });
   const place = { ...attempt.position, sequence: placeAgain(attempt, facts.nextSequence()) };
   return waitsWith(attempt, spec, { ...counts, state: "pending", at: facts.at, ...place }, facts);
 }

@@ -16,6 +16,7 @@ export type WhyCode =
   | "strict-order"
   | "limit-paused"
   | "limit"
+  | "over-budget"
   | "held-back"
   | "next"
   // It waits for a time.

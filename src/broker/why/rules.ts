@@ -91,6 +91,11 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: (_, { limit }) =>
       limit ? `the limit ${limit.name}` : "other tasks with the same key",
   },
+  "over-budget": {
+    ...MISSING,
+    check: "limits",
+    waitFor: (_, { limit }) => `a higher budget ${limit?.name}`,
+  },
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,

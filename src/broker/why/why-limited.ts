@@ -1,6 +1,5 @@
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
@@ -8,12 +7,14 @@ import { keyText } from "../../task/keys/key-text.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/limit-record.ts";
 import { listNodePermits, nodePermitText } from "../../task/read/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
+import { keyOption } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason } from "./reason.ts";
 import { behind } from "./rules.ts";
+import { whyBudget } from "./why-budget.ts";
 import { CircleSearch } from "./why-circle.ts";
 
 /** A waiting task, and the number of tasks `before` it in its line. */
@@ -41,6 +42,8 @@ export async function whyLimited(
       const pause = pauseOf(settings, limit.key, now);
       if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
       const book = await bookOf(store, [limit]);
+      const [budget] = book.budgetsOf([limit]);
+      if (budget) return whyBudget(book.budgets.stored(budget, now), budget, { id, before });
       const lack = book.obstacle([limit], now);
       if (!lack) return undefined;
       const holders = await holdersOf(store, limit);
@@ -57,7 +60,7 @@ export async function whyLimited(
     }),
   );
   const found = reasons.filter((reason) => reason !== undefined);
-  return found.toSorted((a, b) => Number(isPaused(b)) - Number(isPaused(a)));
+  return found.toSorted((a, b) => Number(isShut(b)) - Number(isShut(a)));
 }
 
 /** If nodes hold permits, a higher limit is no remedy: it would take down more of them. */
@@ -76,8 +79,8 @@ async function nodeReason(
   return because("limit", text, `etask agents get ${first.node}`, about);
 }
 
-function isPaused({ code }: WhyReason): boolean {
-  return code === "limit-paused";
+function isShut({ code }: WhyReason): boolean {
+  return code === "limit-paused" || code === "over-budget";
 }
 
 function pauseReason(
@@ -136,8 +139,4 @@ function fullReason(
 
 function aboutOf(name: string, key: string | undefined): WhyLimit {
   return key === undefined ? { name } : { name, key: keyText(key) };
-}
-
-function keyOption(key: string | undefined): string {
-  return key === undefined ? "" : ` --key ${shellWord(keyText(key))}`;
 }

@@ -163,9 +163,11 @@ async function groupsIn(
   const groups = new Map<string, Group>();
   for (const task of seen) {
     const lacking = task.limits.filter((limit) => book.obstacle([limit], now));
+    const over = lacking.find((limit) => book.isOverBudget(limit));
     // One for all tasks explains more than that of a single key.
-    const limit = (lacking.find(({ key }) => key === undefined) ?? lacking[0])?.name;
-    const subject = `${task.idle === true} ${limit === undefined ? task.name : `limit ${limit}`}`;
+    const limit = (over ?? lacking.find(({ key }) => key === undefined) ?? lacking[0])?.name;
+    const cause = limit === undefined ? task.name : `${over ? "over" : "limit"} ${limit}`;
+    const subject = `${task.idle === true} ${cause}`;
     const { first = task, count = 0, names = [] } = groups.get(subject) ?? {};
     groups.set(subject, {
       limit,

@@ -123,7 +123,7 @@ function allowsText(kind: LimitKind, number: Parameters<typeof numberText>[0]): 
 }
 
 function allAllowText(view: LimitView): string {
-  return `${allowsText(view.kind, view)}${view.keyed ? " per key" : ""}`;
+  return `${allowsText(view.kind, view)}${view.budget ? " by cost" : ""}${view.keyed ? " per key" : ""}`;
 }
 
 function usedText({ kind, used, usedExact }: LimitView): string {

@@ -113,6 +113,14 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
    * step or attempt is repeated, readers are told to drop what it has written.
    */
   stream<Value = unknown>(stream: TaskStream<Value> | string): StreamWriter<Value>;
+  /**
+   * Sets the real cost of this attempt, or of this run of a workflow, for all its budgets or for
+   * the one named `limit`. Less than before frees the difference, and more delays later starts.
+   * Does nothing without a budget. Returns at once and never fails because of the store.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `cost` is a number from 0.
+   */
+  setCost(cost: number, options?: { readonly limit?: string }): void;
   /** The app whose worker runs the task. */
   readonly app: HandlerApp;
   /** The app's store, for data that the task keeps there. */

@@ -138,7 +138,7 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
 }
 
 /** A limit with a fixed key. */
-export type FixedLimit = LimitOptions & { readonly key?: string };
+export type FixedLimit = LimitOptions & { readonly key?: string; readonly cost?: number };
 
 /** {@link DelayOptions} with every default filled in and every bound checked. */
 export interface ResolvedDelayOptions {

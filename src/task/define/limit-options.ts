@@ -16,6 +16,7 @@ import {
   type LimitRecord,
   type LimitSettings,
 } from "../limit-record.ts";
+import type { LayoutNeed } from "../records/meta.ts";
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;
@@ -26,6 +27,13 @@ const STARTS_BOUNDS: RateBounds = {
   perMsMin: 100,
   perMsMax: 86_400_000,
 };
+
+/** Highest cost, and highest number of a budget. */
+export const COST_MAX = 1_000_000_000_000;
+const BUDGET_BOUNDS: RateBounds = { ...STARTS_BOUNDS, countMax: COST_MAX };
+
+/** Older versions would count each start as 1. */
+export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", layout: 2 };
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */
 export interface LimitOptions<In = never> {
@@ -44,6 +52,11 @@ export interface LimitOptions<In = never> {
   /** Most starts within a period, as in `"100/min"`; each attempt counts. From 100 ms to 1 day. */
   readonly starts?: string;
   /**
+   * Makes `starts` a budget, in which each start counts this much, such as its tokens: a number
+   * from 0, or a function that derives it from the input. It is rounded up.
+   */
+  readonly cost?: number | ((input: In) => number);
+  /**
    * Tasks per turn: keys take turns, and each starts this many in a row. Does not limit how many
    * run.
    */
@@ -53,7 +66,7 @@ export interface LimitOptions<In = never> {
 /** The limits of a definition or an enqueue; `false` means none. */
 export type LimitsOption<In = never> = LimitOptions<In> | readonly LimitOptions<In>[] | false;
 
-const MEMBERS = ["key", "across", ...LIMIT_KINDS];
+const MEMBERS = ["key", "across", ...LIMIT_KINDS, "cost"];
 
 /**
  * The limits of one enqueue: its own if it has any, else those of the task's definition.
@@ -71,7 +84,10 @@ export function resolveLimits(
   if (!limits) return undefined;
   const keyed = listOf(task, limits).flatMap(({ limit, at, ...rest }) => {
     const key = keyOf(limit.key, at, input);
-    return limit.key !== undefined && key === undefined ? [] : [{ ...rest, ...(key && { key }) }];
+    if (limit.key !== undefined && key === undefined) return [];
+    const own = { ...rest, ...(key && { key }) };
+    if (limit.cost === undefined) return [own];
+    return [{ ...own, cost: requireCost(`${at}.cost`, valueFor(limit.cost, `${at}.cost`, input)) }];
   });
   return keyed.length === 0 ? undefined : keyed;
 }
@@ -102,8 +118,9 @@ export function onceMoreName(task: string): string {
   return `${task}.again`;
 }
 
-/** A limit as a definition declares it: without its key, but with whether it has one. */
-export type DeclaredLimit = Omit<LimitRecord, "key"> & Pick<LimitSettings, "keyed">;
+/** A limit as a definition declares it: without its key and cost, but with whether it has them. */
+export type DeclaredLimit = Omit<LimitRecord, "key" | "cost"> &
+  Pick<LimitSettings, "keyed" | "budget">;
 
 /**
  * The limits that a definition declares.
@@ -115,7 +132,8 @@ export function declaredLimits(
   limits: LimitsOption | undefined,
 ): readonly DeclaredLimit[] {
   if (!limits) return [];
-  return listOf(task, limits).map(({ limit: { key }, at, ...declared }) => {
+  return listOf(task, limits).map(({ limit: { key, cost }, at, ...read }) => {
+    const declared: DeclaredLimit = cost === undefined ? read : { ...read, budget: true };
     if (typeof key !== "function" && key !== undefined) {
       throw new InvalidOptionsError(
         `${at}.key must be a function of the input, as in ({ customer }) => customer; got ` +
@@ -129,9 +147,39 @@ export function declaredLimits(
   });
 }
 
-/** Whether a limit's key depends on the input, so that it is not known before. */
+/** Whether a limit's key or cost depends on the input, so that it is not known before. */
 export function limitsFollowInput(limits: LimitsOption | undefined): boolean {
-  return [limits || []].flat().some(({ key }) => typeof key === "function");
+  return [limits || []]
+    .flat()
+    .some(({ key, cost }) => typeof key === "function" || typeof cost === "function");
+}
+
+/** Whether one of the limits is a budget. */
+export function hasBudget(limits: LimitsOption | undefined): boolean {
+  return [limits || []].flat().some(({ cost }) => cost !== undefined);
+}
+
+/** A cost, rounded up. @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option`. */
+function requireCost(option: string, cost: unknown): number {
+  if (typeof cost === "number" && cost >= 0 && cost <= COST_MAX) return Math.ceil(cost) || 0;
+  throw new InvalidOptionsError(
+    `${option} must be a number from 0 to ${COST_MAX}, such as a count of tokens; got ` +
+      `${shown(cost)}.`,
+  );
+}
+
+/** The checked arguments of `ctx.setCost`. */
+export interface RealCost {
+  readonly cost: number;
+  readonly limit?: string;
+}
+
+/** Checks the arguments of `ctx.setCost`. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function realCostOf(given: unknown, options: Omit<RealCost, "cost"> = {}): RealCost {
+  requireKnownKeys("setCost", options, ["limit"]);
+  const cost = requireCost("The cost in setCost", given);
+  const { limit } = options;
+  return limit === undefined ? { cost } : { cost, limit: requireTaskName(limit, "limit") };
 }
 
 interface Read extends Omit<LimitRecord, "key"> {
@@ -152,7 +200,12 @@ function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): re
     const at = isList ? `limit[${index}]` : "limit";
     requireKnownKeys(at, limit, MEMBERS);
     const name = limit.across === undefined ? task : requireTaskName(limit.across, `${at}.across`);
-    return { name, ...limitNumberIn(at, limit), limit, at };
+    const { cost } = limit;
+    if (cost !== undefined && limit.starts === undefined) {
+      throw new InvalidOptionsError(`${at}.cost requires starts, as in starts: "90000/1m".`);
+    }
+    if (cost !== undefined && typeof cost !== "function") requireCost(`${at}.cost`, cost);
+    return { name, ...limitNumberIn(at, limit, cost !== undefined), limit, at };
   });
   for (const [index, { name }] of read.entries()) {
     if (read.findIndex((other) => other.name === name) === index) continue;
@@ -171,6 +224,7 @@ function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): re
 export function limitNumberIn(
   at: string,
   given: Partial<Record<LimitKind, unknown>>,
+  isBudget = false,
 ): LimitNumber & { readonly kind: LimitKind } {
   const [kind, second] = LIMIT_KINDS.filter((each) => given[each] !== undefined);
   if (kind === undefined || second !== undefined) {
@@ -179,7 +233,8 @@ export function limitNumberIn(
       `${at} must have exactly one of ${LIMIT_KINDS.join(", ")}; got ${got}.`,
     );
   }
-  if (kind === "starts") return { kind, ...parseRate(`${at}.starts`, given.starts, STARTS_BOUNDS) };
+  const bounds = isBudget ? BUDGET_BOUNDS : STARTS_BOUNDS;
+  if (kind === "starts") return { kind, ...parseRate(`${at}.starts`, given.starts, bounds) };
   return { kind, count: requireInteger(`${at}.${kind}`, given[kind], 1, LIMIT_COUNT_MAX) };
 }
 
@@ -192,18 +247,21 @@ export function numberText({
 }
 
 function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
-  if (wanted === undefined) return undefined;
-  if (typeof wanted !== "function") return storedLimitKey(`${at}.key`, wanted);
-  let key: unknown;
+  const key = valueFor(wanted, `${at}.key`, input);
+  return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
+}
+
+/** The value of an option that may be a function of the input. */
+function valueFor(wanted: unknown, option: string, input: unknown): unknown {
+  if (typeof wanted !== "function") return wanted;
   try {
-    key = wanted(input as never);
+    return wanted(input);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : shown(cause);
-    throw new InvalidOptionsError(`The function ${at}.key threw, so nothing was written: ${why}`, {
+    throw new InvalidOptionsError(`The function ${option} threw, so nothing was written: ${why}`, {
       cause,
     });
   }
-  return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
 }
 
 /** A limit's key as it is stored. @throws InvalidOptionsError (`INVALID_OPTIONS`) */

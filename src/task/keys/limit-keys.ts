@@ -22,6 +22,7 @@ export const LIMITS_RANGE: KeyRange = prefixRange("limit/");
 
 const PERMITS = "permit/";
 const WANTS = "permit//";
+const BUDGETS = "permit/$/";
 
 /** All permits that are taken. */
 export const PERMITS_RANGE: KeyRange = prefixRange("permit/");
@@ -52,6 +53,21 @@ export function wantKey(permit: string): string {
 /** The permit in a key of {@link wantKey}; `undefined` for other keys. */
 export function wantedPermit(key: string): string | undefined {
   return key.startsWith(WANTS) ? `${PERMITS}${key.slice(WANTS.length)}` : undefined;
+}
+
+/** `permit/$/{name}/{key}`: the costs that count for a budget. No limit has the name `$`. */
+export function budgetKey(pool: string): string {
+  return `${BUDGETS}${pool}`;
+}
+
+/** The pool in a key of {@link budgetKey}; `undefined` for other keys. */
+export function budgetPool(key: string): string | undefined {
+  return key.startsWith(BUDGETS) ? key.slice(BUDGETS.length) : undefined;
+}
+
+/** The records of all keys of a budget. */
+export function budgetRange(name: string): KeyRange {
+  return prefixRange(budgetKey(poolOf({ name })));
 }
 
 /** `held/{id}#{permit}`: the permit outlasts this task; see `broker/limits/held-permits.ts`. */
@@ -85,8 +101,13 @@ export function parsePermitKey(
 /** The line in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
 export function lineOf(limits: readonly LimitRecord[]): string {
   const names = limits.map(({ name }) => name).join("+");
-  const keys = limits.map(({ key = "" }) => key.replaceAll("/", "~")).join("+");
+  const keys = limits.map(keyInLine).join("+");
   return `${names}/${bucketText(hash(keys) % LINE_BUCKETS)}/${keys}`;
+}
+
+/** A workflow that has paid a budget must not wait behind tasks that have not. */
+function keyInLine({ key = "", kind, cost }: LimitRecord): string {
+  return `${key.replaceAll("/", "~")}${kind === "ready" && cost === 0 ? "#" : ""}`;
 }
 
 function bucketText(bucket: number): string {

@@ -28,6 +28,7 @@ const GUARDS: Guards<LimitKinds> = {
   ...COMMON,
   limitKind: (value) => LIMIT_KINDS.some((known) => known === value),
   count: (value) => Number.isInteger(value) && Number(value) > 0,
+  cost: (value) => Number.isSafeInteger(value) && Number(value) >= 0,
   perMs: (value) => Number(value) > 0,
   numbersByKey: (value) => Object.values(Object(value)).every((each) => isNumber(each)),
   pausesByKey: (value) => Object.values(Object(value)).every((each) => isPause(each)),

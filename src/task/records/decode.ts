@@ -3,6 +3,7 @@
  * the store.
  */
 import { decodeJson } from "../../base/values/json.ts";
+import { isPaid } from "../budget-record.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
 import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import { isLimitRecords } from "./decode-limit.ts";
@@ -60,6 +61,7 @@ const GUARDS: Guards<TaskKinds> = {
   timeout: fitting(COMMON, TIMEOUT),
   retention: fitting(COMMON, RETENTION),
   limits: isLimitRecords,
+  paid: isPaid,
   permits: (value) => isListOf(value, isPermitKey),
   schedule: fitting(COMMON, { tick: "number" }),
   throttle: fitting(COMMON, { key: "id", until: "number" }),

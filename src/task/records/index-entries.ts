@@ -22,7 +22,7 @@ import { briefFailure, type TaskFailure } from "../failure.ts";
 import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
-import { lineKey, lineOf } from "../keys/limit-keys.ts";
+import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
 import type { LimitRecord } from "../limit-record.ts";
 import { isUndoing } from "../undo.ts";
 import { type Form, formOf } from "./form.ts";
@@ -158,12 +158,21 @@ export function waitingKey(task: IndexedTask, state: StateRecord | undefined): s
 
 /**
  * The limits for which a task still needs a permit; those that it keeps until its end are left out.
+ * A budget that a workflow has paid becomes a limit without permits, which only a pause closes.
  */
 export function openLimits(
   { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
-  { kept }: Partial<Counts> = {},
+  counts: Partial<Counts> = {},
 ): readonly LimitRecord[] {
-  return kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
+  const { kept, steps, paid } = counts;
+  const open = kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
+  if (!steps || !(paid || isUndoing(counts))) return open;
+  return open.map((limit) => {
+    const isFree = paid?.[poolOf(limit)] || (limit.cost !== undefined && isUndoing(counts));
+    return isFree && limit.kind === "starts"
+      ? { ...limit, kind: "ready", count: 1, cost: 0 }
+      : limit;
+  });
 }
 
 const NO_LIMITS: readonly LimitRecord[] = [];

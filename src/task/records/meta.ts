@@ -42,9 +42,15 @@ export async function ensureLayout(
   needs: readonly LayoutNeed[],
 ): Promise<Revision> {
   const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock, needs));
+  requireLayout(entry, needs);
+  return entry.modRevision;
+}
+
+/** Checks `meta` as it was read; throws like {@link ensureLayout}. */
+export function requireLayout(entry: Pick<Entry, "value">, needs: readonly LayoutNeed[]): void {
   const { schema } = readMeta(entry);
   const unmet = needs.find(({ layout }) => layout > schema);
-  if (!unmet) return entry.modRevision;
+  if (!unmet) return;
   throw new SchemaVersionError(
     `The store has layout version ${schema}, but ${unmet.feature} needs version ${unmet.layout}. ` +
       "Upgrade etask in all processes that use the store, then run: etask store upgrade",

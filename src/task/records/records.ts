@@ -1,3 +1,4 @@
+import type { Paid } from "../budget-record.ts";
 import type { TaskFailure } from "../failure.ts";
 import type { AgentChoice } from "../keys/call-keys.ts";
 import type { LimitRecord } from "../limit-record.ts";
@@ -37,6 +38,7 @@ export interface TaskKinds extends Kinds {
   readonly limits: readonly LimitRecord[];
   /** The keys of permits. */
   readonly permits: readonly string[];
+  readonly paid: Paid;
   readonly schedule: { readonly name: string; readonly tick: number };
   readonly throttle: { readonly key: string; readonly until: number };
   readonly debounce: { readonly key: string; readonly latestAt: number };
@@ -286,6 +288,8 @@ export const COUNTED = {
   pausedAt: "number?",
   /** The keys of permits that it holds until it ends. */
   kept: "permits?",
+  /** What this run has paid to budgets. */
+  paid: "paid?",
 } as const;
 
 /** The counters of a task. */
@@ -495,5 +499,6 @@ export function countsOf(from: Partial<Counts>): Counts {
   for (const member of COUNTS) if (from[member]) counts[member] = from[member];
   if (from.trace !== undefined) counts.trace = from.trace;
   if (from.kept !== undefined) counts.kept = from.kept;
+  if (from.paid !== undefined) counts.paid = from.paid;
   return counts as unknown as Counts;
 }

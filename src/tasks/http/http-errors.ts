@@ -1,6 +1,9 @@
 import { EtaskError } from "../../base/errors.ts";
 import type { FailureHints } from "../../task/failure.ts";
 
+/** Most characters of a body that an error keeps. */
+export const EXCERPT_LENGTH_MAX = 1_000;
+
 /** The server answered with a status other than 2xx. */
 export class HttpStatusError extends EtaskError implements FailureHints {
   readonly code = "HTTP_STATUS";
@@ -13,19 +16,26 @@ export class HttpStatusError extends EtaskError implements FailureHints {
    */
   readonly final: boolean;
   readonly retryAfterMs?: number;
-  /** True for a 429 or 503 with a time to retry, which concerns all callers. */
-  readonly pausesLimit: boolean;
+  /** For a 429 or 503 with a time to retry, which concerns all callers: true, or a limit's name. */
+  readonly pausesLimit: boolean | string;
 
   constructor(
     message: string,
-    facts: { status: number; body: string; retryAfterMs: number | undefined; final?: boolean },
+    facts: {
+      status: number;
+      body: string;
+      retryAfterMs: number | undefined;
+      final?: boolean;
+      pausesLimit?: boolean | string;
+    },
   ) {
     super(message);
     this.status = facts.status;
     this.body = facts.body;
     this.final = facts.final ?? !isRetryable(facts.status);
     if (facts.retryAfterMs !== undefined) this.retryAfterMs = facts.retryAfterMs;
-    this.pausesLimit = facts.retryAfterMs !== undefined && BUSY.has(facts.status);
+    this.pausesLimit =
+      facts.retryAfterMs !== undefined && BUSY.has(facts.status) && (facts.pausesLimit ?? true);
   }
 }
 

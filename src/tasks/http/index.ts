@@ -15,4 +15,5 @@ export type {
   HttpTaskOptions,
 } from "./http-options.ts";
 export { httpTask } from "./http-task.ts";
+export { type ResponseErrorOptions, responseError } from "./response-error.ts";
 export { verifySignature } from "./signature.ts";

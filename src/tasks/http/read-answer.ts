@@ -4,10 +4,14 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
-import { HttpBadResponseError, HttpStatusError, isRetryable } from "./http-errors.ts";
+import {
+  EXCERPT_LENGTH_MAX,
+  HttpBadResponseError,
+  HttpStatusError,
+  isRetryable,
+} from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
 
-const EXCERPT_LENGTH_MAX = 1_000;
 const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 
 /**

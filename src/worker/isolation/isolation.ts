@@ -225,7 +225,10 @@ async function load(runner: Runner, place: TaskPlace): Promise<void> {
 function pass(report: Report, context: TaskContext, chunks: ChunkRelay): void {
   if (report.kind === "log") context.log(report.text);
   else if (report.kind === "chunk") void chunks.pass(report);
-  else context.progress(report.percent, report.detail);
+  else if (report.kind === "cost") {
+    const { kind: _kind, cost, ...options } = report;
+    context.setCost(cost, options);
+  } else context.progress(report.percent, report.detail);
 }
 
 function resultOf(answer: RunnerAnswer): unknown {

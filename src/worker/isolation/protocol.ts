@@ -8,6 +8,7 @@
  * can catch it; the worker then ends the runner. A runner that ends sends no answer.
  */
 import type { MessagePort } from "node:worker_threads";
+import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
 
 /** What a thread sends on `parentPort` at its start: the port for all other messages. */
@@ -62,6 +63,7 @@ export interface ChunkReceipt {
 /** Reports of a handler while it runs. */
 export type Report =
   | ChunkReport
+  | ({ readonly kind: "cost" } & RealCost)
   | { readonly kind: "progress"; readonly percent: number; readonly detail?: unknown }
   | { readonly kind: "log"; readonly text: string };
 

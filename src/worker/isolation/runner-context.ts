@@ -9,6 +9,7 @@
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
+import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireLogText } from "../../task/log.ts";
 import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/progress.ts";
@@ -52,6 +53,8 @@ export class RunnerContext {
   #latest: Progress | undefined;
   #progressUnsent = false;
   readonly #lines: string[] = [];
+  /** The latest unsent cost by limit, in the order of the calls. */
+  readonly #costs = new Map<string | undefined, RealCost>();
   #logLength = 0;
   #sentAt = Number.NEGATIVE_INFINITY;
   #cancelTimer: CancelTimer | undefined;
@@ -88,6 +91,7 @@ export class RunnerContext {
         const [percent = this.#latest?.percent ?? 0, detail] = reportIn(first, second);
         this.#progress(percent, detail);
       },
+      setCost: (cost, options) => this.#setCost(realCostOf(cost, options)),
       advance: (delta, detail) => {
         const percent = (this.#latest?.percent ?? 0) + requirePercent(delta);
         this.#progress(percent, detail ?? this.#latest?.detail);
@@ -115,6 +119,12 @@ export class RunnerContext {
     this.#flushSoon();
   }
 
+  #setCost(real: RealCost): void {
+    this.#costs.delete(real.limit);
+    this.#costs.set(real.limit, real);
+    this.#flushSoon();
+  }
+
   #add(text: string): void {
     requireLogText(text);
     if (this.#closed) return;
@@ -139,6 +149,8 @@ export class RunnerContext {
     if (this.#progressUnsent && this.#latest) this.#send(this.#latest);
     const text = this.#lines.splice(0).join("");
     if (text !== "") this.#send({ kind: "log", text });
+    for (const real of this.#costs.values()) this.#send({ kind: "cost", ...real });
+    this.#costs.clear();
     this.#progressUnsent = false;
     this.#logLength = 0;
   }

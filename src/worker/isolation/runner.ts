@@ -141,6 +141,7 @@ export class Runner {
         this.#ready = true;
         this.#begin();
         break;
+      case "cost":
       case "progress":
       case "log":
       case "chunk":

@@ -5,6 +5,7 @@ import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
 import { type Host, runFor } from "../../task/define/bindings.ts";
 import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/define/context.ts";
 import type { TaskHeaders } from "../../task/define/headers.ts";
+import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
@@ -152,6 +153,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
 
   get advance(): TaskContext["advance"] {
     return (delta, detail) => this.#output?.advance(delta, detail);
+  }
+
+  get setCost(): TaskContext["setCost"] {
+    return (cost, options) => this.#output?.setCost(realCostOf(cost, options));
   }
 
   get now(): TaskContext["now"] {

@@ -78,6 +78,6 @@ export function startsLate(attempt: Attempt, { store, runtime, permits }: Starts
   const now = runtime.clock.now();
   if (!start || now <= start.by) return false;
   permits.late(now - (state.takenAt ?? now));
-  store.commit(unstartedParts(attempt)).catch(() => {});
+  if (start.permits.length > 0) store.commit(unstartedParts(attempt)).catch(() => {});
   return true;
 }

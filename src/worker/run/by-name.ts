@@ -7,6 +7,7 @@
  * ignore `byName` and run the task as it was enqueued.
  */
 import { copyJson } from "../../base/values/json.ts";
+import { BudgetCheck } from "../../broker/limits/budget-check.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
 import { LATE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
@@ -70,6 +71,14 @@ export async function definedSpec(
   const tagged = spec.definedTags ? undefined : tagsOfDefinition(task, input);
   if (!tagged && Object.keys(added).length === 0) return undefined;
   return withTags({ ...spec, ...added }, tagged);
+}
+
+/** Refuses a cost above the whole budget, as an enqueue with the definition would have. */
+export function requireBudgets(
+  { store, runtime, giveUp }: AttemptRunDeps,
+  { limits }: SpecRecord,
+): Promise<void> {
+  return untilAnswered(() => new BudgetCheck().require(store, limits), runtime, giveUp);
 }
 
 /** Keeps the age of a task for an agent, which decides whether it was for a forgotten node. */

@@ -29,6 +29,7 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { copyJson } from "../../base/values/json.ts";
+import { isBudget } from "../../broker/limits/budget-book.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { Attempt } from "../../task/attempt.ts";
@@ -67,7 +68,7 @@ import { AttemptContext } from "./attempt-context.ts";
 import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, specAtHand } from "./attempt-spec.ts";
-import { definedSpec, mayLackDefinition, withRequestRevision } from "./by-name.ts";
+import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { lateReturn } from "./late-return.ts";
 import { storeForSteps } from "./missing-key.ts";
@@ -303,6 +304,7 @@ export class Executor {
   async #defined(run: AttemptRun, start: () => Promise<Outcome>): Promise<Outcome> {
     try {
       const spec = await definedSpec(run, await readSpec(run, this.#deps));
+      if (spec?.limits?.some(isBudget)) await requireBudgets(this.#deps, spec);
       if (spec) return { kind: "released", spec: await withRequestRevision(run, this.#deps, spec) };
     } catch (error) {
       return unfinished(run, this.#deps, error);
@@ -351,6 +353,7 @@ export class Executor {
       if (run.isCalledOff) return unfinished(run, this.#deps, run.signal.reason);
       if (isOver(spec, runtime.clock)) return totalTimeoutVerdict(judged());
       if (startsLate(run.attempt, this.#deps)) return { kind: "released" };
+      run.attempt.costs?.begin();
       // A task that calls an agent begins there, unless its handler runs in a runner.
       if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#deps);
       if (!given) this.#armLimits(run);

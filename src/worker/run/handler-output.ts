@@ -5,9 +5,12 @@
  * of the log, so that it also survives a crash. The next call skips as many outputs, as long as it
  * has received no new event.
  */
+
+import { publish } from "../../base/events/events.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempt.ts";
+import type { RealCost } from "../../task/define/limit-options.ts";
 import { readLogRecords, requireLogText } from "../../task/log.ts";
 import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
@@ -63,6 +66,14 @@ export class HandlerOutput {
   /** See `TaskContext.advance`. */
   advance(delta: number, detail: unknown): void {
     this.progress.advance(delta, detail, this.#repeatsProgress());
+  }
+
+  /** See `TaskContext.setCost`. */
+  setCost({ cost, limit }: RealCost): void {
+    if (this.#isClosed || this.#repeatsProgress()) return;
+    const { id, costs } = this.#run.attempt;
+    if (costs?.set(cost, limit) !== false || limit === undefined) return;
+    publish("etask:limit:unknown", { id, limit, option: "setCost" });
   }
 
   /** Takes the count from the log, which is ahead of the task's state after a crash. */

@@ -104,7 +104,10 @@ export class OutcomeRecorder {
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.marked) await run.marked;
     if (stays) return this.#handOver(run, writes, []);
-    const [attempt, facts] = [run.ending(), this.#facts(run, writes)];
+    const { costs } = run.attempt;
+    const paid = costs && (await costs.close(decided.kind === "snoozed" && !!decided.unbegun));
+    const [ending, facts] = [run.ending(), this.#facts(run, writes)];
+    const attempt = paid ? { ...ending, state: { ...ending.state, paid } } : ending;
     this.#deps.retries.ending(attempt, decided);
     for (let outcome = decided; ; ) {
       let ended: Ended | undefined;

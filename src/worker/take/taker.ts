@@ -88,6 +88,8 @@ interface Answered {
   settle(): Promise<readonly Attempt[]>;
 }
 
+const NOTHING_TAKEN: Answered = { attempts: [], held: [], settle: async () => [] };
+
 /** The loop that takes tasks for a worker. */
 export class Taker {
   /** Ends tasks, and takes those that become ready by that. */
@@ -264,7 +266,20 @@ export class Taker {
       places.slot(attempts, this.#slotCallbacks);
       open = open.filter(({ entry }) => unsure.some((each) => each.entry === entry));
     };
-    const take = this.#commit(picked)
+    const beganAt = runtime.clock.monotonic();
+    const charged = async () => {
+      const fits = await this.#charge(picked);
+      const unpaid = picked.filter((_, at) => !fits[at]);
+      open = picked.filter((_, at) => fits[at]);
+      for (const { entry, putBack } of unpaid) {
+        putBack();
+        probation.ended(entry.record.id);
+      }
+      places.release(unpaid.map(({ entry }) => entry));
+      return open.length === 0 ? NOTHING_TAKEN : this.#commit(open, beganAt);
+    };
+    const hasCosts = picked.some(({ entry }) => entry.permits?.costs);
+    const take = (hasCosts ? charged() : this.#commit(picked, beganAt))
       .then(async ({ attempts, held, settle }) => {
         places.answered();
         begin(attempts, held);
@@ -288,13 +303,19 @@ export class Taker {
     this.#takes.add(take);
   }
 
+  /** Charges the budgets of tasks, and tells for each whether it fits. Waits for all charges. */
+  async #charge(picked: readonly Picked[]): Promise<readonly boolean[]> {
+    const charges = picked.map(({ entry }) => this.#deps.permits.charge(entry));
+    await Promise.allSettled(charges);
+    return Promise.all(charges);
+  }
+
   /**
    * Sends a take. Some tasks may have been taken although their take was refused; `settle` finds
    * out which, while those taken for certain start.
    */
-  async #commit(picked: readonly Picked[]): Promise<Answered> {
+  async #commit(picked: readonly Picked[], beganAt: number): Promise<Answered> {
     const { store, runtime, session, takenBatches } = this.#deps;
-    const beganAt = runtime.clock.monotonic();
     const batch = takenBatches.begin();
     const taker = this.#facts();
     const entries = picked.map(({ entry }) => entry);
@@ -304,7 +325,8 @@ export class Taker {
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
     const ms = runtime.clock.monotonic() - beganAt;
-    if (entries.some((entry) => entry.permits?.startBy !== undefined)) this.#deps.permits.took(ms);
+    const isTimed = ({ permits }: ReadyEntry) => permits?.startBy !== undefined || permits?.costs;
+    if (entries.some(isTimed)) this.#deps.permits.took(ms);
     const unsure = new Set(held.map(({ entry }) => entry));
     const sure = entries.filter((entry) => !unsure.has(entry));
     this.#notePermits(sure, attempts, heldBack);

@@ -36,6 +36,7 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
     progress: (percent: unknown, detail?: unknown) => {
       reports.push([percent as number, detail]);
     },
+    setCost: () => {},
     advance: () => {},
     log: (text) => {
       lines.push(...text.split("\n"));

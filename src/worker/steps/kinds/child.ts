@@ -4,7 +4,7 @@ import { encodeSpec, withAdditions } from "../../../broker/enqueue/spec.ts";
 import type { Write } from "../../../store/part.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
-import { limitsFollowInput } from "../../../task/define/limit-options.ts";
+import { hasBudget, limitsFollowInput } from "../../../task/define/limit-options.ts";
 import { type Additions, aroundEnqueue } from "../../../task/define/middleware.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
@@ -47,10 +47,10 @@ export function childDraft(
 ): EnqueueRequest {
   const { priority } = host.attempt.position;
   const follows = limitsFollowInput(task.limit);
-  if (isChunk && follows) {
+  if (isChunk && (follows || hasBudget(task.limit))) {
+    const limit = follows ? "a limit that depends on its input" : "a budget";
     throw new InvalidOptionsError(
-      `Task ${task.name} has a limit that depends on its input, so it cannot be chunked. Remove ` +
-        "the chunk option.",
+      `Task ${task.name} has ${limit}, so it cannot be chunked. Remove the chunk option.`,
     );
   }
   const computesTags = tagsFollowInput(task.tags);

@@ -7,6 +7,10 @@
  * permits are held by tasks that wait for these in turn, as branches with one permit each do. Two
  * steps that start at the same moment do not see each other; `why` reports that case.
  */
+
+import { InvalidOptionsError } from "../../../base/errors.ts";
+import { isBudget } from "../../../broker/limits/budget-book.ts";
+import { BudgetCheck } from "../../../broker/limits/budget-check.ts";
 import { PermitBook } from "../../../broker/limits/permit-book.ts";
 import { CircleSearch } from "../../../broker/why/why-circle.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
@@ -14,6 +18,7 @@ import { StepMisusedError } from "../../../task/define/steps.ts";
 import { keyText } from "../../../task/keys/key-text.ts";
 import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
+import { SchemaVersionError } from "../../../task/records/meta.ts";
 import type { ParentRecord } from "../../../task/records/records.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 
@@ -38,6 +43,7 @@ export function parentRecord({ attempt, spec }: StepsHost): ParentRecord {
 /** Checks whether steps can get their permits. */
 export class PermitsAbove {
   readonly #deps: StepsDeps;
+  readonly #budgets = new BudgetCheck();
   readonly #known = new Map<string, Promise<string | undefined>>();
 
   constructor(deps: StepsDeps) {
@@ -46,11 +52,14 @@ export class PermitsAbove {
 
   /**
    * @throws StepMisusedError (`STEP_MISUSED`) if the tasks above a step hold all permits of a
-   *   limit, or the remaining ones are held by tasks that wait for these.
+   *   limit, or the remaining ones are held by tasks that wait for these; or if `BudgetCheck`
+   *   refuses it.
    */
   async requireRoom({ name, parent, options }: EnqueueRequest): Promise<void> {
+    const { limits = [] } = options.settings;
+    if (limits.some(isBudget)) await this.#requireBudgets(name, limits);
     if (!parent?.held) return;
-    for (const limit of options.settings.limits ?? []) {
+    for (const limit of limits) {
       if (limit.kind !== "unfinished") continue;
       const pool = poolOf(limit);
       const look = this.#known.get(pool) ?? this.#whyNever(limit, parent, parent.held);
@@ -61,6 +70,16 @@ export class PermitsAbove {
         `Deadlock: the step ${name} needs the limit ${why}. Give steps a different limit from ` +
           "their parent tasks, use running instead of unfinished, or raise the limit.",
       );
+    }
+  }
+
+  async #requireBudgets(step: string, limits: readonly LimitRecord[]): Promise<void> {
+    try {
+      await this.#budgets.require(this.#deps.store, limits);
+    } catch (cause) {
+      if (!(cause instanceof InvalidOptionsError || cause instanceof SchemaVersionError))
+        throw cause;
+      throw new StepMisusedError(`The step ${step} cannot start: ${cause.message}`, { cause });
     }
   }
 

@@ -10,6 +10,7 @@ import { inLanes } from "../../../base/async/lanes.ts";
 import { InvalidOptionsError, RecordMalformedError } from "../../../base/errors.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { requireInteger, requireOneOf } from "../../../base/values/options.ts";
+import { isBudget } from "../../../broker/limits/budget-book.ts";
 import { StoreError } from "../../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { type MapOptions, StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
@@ -293,7 +294,9 @@ export class MapWork implements StepWork {
     const draft = { ...plain, parent, ...(this.#chunk !== undefined && { chunk: true as const }) };
     const above = new PermitsAbove(host);
     // Usually no permit is held above, and there may be thousands of inputs.
-    for (const input of parent.held ? inputs : []) {
+    const hasBudget = ({ limits = draft.options.settings.limits }: TakenInput) =>
+      limits?.some(isBudget);
+    for (const input of parent.held ? inputs : inputs.filter(hasBudget)) {
       await above.requireRoom(childRequest(draft, this.step.key, input));
     }
     const request = await surrounded(host, draft, inputs.length);

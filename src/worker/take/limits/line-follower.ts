@@ -66,6 +66,7 @@ export class LineFollower implements TakingSource {
   async run(signal: AbortSignal): Promise<void> {
     const { permits, changed } = this.#deps;
     const unlisten = permits.listen((pool) => {
+      if (pool === undefined && this.window.missesTasks) this.rescan();
       if (this.window.room(pool) || pool === undefined) changed();
     });
     try {

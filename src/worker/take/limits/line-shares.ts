@@ -21,7 +21,7 @@ const BEFORE_MAX = 192;
 export interface SharingDeps {
   readonly clock: Clock;
   readonly retries: Pick<RetryHandoff, "waitMs">;
-  readonly permits: Pick<PermitView, "room" | "hasSpare">;
+  readonly permits: Pick<PermitView, "room" | "hasSpare" | "obstacle">;
   /** The share of the queue's tasks that this worker takes before others do. */
   share(): Share;
   /** Whether this worker is the first to take from a line. */
@@ -60,7 +60,10 @@ function nextInShare(
   const limits = openLimits(head.record, head.record);
   if (permits.room(limits) >= entries.length) {
     const next = entries.find(({ record }) => isInShare(own, record.id)) ?? entries[BEFORE_MAX];
-    if (next) return next;
+    // The tasks of a line may differ in their costs.
+    const hasCost = next?.record.limits?.some(({ cost }) => cost !== undefined);
+    const lack = next && hasCost && permits.obstacle(openLimits(next.record, next.record), next);
+    if (next && !lack) return next;
   } else if (permits.hasSpare(limits) || prefers(line.key)) return head;
   const now = clock.monotonic();
   if (line.left?.key !== head.key) line.left = { key: head.key, since: now };

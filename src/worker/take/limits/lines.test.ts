@@ -26,6 +26,8 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
   const lack = ([limit]: readonly LimitRecord[]) => limit && taken.has(poolOf(limit));
   const permits = {
     known: true,
+    rankOf: () => undefined,
+    isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
       lack(limits) ? { pool: "order/a", until: Number.POSITIVE_INFINITY } : undefined,
     reserve: (limits: readonly LimitRecord[]) =>

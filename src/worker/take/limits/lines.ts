@@ -10,6 +10,9 @@
  * A line whose limit has no permit left is put aside until the limit may have one again. Other
  * lines that wait for the same limit stay behind it, in turn (`blocked-lines.ts`).
  *
+ * A task that waits for a budget keeps its position (`budget-turns.ts`). One that costs more than
+ * the whole budget is skipped, and read again when the budget is raised.
+ *
  * Any number of lines get their turns. Beyond {@link NEAR_MAX}, only the position of a line is
  * known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
  * {@link READS_MAX} lines, so that the process can do other work.
@@ -20,7 +23,7 @@ import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { afterKey, prefixRange } from "../../../store/range.ts";
 import type { Entry, WatchEvent } from "../../../store/store.ts";
-import { lineRange } from "../../../task/keys/limit-keys.ts";
+import { lineRange, poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
@@ -74,6 +77,8 @@ export class Lines implements TakingWindow {
   readonly #far: FarLines<LineName>;
   /** Lines that were far, and are being read. */
   readonly #coming = new Set<Line>();
+  /** By pool: the limit of the cheapest task that was skipped. */
+  readonly #overBudget = new Map<string, LimitRecord>();
   #next: Next | "none" | undefined;
   #isReading = false;
 
@@ -186,6 +191,7 @@ export class Lines implements TakingWindow {
     this.#far.clear();
     this.#coming.clear();
     this.#turns.clear();
+    this.#overBudget.clear();
   }
 
   /** Notes that every line that existed at {@link restart} is known. */
@@ -214,6 +220,7 @@ export class Lines implements TakingWindow {
     const known = this.#lines.get(lineRange(event.key).start);
     if (event.type === "delete") {
       const gone = known?.feed.window.remove(event.key, event.modRevision);
+      this.#deps.permits.deleted(event.key, gone);
       if (!known || !gone) return;
       // Another worker has taken it.
       this.#turns.had(known, limitsOf(gone));
@@ -235,6 +242,11 @@ export class Lines implements TakingWindow {
     return waited;
   }
 
+  /** Whether a budget was raised to the cost of a skipped task. */
+  get missesTasks(): boolean {
+    return [...this.#overBudget.values()].some((limit) => !this.#deps.permits.isOverBudget(limit));
+  }
+
   /** Cancels all pending work. */
   end(): void {
     this.#aside.end();
@@ -252,16 +264,17 @@ export class Lines implements TakingWindow {
       const line = this.#firstLine();
       if (!line) return undefined;
       const { head } = line.feed.window;
-      const order = orderOf(line);
+      const order = this.#orderOf(line);
       if (!head || order !== line.at?.order) this.#file(line);
       else if (isTooLate(head, this.#deps.clock.now())) {
         line.feed.window.takeHead();
         this.#file(line);
-      } else {
+      } else if (!this.#skipOverBudget(line, head)) {
         const obstacle = this.#deps.permits.obstacle(limitsOf(head), head);
         const entry = obstacle ? undefined : ownOf(line, head, this.#deps);
         if (entry) return { line, order, entry };
-        if (obstacle) this.#putAside(line, order, obstacle);
+        if (obstacle?.budget) this.#deps.permits.waits(limitsOf(head), head, obstacle);
+        if (obstacle) this.#putAside(line, this.#orderOf(line), obstacle);
         else this.#putAside(line, order, { pool: LEFT, until: 0 });
       }
     }
@@ -270,6 +283,25 @@ export class Lines implements TakingWindow {
       this.#deps.changed();
     });
     return undefined;
+  }
+
+  /** Skips the head of a line if it costs more than a whole budget. Returns whether it did. */
+  #skipOverBudget(line: Line, head: ReadyEntry): boolean {
+    const limit = limitsOf(head).find((each) => this.#deps.permits.isOverBudget(each));
+    if (!limit) return false;
+    const { cost = Number.POSITIVE_INFINITY } = this.#overBudget.get(poolOf(limit)) ?? {};
+    if ((limit.cost ?? 0) < cost) this.#overBudget.set(poolOf(limit), limit);
+    line.feed.window.takeHead();
+    this.#file(line);
+    if (line.feed.isLow) this.#deps.changed();
+    return true;
+  }
+
+  /** The position of a line: that of its first task, or that of its last turn if later. */
+  #orderOf(line: Line): string {
+    const { head, headOrder = "" } = line.feed.window;
+    const rank = head && this.#deps.permits.rankOf(head);
+    return rank === undefined ? placeOf(headOrder, line) : `${rank}${line.mark}`;
   }
 
   /** The line whose turn it is, among those that may have a task to take. */
@@ -333,7 +365,7 @@ export class Lines implements TakingWindow {
     }
     if (feed.isLow) this.#low.add(line);
     if (!feed.window.head) return;
-    const order = orderOf(line);
+    const order = this.#orderOf(line);
     this.#open.set(order, line);
     line.at = { map: this.#open, order };
     const [last, furthest] = this.#open.last ?? [];
@@ -387,9 +419,4 @@ const LEFT = "";
 /** The limits of which a task still needs permits. */
 function limitsOf({ record }: ReadyEntry): readonly LimitRecord[] {
   return openLimits(record, record);
-}
-
-/** The position of a line: that of its first task, or that of its last turn if later. */
-function orderOf(line: Line): string {
-  return placeOf(line.feed.window.headOrder ?? "", line);
 }

@@ -1,4 +1,5 @@
 import type { Runtime } from "../../../base/async/loop.ts";
+import { publish } from "../../../base/events/events.ts";
 import { Limits } from "../../../broker/limits.ts";
 import type { Store } from "../../../store/store.ts";
 import { hintsOf } from "../../../task/failure.ts";
@@ -9,9 +10,8 @@ const PAUSE_MS_MIN = 10;
 
 /**
  * Pauses a limit if `thrown` says that the called service wants a pause, so that all tasks with
- * this limit wait and not only this one. It is the task's limit of starts if there is one,
- * otherwise its last limit. Resolves to whether it is paused now. Never rejects: without the pause,
- * the service will ask for it again.
+ * this limit and key wait and not only this one; `FailureHints` says which limit. Resolves to
+ * whether it is paused now. Never rejects: without the pause, the service will ask for it again.
  */
 export async function pauseLimit(
   store: Store,
@@ -20,7 +20,13 @@ export async function pauseLimit(
   thrown: unknown,
 ): Promise<boolean> {
   const { pausesLimit, retryAfterMs = 0 } = hintsOf(thrown);
-  const limit = limits.findLast(({ kind }) => kind === "starts") ?? limits.at(-1);
+  const isNamed = typeof pausesLimit === "string";
+  const limit = isNamed
+    ? limits.find(({ name }) => name === pausesLimit)
+    : (limits.findLast(({ kind }) => kind === "starts") ?? limits.at(-1));
+  if (isNamed && !limit) {
+    publish("etask:limit:unknown", { id, limit: pausesLimit, option: "pausesLimit" });
+  }
   if (!pausesLimit || !limit || retryAfterMs < PAUSE_MS_MIN) return false;
   const { name, key } = limit;
   const reason = `Requested by the service that task ${id} called`;

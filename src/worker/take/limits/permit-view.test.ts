@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { systemRandom } from "../../../base/values/random.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { openMemoryStore } from "../../../store/memory/memory-storage.ts";
 import type { LimitRecord } from "../../../task/limit-record.ts";
@@ -13,7 +14,9 @@ const limit: LimitRecord = { name: "api", kind: "starts", count: 1_000, perMs: 1
 
 test("permit view: a batch that began late gives the next one twice its time, not more", () => {
   const clock = createVirtualClock();
-  const view = new PermitView("w", openMemoryStore(), clock, () => false);
+  const runtime = { clock, random: systemRandom };
+  const deps = { store: openMemoryStore(), runtime, giveUp: new AbortController().signal };
+  const view = new PermitView("w", deps, () => false);
   const lead = () => (view.reserve([limit], entry)?.startBy ?? 0) - clock.now();
   const usual = lead();
   for (let task = 0; task < 60; task += 1) view.late(2 * usual);

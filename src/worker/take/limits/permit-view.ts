@@ -9,12 +9,14 @@
 
 import type { Clock } from "../../../base/time/clock.ts";
 import { hash } from "../../../base/values/hash.ts";
+import { BudgetWriter, type BudgetWriterDeps } from "../../../broker/limits/budget-writer.ts";
 import {
   PermitBook,
   type PermitLack,
   type Permits,
   type Supply,
 } from "../../../broker/limits/permit-book.ts";
+import { withCosts } from "../../../broker/limits/permits-of.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/live-watch.ts";
@@ -23,12 +25,15 @@ import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts
 import type { LentPermit } from "../../../task/attempt.ts";
 import { nameOfKey } from "../../../task/keys/keyspace.ts";
 import {
+  budgetPool,
   LIMITS_RANGE,
   PERMITS_RANGE,
   parsePermitKey,
   poolOf,
 } from "../../../task/keys/limit-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/limit-record.ts";
+import { openLimits } from "../../../task/records/index-entries.ts";
+import { BudgetTurns, waitsOf } from "./budget-turns.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 
@@ -44,6 +49,8 @@ export class PermitView {
   /** The permits that idle tasks should give back. */
   readonly wants: PermitWants = new PermitWants();
   readonly #book: PermitBook;
+  readonly #budgets: BudgetWriter;
+  readonly #turns: BudgetTurns;
   readonly #clock: Clock;
   readonly #lent: LentPermits;
   readonly #callsAgent: (name: string) => boolean;
@@ -54,11 +61,14 @@ export class PermitView {
   #leadMs = LEAD_MS_MIN;
 
   /** `callsAgent` says whether tasks of a name are run by agents. */
-  constructor(worker: string, store: Store, clock: Clock, callsAgent: (name: string) => boolean) {
+  constructor(worker: string, deps: BudgetWriterDeps, callsAgent: (name: string) => boolean) {
+    const { clock } = deps.runtime;
     this.#callsAgent = callsAgent;
     this.#book = new PermitBook(hash(worker));
+    this.#budgets = new BudgetWriter(deps, this.#book.budgets);
+    this.#turns = new BudgetTurns(this.#budgets, clock);
     this.#clock = clock;
-    this.#lent = new LentPermits(store, clock, (limit) => this.#book.isCrowded(limit));
+    this.#lent = new LentPermits(deps.store, clock, (limit) => this.#book.isCrowded(limit));
   }
 
   /** Whether limits and permits were read at least once. */
@@ -114,7 +124,12 @@ export class PermitView {
         this.#permitsSeen = revision;
         for (const event of events) {
           const wanted = this.wants.note(event);
-          if (wanted !== undefined) this.#notify(wanted);
+          const budget = budgetPool(event.key);
+          if (budget !== undefined) {
+            const entry = event.type === "put" ? event.entry : undefined;
+            this.#book.budgets.note(budget, entry, event.modRevision);
+            this.#notifyBudgets([budget]);
+          } else if (wanted !== undefined) this.#notify(wanted);
           else if (event.type === "put") this.#taken(event.entry);
           else this.#notifyFreed(this.#book.freed(event.key, event.modRevision));
         }
@@ -136,7 +151,39 @@ export class PermitView {
   obstacle(limits: readonly LimitRecord[], entry: ReadyEntry): PermitLack | undefined {
     const pool = entry.position.idle && this.wants.among(limits);
     if (pool) return { pool, until: Number.POSITIVE_INFINITY };
-    return this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
+    const lack = this.#book.obstacle(limits, this.#clock.now(), this.#lenderTo(entry));
+    return lack && !lack.budget ? lack : this.#turns.lack(this.#book.budgetsOf(limits), entry);
+  }
+
+  /** Whether a task costs more than the whole of this budget. */
+  isOverBudget(limit: LimitRecord): boolean {
+    return this.#book.isOverBudget(limit);
+  }
+
+  /** Notes that the first task of a line waits for a budget; see `budget-turns.ts`. */
+  waits(limits: readonly LimitRecord[], entry: ReadyEntry, lack: PermitLack): void {
+    this.#turns.wait(this.#book.budgetsOf(limits), entry, lack);
+  }
+
+  /** See {@link BudgetTurns.rankOf}. */
+  rankOf(entry: ReadyEntry): string | undefined {
+    return this.#turns.rankOf(entry);
+  }
+
+  /** Notes that a ready entry was deleted; `entry` is given unless this worker took it. */
+  deleted(key: string, entry: ReadyEntry | undefined): void {
+    this.#turns.forget(key);
+    if (entry)
+      this.#turns.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
+  }
+
+  /** Charges the reserved costs of a task. Returns whether they fit; throws what the store does. */
+  async charge(entry: ReadyEntry): Promise<boolean> {
+    const { costs } = entry.permits ?? {};
+    if (!costs) return true;
+    const fits = await costs.charge(this.#turns.waiterOf(entry), this.#leadMs);
+    this.#notifyBudgets(costs.pools);
+    return fits;
   }
 
   /** The pools of which idle tasks have permits that they would give back. */
@@ -161,7 +208,9 @@ export class PermitView {
 
   /** Reserves the permits that a task needs; `undefined` if they are not available. */
   reserve(limits: readonly LimitRecord[], entry: ReadyEntry): Permits | undefined {
-    return this.#book.reserve(limits, this.#clock.now(), this.#leadMs, this.#lenderTo(entry));
+    const lender = this.#lenderTo(entry);
+    const permits = this.#book.reserve(limits, this.#clock.now(), this.#leadMs, lender);
+    return withCosts(permits, this.#budgets, entry.record, this.#book.budgetsOf(limits));
   }
 
   /**
@@ -178,6 +227,8 @@ export class PermitView {
     this.#book.settle(permits);
     this.back(permits.lent);
     this.#notifyWanted(permits);
+    const { costs } = permits;
+    void costs?.close().then(() => this.#notifyBudgets(costs.pools));
   }
 
   /** Notes that a task got its permits at `revision`. */
@@ -235,6 +286,10 @@ export class PermitView {
 
   #notifyWanted({ wanted }: Permits): void {
     for (const { pool } of wanted) this.#notify(pool);
+  }
+
+  #notifyBudgets(pools: readonly string[]): void {
+    for (const waits of pools.flatMap(waitsOf)) this.#notify(waits);
   }
 
   #notifyFreed(pool: string | undefined): void {

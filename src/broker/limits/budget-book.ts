@@ -1,0 +1,69 @@
+import type { Rate } from "../../base/time/rate.ts";
+import type { Entry, Revision } from "../../store/store.ts";
+import { type BudgetRecord, decodeBudget } from "../../task/budget-record.ts";
+import { poolOf } from "../../task/keys/limit-keys.ts";
+import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { Budget } from "./budget.ts";
+
+/** A limit of a task that is a budget. */
+export type BudgetLimit = LimitRecord & { readonly cost: number };
+
+/** Whether a task must pay this limit to start. */
+export function isBudget(limit: LimitRecord): limit is BudgetLimit {
+  return limit.kind === "starts" && limit.cost !== undefined;
+}
+
+interface Known {
+  readonly record: BudgetRecord | undefined;
+  readonly revision: Revision;
+}
+
+/** A local, possibly stale cache of budgets, with the costs that are about to be charged. */
+export class BudgetBook {
+  readonly #numberOf: (limit: LimitRecord) => LimitNumber;
+  readonly #known = new Map<string, Known>();
+  readonly #reserved = new Map<string, number>();
+
+  constructor(numberOf: (limit: LimitRecord) => LimitNumber) {
+    this.#numberOf = numberOf;
+  }
+
+  /** Records a budget as of `revision`, unless a newer one is known. A damaged one is empty. */
+  note(pool: string, entry: Pick<Entry, "key" | "value"> | undefined, revision: Revision): void {
+    if (revision <= this.revisionOf(pool)) return;
+    if (entry) this.#known.set(pool, { record: readOr(entry, decodeBudget), revision });
+    else this.#known.delete(pool);
+  }
+
+  /** Forgets the record of one pool, or all records; reservations stay. */
+  clear(pool?: string): void {
+    if (pool === undefined) this.#known.clear();
+    else this.#known.delete(pool);
+  }
+
+  /** The revision that last wrote a budget; 0 if it has no record. */
+  revisionOf(pool: string): Revision {
+    return this.#known.get(pool)?.revision ?? 0;
+  }
+
+  /** A budget as it is stored. */
+  stored(limit: LimitRecord, now: number): Budget {
+    const { record } = this.#known.get(poolOf(limit)) ?? {};
+    return new Budget(record, this.#numberOf(limit) as Rate, now);
+  }
+
+  /** A budget as it will be once the reserved costs are charged. */
+  expected(limit: LimitRecord, now: number): Budget {
+    const budget = this.stored(limit, now);
+    budget.spend(this.#reserved.get(poolOf(limit)) ?? 0, now);
+    return budget;
+  }
+
+  /** Adds to the reserved cost of a pool; a negative cost ends a reservation. */
+  reserve(pool: string, cost: number): void {
+    const sum = (this.#reserved.get(pool) ?? 0) + cost;
+    if (sum > 0) this.#reserved.set(pool, sum);
+    else this.#reserved.delete(pool);
+  }
+}

@@ -1,0 +1,48 @@
+import { PageReader } from "../../store/page-reader.ts";
+import type { Store } from "../../store/store.ts";
+import { decodeBudget } from "../../task/budget-record.ts";
+import { budgetRange } from "../../task/keys/limit-keys.ts";
+import { type LimitSettings, numberFor } from "../../task/limit-record.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { Budget } from "./budget.ts";
+
+/** Most keys of a budget that are read. */
+const KEYS_MAX = 1_000;
+
+/** The first keys of a budget. */
+export interface BudgetsSeen {
+  readonly byKey: ReadonlyMap<string, Budget>;
+  readonly used: number;
+  /** False if there are more keys. */
+  readonly usedExact: boolean;
+}
+
+/** Reads what the keys of a budget have used at `now`. */
+export async function readBudgets(
+  store: Store,
+  name: string,
+  settings: LimitSettings | undefined,
+  now: number,
+): Promise<BudgetsSeen> {
+  const range = budgetRange(name);
+  const { entries, more } = await new PageReader(store).range(range, { limit: KEYS_MAX });
+  const byKey = new Map<string, Budget>();
+  for (const entry of entries) {
+    const key = entry.key.slice(range.start.length);
+    const record = readOr(entry, decodeBudget);
+    if (!record) continue;
+    const { count = Number.POSITIVE_INFINITY, perMs = record.perMs } =
+      (settings && numberFor(settings, key)) ?? {};
+    byKey.set(key, new Budget(record, { count, perMs }, now));
+  }
+  const used = [...byKey.values()].reduce((sum, budget) => sum + budget.used, 0);
+  return { byKey, used, usedExact: !more };
+}
+
+/** The times at which these budgets next get more room. */
+export function roomTimes({ byKey }: BudgetsSeen): number[] {
+  return [...byKey.values()].flatMap(({ record: { slices, perMs, next } }) => [
+    ...slices.slice(0, 1).map(([, last]) => last + perMs),
+    ...(next ? [next.until] : []),
+  ]);
+}

@@ -1,0 +1,156 @@
+/**
+ * What one attempt pays to its budgets: reserved in the book, charged before the take, corrected by
+ * the handler, and refunded if the handler never begins.
+ *
+ * A share has one owner, so it is never freed twice. The take removes a workflow's shares from its
+ * state, and only the fenced outcome puts the remaining ones back. After a crash, they stay spent.
+ */
+import { publish } from "../../base/events/events.ts";
+import type { AttemptCosts } from "../../task/attempt.ts";
+import type { Paid, Share } from "../../task/budget-record.ts";
+import { poolOf } from "../../task/keys/limit-keys.ts";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import type { ReadyRecord } from "../../task/records/records.ts";
+import type { Budget, Waiter } from "./budget.ts";
+import type { BudgetLimit } from "./budget-book.ts";
+import type { BudgetWriter } from "./budget-writer.ts";
+
+/** Most shares of one budget that a task can still free; it keeps the newest. */
+const SHARES_MAX = 8;
+/** A handler has at least this part of the period to begin, up to this time. */
+const LEAD_SHARE = 0.005;
+const LEAD_MS = 1_000;
+
+interface Account {
+  readonly limit: LimitRecord;
+  /** This start pays; otherwise an earlier one of the workflow has. */
+  readonly isNew: boolean;
+  cost: number;
+  /** What `cost` is to become. */
+  wanted: number;
+  shares: readonly Share[];
+  writing?: Promise<void> | undefined;
+}
+
+/** The costs of one attempt. */
+export class StartCosts implements AttemptCosts {
+  /** The handler must begin by this time, or its cost does not count long enough. */
+  startBy: number | undefined;
+  readonly #writer: BudgetWriter;
+  readonly #accounts: readonly Account[];
+  #reserved: readonly BudgetLimit[];
+  #hasBegun = false;
+
+  /** `charges` are reserved in the writer's book. */
+  constructor(writer: BudgetWriter, task: ReadyRecord, charges: readonly BudgetLimit[]) {
+    this.#writer = writer;
+    this.#reserved = charges;
+    this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
+      const limit = charges.find(({ name }) => name === own.name);
+      if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [] }];
+      const { cost, shares = [] } = task.paid?.[poolOf(own)] ?? {};
+      return cost === undefined ? [] : [{ limit: own, isNew: false, cost, wanted: cost, shares }];
+    });
+  }
+
+  /** The pools of its budgets. */
+  get pools(): readonly string[] {
+    return this.#accounts.map(({ limit }) => poolOf(limit));
+  }
+
+  /** The payments for the state of the running task. */
+  get paid(): Paid {
+    return Object.fromEntries(this.#accounts.map(({ limit, cost }) => [poolOf(limit), { cost }]));
+  }
+
+  /**
+   * Charges the reserved costs, dated at least `leadMs` ahead. Returns whether all of them fit. If
+   * not, or if the store throws, call {@link close}.
+   */
+  async charge(waiter: Waiter, leadMs: number): Promise<boolean> {
+    const charges = this.#accounts.map(async (account) => {
+      const { limit, isNew, wanted } = account;
+      if (!isNew) return true;
+      const share = await this.#writer.change(limit, (budget) => {
+        if (budget.fitsAt(wanted, waiter) > budget.now) return undefined;
+        const leastMs = Math.min(LEAD_MS, budget.rate.perMs * LEAD_SHARE);
+        budget.forget(waiter.id);
+        return budget.spend(wanted, Math.ceil(budget.now + Math.max(leadMs, leastMs)));
+      });
+      if (!share) return false;
+      Object.assign(account, { cost: wanted, shares: [share] });
+      this.startBy = Math.min(this.startBy ?? share[1], share[1]);
+      return true;
+    });
+    await Promise.allSettled(charges);
+    this.#unreserve();
+    return !(await Promise.all(charges)).includes(false);
+  }
+
+  begin(): void {
+    this.#hasBegun = true;
+  }
+
+  set(cost: number, name: string | undefined): boolean {
+    const named = this.#accounts.filter(({ limit }) => name === undefined || limit.name === name);
+    for (const account of named) this.#want(account, cost);
+    return named.length > 0;
+  }
+
+  async close(isUnbegun = false): Promise<Paid> {
+    this.#unreserve();
+    const stays = ({ isNew }: Account) => !isNew || (this.#hasBegun && !isUnbegun);
+    for (const account of this.#accounts) if (!stays(account)) this.#want(account, 0);
+    await Promise.all(this.#accounts.map(({ writing }) => writing));
+    const paid = this.#accounts.filter(stays);
+    return Object.fromEntries(
+      paid.map(({ limit, cost, shares }) => [poolOf(limit), { cost, shares }]),
+    );
+  }
+
+  #unreserve(): void {
+    for (const limit of this.#reserved) this.#writer.book.reserve(poolOf(limit), -limit.cost);
+    this.#reserved = [];
+  }
+
+  #want(account: Account, cost: number): void {
+    account.wanted = cost;
+    if (cost !== account.cost) account.writing ??= this.#correct(account);
+  }
+
+  async #correct(account: Account): Promise<void> {
+    while (account.wanted !== account.cost) {
+      const more = account.wanted - account.cost;
+      account.cost = account.wanted;
+      try {
+        account.shares = await this.#writer.change(account.limit, (budget, mayBeDone) =>
+          more > 0
+            ? withMore(budget, account.shares, more)
+            : withLess(mayBeDone ? undefined : budget, account.shares, -more),
+        );
+      } catch (error) {
+        // They may have been freed.
+        account.shares = [];
+        publish("etask:loop:failed", { loop: `budget ${account.limit.name}`, error });
+      }
+    }
+    account.writing = undefined;
+  }
+}
+
+function withMore(budget: Budget, shares: readonly Share[], cost: number): readonly Share[] {
+  return [...shares, budget.spend(cost, budget.now)].slice(-SHARES_MAX);
+}
+
+/** Takes `cost` from the newest shares, and frees it in the budget. Returns the rest. */
+function withLess(budget: Budget | undefined, shares: readonly Share[], cost: number): Share[] {
+  const rest: Share[] = [];
+  let left = cost;
+  for (const [slice, at, own] of shares.toReversed()) {
+    const freed = Math.min(left, own);
+    left -= freed;
+    if (freed > 0) budget?.free([slice, at, freed]);
+    if (freed < own) rest.unshift([slice, at, own - freed]);
+  }
+  return rest;
+}

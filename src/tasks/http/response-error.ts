@@ -1,0 +1,65 @@
+import { STATUS_CODES } from "node:http";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
+import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
+import { retryAfterMs } from "./retry-after.ts";
+
+/** Longest wait for the beginning of the body. */
+const BODY_MS_MAX = 1_000;
+
+/** Options of {@link responseError}. */
+export interface ResponseErrorOptions {
+  /** The limit that a 429 or 503 with `Retry-After` pauses; see `FailureHints`. Default: `true`. */
+  readonly pausesLimit?: boolean | string;
+}
+
+/**
+ * Turns a failed response of `fetch` into the error that an `httpTask` would throw: it has the time
+ * of `Retry-After`, pauses a limit for a 429 or 503, and is final if no retry can help. Reads the
+ * beginning of an unread body, and discards the rest.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) for anything but a response, or a bad option.
+ */
+export async function responseError(
+  response: Response,
+  options: ResponseErrorOptions = {},
+): Promise<HttpStatusError> {
+  requireKnownKeys("responseError", options, ["pausesLimit"]);
+  const { pausesLimit = true } = options;
+  if (typeof pausesLimit !== "boolean" && (typeof pausesLimit !== "string" || !pausesLimit)) {
+    throw new InvalidOptionsError(
+      `pausesLimit must be true, false or the name of a limit; got ${shown(pausesLimit)}.`,
+    );
+  }
+  if (typeof response?.headers?.get !== "function") {
+    throw new InvalidOptionsError(
+      `responseError takes the Response of an awaited fetch; got ${shown(response)}.`,
+    );
+  }
+  const { status, headers, url } = response;
+  const waitMs = retryAfterMs(headers.get("retry-after") ?? undefined, systemClock.now());
+  const body = await excerptOf(response);
+  // A query may contain a secret.
+  const from = url?.split("?")[0] || "The server";
+  const said = `${from} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
+  const facts = { status, body, retryAfterMs: waitMs, pausesLimit };
+  return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, facts);
+}
+
+async function excerptOf({ body }: Response): Promise<string> {
+  if (!body?.getReader || body.locked) return "";
+  const reader = body.getReader();
+  const stop = () => void reader.cancel().catch(() => {});
+  const cancelTimer = systemClock.after(BODY_MS_MAX, stop);
+  const decoder = new TextDecoder();
+  let text = "";
+  while (text.length < EXCERPT_LENGTH_MAX) {
+    const read = await reader.read().catch(() => undefined);
+    if (!read || read.done) break;
+    text += decoder.decode(read.value, { stream: true });
+  }
+  cancelTimer();
+  stop();
+  return text.trim().slice(0, EXCERPT_LENGTH_MAX);
+}
