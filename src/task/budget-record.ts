@@ -15,12 +15,12 @@ import {
 export type Slice = readonly [first: number, last: number, cost: number];
 
 /** What one task has added to a slice, and when. */
-export type Share = readonly [slice: number, at: number, cost: number];
+export type CostShare = readonly [slice: number, at: number, cost: number];
 
 /** What a task has paid to one budget. Only the attempt that has the `shares` may free them. */
 export interface Payment {
   readonly cost: number;
-  readonly shares?: readonly Share[];
+  readonly shares?: readonly CostShare[];
 }
 
 /** The payments of a task, by pool. */

@@ -100,6 +100,19 @@ const INCIDENTS: readonly Incident[] = [
     },
   },
   {
+    name: "a budget is lowered below the cost of tasks",
+    says: /^2 ask tasks are waiting for a higher budget llm.* costs 80, but budget llm allows 50/,
+    why: "over-budget",
+    stage: async (world) => {
+      const limit = { across: "llm", starts: "200/1m", cost: (tokens: number) => tokens };
+      const task = defineTask({ name: "ask", limit, run: (_: number) => {} });
+      const app = await working(world, [task]);
+      await app.limits.set("llm", { starts: "50/1m" });
+      await task.delayMany([80, 80, 10]);
+      return () => app.limits.set("llm", { starts: "200/1m" });
+    },
+  },
+  {
     name: "a limit stays paused",
     says: /^4 sms tasks are waiting for the limit carrier, which is paused.*: maintenance/,
     why: "limit-paused",

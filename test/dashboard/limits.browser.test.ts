@@ -55,4 +55,24 @@ describe("limits", () => {
     await page.getByText("Lets 6 tasks start in 1h.").waitFor();
     expect(watched.faults).toEqual([expect.stringContaining("400")]);
   });
+
+  test("a budget shows costs, and takes a number above those of other limits", async () => {
+    const limit = { across: "llm", key: () => "acme", starts: "90000/1h", cost: 60_000 };
+    const ask = defineTask<number>({ name: "ask", limit, run: () => {} });
+    await using served = await serveDashboard([ask], {}, { clock: EARLIER });
+    await served.app.createWorker({ drain: 0 }).start();
+    await (await ask.delay(1)).result();
+    const second = await ask.delay(2);
+    await using watched = await openPage(browser, `${served.url}#/limit/llm`);
+    const { page } = watched;
+    await page.getByText(/of which 60000 is used, and this task costs 60000/).waitFor();
+    await page.getByRole("row", { name: /^acme a cost of 90,000 in 1h 60,000 1 / }).waitFor();
+    await page.getByRole("button", { name: "Set llm", exact: true }).click();
+    const dialog = page.getByRole("dialog");
+    await dialog.getByLabel("Total cost").fill("120000");
+    await dialog.getByRole("button", { name: "Set" }).click();
+    await second.result();
+    await page.getByText("Lets tasks with a total cost of 120,000 start in 1h").waitFor();
+    expect(watched.faults).toEqual([]);
+  });
 });

@@ -33,6 +33,11 @@ const acts = {
   where: () => place(),
   echo: ({ text }: Act) => text,
   date: () => ({ at: new Date(0) }),
+  throttled: ({ number = 0, text }: Act, ctx: TaskContext) => {
+    ctx.setCost(1);
+    ctx.setCost(number, { limit: "llm" });
+    throw Object.assign(new Error("429"), { retryAfterMs: 3_600_000, pausesLimit: text });
+  },
   nothing: () => undefined,
   bigint: () => 1n,
   context: (_act: Act, ctx: TaskContext) => {

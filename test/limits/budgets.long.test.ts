@@ -1,7 +1,9 @@
 /** The rules of `docs/reference/limits.md#budgets`. */
 import { describe, expect, test } from "vitest";
 import { again, batched, defineTask, type TaskContext } from "../../src/index.ts";
+import { put } from "../../src/store/part.ts";
 import type { LimitsOption } from "../../src/task/define/limit-options.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { createVirtualClock, runHandler, testApp } from "../../src/testing/index.ts";
 import { createWorld } from "../support/world.ts";
 import { permitsIn } from "./support.ts";
@@ -225,7 +227,7 @@ describe("budgets of workflows", () => {
         await ctx.step("pay", () => {
           if (fails) throw new Error("Declined.");
         });
-        return input.real ? undefined : again({ ...input, real: 1 });
+        return input.real ? undefined : again({ tokens: 25, real: 1 });
       },
     });
     await using t = await testApp({ tasks: [loop], logger: false });
@@ -235,16 +237,22 @@ describe("budgets of workflows", () => {
     fails = false;
     await t.app.tasks.retry(task.id);
     await t.skip("5s");
-    expect((await t.app.limits.get("llm")).used).toBe(30);
+    expect((await t.app.limits.get("llm")).used).toBe(45);
   });
 
   test("child tasks and the tasks of a map pay their own costs", async () => {
     await using t = await open(async (ctx): Promise<void> => {
       await ctx.run(t.call, { tokens: 50 });
-      await ctx.map(t.call, [{ tokens: 40 }, { tokens: 30 }], { name: "rest" });
+      await ctx.map(t.call, [{ tokens: 40 }, { tokens: 30 }], { as: "rest" });
     });
     await t.run(t.flow, { tokens: 0 });
     expect(t.starts).toEqual(["50@0", "40@0", "30@60"]);
+  });
+
+  test("a chunk cannot share one fixed cost", async () => {
+    const map: Flow = (ctx) => ctx.map(t.call, [{ tokens: 1 }], { chunk: 5 });
+    await using t = await open(map, { across: "llm", starts: "100/1m", cost: 5 });
+    await expect(t.run(t.flow, { tokens: 0 })).rejects.toThrow(/a budget, so it cannot be chunked/);
   });
 
   test.each(["run", "map"])("ctx.%s refuses a cost above the whole budget", async (method) => {
@@ -352,6 +360,21 @@ describe("budgets across processes", () => {
     expect(permitsIn(world)).toEqual(["permit/$/llm/a"]);
     await world.clock.advance(200_000);
     expect(permitsIn(world)).toEqual([]);
+  });
+
+  test("the Beat removes costs that a wrong clock has dated a year ahead", async () => {
+    await using world = createWorld();
+    const call = define();
+    const app = await world.app([call]);
+    const at = world.clock.now() + 365 * 86_400_000;
+    const value = encodeRecord({ perMs: 60_000, slices: [[at, at, 100]] });
+    await world.store.commit([{ guards: [], writes: [put("permit/$/llm/", value)] }]);
+    await app.createWorker().start();
+    const task = await call.delay({ tokens: 1 });
+    await world.clock.advance(59_000);
+    expect((await task.state()).state).toBe("pending");
+    await world.clock.advance(300_000);
+    expect((await task.state()).state).toBe("succeeded");
   });
 
   test("a store of the first layout refuses every budget", async () => {

@@ -12,7 +12,7 @@
  */
 import { isFromAhead } from "../../base/time/clock.ts";
 import type { Rate } from "../../base/time/rate.ts";
-import type { BudgetRecord, NextRecord, Share, Slice } from "../../task/budget-record.ts";
+import type { BudgetRecord, CostShare, NextRecord, Slice } from "../../task/budget-record.ts";
 
 const SLICES = 100;
 /** The next task has this long to start once it fits, or a tenth of the period if that is more. */
@@ -67,7 +67,7 @@ export class Budget {
   }
 
   /** Counts a cost for one period from `at`, whether or not it fits. */
-  spend(cost: number, at: number): Share {
+  spend(cost: number, at: number): CostShare {
     if (cost === 0) return [at, at, 0];
     const near = this.#slices.find(([first]) => Math.abs(at - first) < this.rate.perMs / SLICES);
     const [first, last, sum] = near ?? [at, at, 0];
@@ -78,7 +78,7 @@ export class Budget {
   }
 
   /** Takes a share back, unless its slice no longer counts. */
-  free([slice, , cost]: Share): void {
+  free([slice, , cost]: CostShare): void {
     this.#slices = this.#slices
       .map(([first, last, sum]): Slice => [first, last, first === slice ? sum - cost : sum])
       .filter(([, , sum]) => sum > 0);

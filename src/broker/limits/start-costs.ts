@@ -7,7 +7,7 @@
  */
 import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempt.ts";
-import type { Paid, Share } from "../../task/budget-record.ts";
+import type { CostShare, Paid } from "../../task/budget-record.ts";
 import { poolOf } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
@@ -28,7 +28,7 @@ interface Account {
   cost: number;
   /** What `cost` is to become. */
   wanted: number;
-  shares: readonly Share[];
+  shares: readonly CostShare[];
   writing?: Promise<void> | undefined;
 }
 
@@ -38,12 +38,14 @@ export class StartCosts implements AttemptCosts {
   startBy: number | undefined;
   readonly #writer: BudgetWriter;
   readonly #accounts: readonly Account[];
+  readonly #hadSteps: boolean;
   #reserved: readonly BudgetLimit[];
   #hasBegun = false;
 
   /** `charges` are reserved in the writer's book. */
   constructor(writer: BudgetWriter, task: ReadyRecord, charges: readonly BudgetLimit[]) {
     this.#writer = writer;
+    this.#hadSteps = task.steps === 1;
     this.#reserved = charges;
     this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
       const limit = charges.find(({ name }) => name === own.name);
@@ -58,9 +60,13 @@ export class StartCosts implements AttemptCosts {
     return this.#accounts.map(({ limit }) => poolOf(limit));
   }
 
-  /** The payments for the state of the running task. */
+  /**
+   * The payments for the state of the running task. After a crash, only its first step proves that
+   * a start has happened. So a task with steps of an earlier run lists no new payment yet.
+   */
   get paid(): Paid {
-    return Object.fromEntries(this.#accounts.map(({ limit, cost }) => [poolOf(limit), { cost }]));
+    const paid = this.#accounts.filter(({ isNew }) => !isNew || !this.#hadSteps);
+    return Object.fromEntries(paid.map(({ limit, cost }) => [poolOf(limit), { cost }]));
   }
 
   /**
@@ -138,13 +144,21 @@ export class StartCosts implements AttemptCosts {
   }
 }
 
-function withMore(budget: Budget, shares: readonly Share[], cost: number): readonly Share[] {
+function withMore(
+  budget: Budget,
+  shares: readonly CostShare[],
+  cost: number,
+): readonly CostShare[] {
   return [...shares, budget.spend(cost, budget.now)].slice(-SHARES_MAX);
 }
 
 /** Takes `cost` from the newest shares, and frees it in the budget. Returns the rest. */
-function withLess(budget: Budget | undefined, shares: readonly Share[], cost: number): Share[] {
-  const rest: Share[] = [];
+function withLess(
+  budget: Budget | undefined,
+  shares: readonly CostShare[],
+  cost: number,
+): CostShare[] {
+  const rest: CostShare[] = [];
   let left = cost;
   for (const [slice, at, own] of shares.toReversed()) {
     const freed = Math.min(left, own);

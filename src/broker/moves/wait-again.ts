@@ -104,21 +104,37 @@ export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts
   return waitsWith(attempt, spec, waits, facts);
 }
 
-/** The input of a round. With `signalsRead`, the round is a new run for unread signals. */
-export type NextRound = Pick<SpecRecord, "input" | "signalsRead">;
+/**
+ * The input of a round, and the limits that follow from it, of which only the costs are used. With
+ * `signalsRead`, the round is a new run for unread signals.
+ */
+export type NextRound = Pick<SpecRecord, "input" | "signalsRead" | "limits">;
 
 /** The spec of the next round. A new run has its whole `totalTimeout`, from `at`. */
 export function nextRoundSpec(
   before: SpecRecord,
-  { input, signalsRead }: NextRound,
+  { input, signalsRead, limits }: NextRound,
   at: number,
 ): SpecRecord {
   const { forgot: _steps, expiresAt: _start, ...last } = before;
   const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
-  const spec = { ...specWith(last, input), ...origin, round: (last.round ?? 1) + 1 };
+  const spec = {
+    ...specWith(withCostsOf(limits, last), input),
+    ...origin,
+    round: (last.round ?? 1) + 1,
+  };
   if (signalsRead === undefined) return spec;
   const { totalMs } = spec;
   return { ...spec, signalsRead, ...(totalMs !== undefined && { deadlineAt: at + totalMs }) };
+}
+
+function withCostsOf(computed: SpecRecord["limits"], spec: SpecRecord): SpecRecord {
+  if (!computed || !spec.limits || spec.limitsGiven) return spec;
+  const limits = spec.limits.map((limit) => {
+    const { cost } = computed.find(({ name }) => name === limit.name) ?? {};
+    return cost === undefined || limit.kind !== "starts" ? limit : { ...limit, cost };
+  });
+  return { ...spec, limits };
 }
 
 /** The task starts over with an input, behind all waiting ones (rule 12). */

@@ -43,7 +43,11 @@ test("line follower: other work has its turn after a few lines of a page", async
     {
       store,
       runtime: { clock, random: createSeededRandom(1) },
-      permits: { listen: () => () => {}, known: false } as unknown as PermitView,
+      permits: {
+        rankOf: () => undefined,
+        listen: () => () => {},
+        known: false,
+      } as unknown as PermitView,
       knows: () => true,
       changed: () => {},
       share: () => ({ part: 0, count: 1 }),
