@@ -1,5 +1,5 @@
 /**
- * Rule 15 as a model. Senders, an operator and deploys act on a loop of approvals in a seeded order,
+ * Rule 15 as a model. Senders, an operator and deploys act on a loop of approvals at random,
  * without waiting for each other. Whatever the order, what the senders are told must be true.
  */
 import { expect, test } from "vitest";

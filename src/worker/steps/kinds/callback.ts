@@ -11,8 +11,12 @@ import { resultOf } from "../../../task/read/task-payloads.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import { decodeMail, inOrder, type SentRecord } from "../../../task/records/mail.ts";
-import type { Step } from "../engine/step.ts";
-import { WaitWork } from "./wait.ts";
+import type { Position } from "../../../task/step-record.ts";
+import type { StepsHost } from "../engine/host.ts";
+import type { Reading, Step, StepWork } from "../engine/step.ts";
+import type { Timer } from "../engine/step-state.ts";
+import type { Waits } from "../engine/waits.ts";
+import { type Mailbox, unreadSignals, WaitWork } from "./wait.ts";
 
 /** No event is delivered while an asynchronous schema checks a value. */
 const CHECK_MS_MAX = 10_000;
@@ -21,18 +25,22 @@ const MESSAGE_LENGTH_MAX = 2_000;
 type Answer = NonNullable<SentRecord["answer"]>;
 
 /** A wait for the first valid value. */
-export class CallbackWork extends WaitWork {
+export class CallbackWork implements StepWork, Mailbox {
+  readonly step: Step;
+  readonly kind = "signal";
   /** It has lost a race. */
   isStopped = false;
+  readonly #wait: WaitWork;
   readonly #schema: CallbackOptions["schema"];
 
   constructor(step: Step, dueOf: () => number | undefined, schema: CallbackOptions["schema"]) {
-    super(step, callbackSignal(step.key), dueOf);
+    this.step = step;
+    this.#wait = new WaitWork(step, callbackSignal(step.key), dueOf, this);
     this.#schema = schema;
   }
 
   /** A sender gets its answer even while the handler waits for something else. */
-  override get isDeaf(): boolean {
+  get isDeaf(): boolean {
     return this.step.interest === "no longer";
   }
 
@@ -41,13 +49,30 @@ export class CallbackWork extends WaitWork {
     if (!this.step.hasEnded) this.step.state = { is: "blocked" };
   }
 
-  /** The sender has its answer, so `ctx.answer` has nothing to add. */
-  override delivering(): undefined {}
+  get timer(): Timer | undefined {
+    return this.#wait.timer;
+  }
+
+  read(reading: Reading): Promise<void> {
+    return this.#wait.read(reading);
+  }
+
+  record(cause: "timer" | "arrival", position: Position): Promise<void> {
+    return this.#wait.record(cause, position);
+  }
+
+  postpone(): void {
+    this.#wait.postpone();
+  }
+
+  waitsOn(waits: Waits): void {
+    this.#wait.waitsOn(waits);
+  }
 
   /** Refuses invalid values up to the first valid one, which it returns as the schema's output. */
-  protected override async unread(since: Revision): Promise<RangePage> {
-    const { host, journal } = this.step.engine;
-    const page = await super.unread(Math.max(since, journal.revision));
+  async unread(host: StepsHost, signal: string, since: Revision): Promise<RangePage> {
+    const { journal } = this.step.engine;
+    const page = await unreadSignals(host, signal, Math.max(since, journal.revision));
     for (const entry of inOrder(page.entries)) {
       const mail = readOr(entry, decodeMail);
       const { value, error } = await this.#check(mail?.value);
@@ -58,10 +83,10 @@ export class CallbackWork extends WaitWork {
       const refusedAt = await host.commits.commit({ guards: [], writes });
       journal.revision = Math.max(journal.revision, refusedAt);
     }
-    return page.more ? this.unread(since) : { ...page, entries: [] };
+    return page.more ? this.unread(host, signal, since) : { ...page, entries: [] };
   }
 
-  protected override consume(mail: Entry, answer: Answer = {}): Write[] {
+  consume(mail: Entry, answer: Answer = {}): Write[] {
     const { attempt, runtime } = this.step.engine.host;
     const { ask } = readOr(mail, decodeMail) ?? {};
     if (ask === undefined) return [del(mail.key)];

@@ -16,11 +16,22 @@ import type { Waits } from "../engine/waits.ts";
 /** Most unread signals read at once. Their keys are only roughly in the order of acceptance. */
 const MAIL_MAX = 100;
 
+/** Where a wait gets its signals. */
+export interface Mailbox {
+  /** The signals of which it takes the oldest. */
+  unread(host: StepsHost, signal: string, since: Revision): Promise<RangePage>;
+  /** The writes that consume a signal. */
+  consume(mail: Entry): Write[];
+}
+
+const ALL_SIGNALS: Mailbox = { unread: unreadSignals, consume: ({ key }) => [del(key)] };
+
 /** A sleep, or a wait for a signal. */
 export class WaitWork implements StepWork {
   readonly step: Step;
   readonly kind: "time" | "signal";
   readonly #signal: string | undefined;
+  readonly #mailbox: Mailbox;
   readonly #since: number;
   readonly #due: number | undefined;
   /** Set if a manual retry has kept its deadline, which keeps its place among the events too. */
@@ -29,8 +40,14 @@ export class WaitWork implements StepWork {
   #mail: Entry | undefined;
 
   /** `dueOf` computes the deadline; it is called only if none is recorded (rule 2). */
-  constructor(step: Step, signal: string | undefined, dueOf: () => number | undefined) {
+  constructor(
+    step: Step,
+    signal: string | undefined,
+    dueOf: () => number | undefined,
+    mailbox: Mailbox = ALL_SIGNALS,
+  ) {
     this.step = step;
+    this.#mailbox = mailbox;
     const { stored, engine, key } = step;
     const { journal, host } = engine;
     this.kind = signal === undefined ? "time" : "signal";
@@ -75,9 +92,9 @@ export class WaitWork implements StepWork {
   }
 
   async read({ since, time, once }: Reading): Promise<void> {
-    const { journal } = this.step.engine;
+    const { host, journal } = this.step.engine;
     const signal = this.#signal as string;
-    const read = () => journal.patiently(() => this.unread(since));
+    const read = () => journal.patiently(() => this.#mailbox.unread(host, signal, since));
     const { entries, revision } = await once(signal, read);
     const [mail] = inOrder(entries);
     this.#mail = mail;
@@ -95,7 +112,7 @@ export class WaitWork implements StepWork {
       ? { result: value, time: at, ...(ask !== undefined && { ask }) }
       : { until: this.#due as number, time: Math.max(this.#due as number, this.#since) };
     const facts = { since: this.#since, done: 1, ...end, position };
-    const stored = await this.step.save(facts, mail ? this.consume(mail) : []);
+    const stored = await this.step.save(facts, mail ? this.#mailbox.consume(mail) : []);
     this.step.end(stored);
     for (const other of mail ? this.step.engine.open : []) {
       const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
@@ -110,24 +127,18 @@ export class WaitWork implements StepWork {
   }
 
   waitsOn(waits: Waits): void {
-    if (this.isDeaf) return;
+    if (this.step.work.isDeaf) return;
     waits.time(this.step.name, this.#due ?? Number.POSITIVE_INFINITY);
     if (this.#signal !== undefined) waits.signals.add(this.#signal);
-  }
-
-  /** The signals of which it takes the oldest. */
-  protected unread(since: Revision): Promise<RangePage> {
-    return unreadSignals(this.step.engine.host, this.#signal as string, since);
-  }
-
-  /** The writes that consume a signal. */
-  protected consume(mail: Entry): Write[] {
-    return [del(mail.key)];
   }
 }
 
 /** Reads the signals of one name. Deletes those that an earlier task with this id has left. */
-async function unreadSignals(host: StepsHost, signal: string, since: Revision): Promise<RangePage> {
+export async function unreadSignals(
+  host: StepsHost,
+  signal: string,
+  since: Revision,
+): Promise<RangePage> {
   const { store } = host;
   const { id, fence } = host.attempt;
   for (;;) {
