@@ -77,6 +77,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["openStore", "memory:", BAD],
     ["openEmbeddedStore", { directory, ...BAD }],
     ["openEtcdStore", { endpoints: [address], ...BAD }],
+    ["responseError", new Response(), BAD],
     ["runHandler", job, 1, BAD],
     ["verifySignature", secret, "header", "body", BAD],
   ],
@@ -168,7 +169,10 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["fail succeed", 1, BAD],
     ["progress", 1, "detail", BAD],
   ],
-  TaskContext: [["stream", "a", BAD]],
+  TaskContext: [
+    ["setCost", 1, BAD],
+    ["stream", "a", BAD],
+  ],
   StreamWriter: [["pipe", new ReadableStream(), BAD]],
   TaskSteps: [
     ["step", "a", run, BAD],
@@ -211,6 +215,7 @@ const WITHOUT_ROW = {
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
+    LimitOptions.cost
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().*`,

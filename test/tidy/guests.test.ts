@@ -43,6 +43,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/bindings",
     "define/enqueuer",
     "define/input",
+    "define/limit-options",
     "define/run-task",
     "define/steps",
     "define/stream",
