@@ -225,7 +225,6 @@ export {
   type StreamEvent,
   type StreamOptions,
   type StreamReader,
-  type StreamSource,
   type StreamWriter,
   type TaskStream,
 } from "./task/define/stream.ts";

@@ -2,8 +2,8 @@
  * Reads a stream: from the store until it has caught up, and then from the shared watch.
  *
  * Entries may be deleted under a reader. So after each page it checks that the floor has not passed
- * it, and that the task still exists. Chunks are stored before the outcome, so the stream is complete
- * once it has been read as of the task's end.
+ * it, and that the task still exists. Chunks are stored before the outcome, so the stream is
+ * complete once it has been read as of the task's end.
  */
 import { onAbort } from "../base/async/aborted.ts";
 import { within } from "../base/async/within.ts";
@@ -257,8 +257,8 @@ class StreamReading {
   }
 
   /**
-   * The parts that do not count, if the task has succeeded without a worker that resets them: it was
-   * resolved, or an older version has run it.
+   * The parts that do not count, if the task has succeeded without a worker that resets them: it
+   * was resolved, or an older version has run it.
    */
   async #unsettledParts(): Promise<string[]> {
     const { id, spec, state, stateRevision } = this.#task;

@@ -117,12 +117,14 @@ export async function cleanUpOrphans(store: Store, entries: readonly Entry[]): P
 
 async function carryOut(store: Store, entries: readonly Entry[]): Promise<void> {
   const parts: Part[] = [];
+  // A read returns the values too, and those of a stream may be large.
+  const inSmallPages: RangeSource = { range: (range) => store.range(range, { limit: 128 }) };
   for (const entry of entries) {
     const record = readOr(entry, decodeCleanup);
     if (!record) continue;
     const { keys = [], prefix } = record;
     const guards = [keyUnchanged(entry.key, entry.modRevision)];
-    if (prefix) await deleteRange(store, prefixRange(prefix), guards);
+    if (prefix) await deleteRange(store, prefixRange(prefix), guards, inSmallPages);
     parts.push({ guards, writes: [...new Set([entry.key, ...keys])].map(del) });
   }
   if (parts.length > 0) await commitEach(store, parts);

@@ -25,18 +25,8 @@ export interface StreamWriter<Value = unknown> {
    *
    * @throws StepMisusedError (`STEP_MISUSED`) in a workflow, outside of `ctx.step`.
    */
-  pipe(source: StreamSource<Value>): Promise<Value[]>;
+  pipe(source: AsyncIterable<Value> | ReadableStream<Value>): Promise<Value[]>;
 }
-
-/** An async iterable, or a `ReadableStream`. */
-export type StreamSource<Value> =
-  | AsyncIterable<Value>
-  | {
-      getReader(): {
-        read(): Promise<{ readonly done: boolean; readonly value?: Value | undefined }>;
-        cancel(reason?: unknown): Promise<void>;
-      };
-    };
 
 /** A chunk, or the instruction to drop all chunks of a part. Resume after it with `cursor`. */
 export type StreamEvent<Value = unknown> =
@@ -60,7 +50,7 @@ export interface StreamOptions {
 
 /**
  * The events of a stream, until its task has ended. The loop throws `TASK_NOT_FOUND` if the task is
- * removed, `HISTORY_LOST` if the cursor is too old, and `INVALID_OPTIONS` if it is another stream's.
+ * removed, `HISTORY_LOST` if the cursor is too old, and `INVALID_OPTIONS` if it is invalid.
  */
 export interface StreamReader<Value = unknown> extends AsyncIterable<StreamEvent<Value>> {
   /** How the task has ended; `undefined` unless the loop has read the stream to its end. */
@@ -80,8 +70,9 @@ export function defineStream<Value = unknown>(name: string, ...extra: []): TaskS
 /** The name of a stream, given the stream or its name. @throws InvalidOptionsError */
 export function requireStreamName(stream: unknown): string {
   const name: unknown = Object(stream).name ?? stream;
-  if (typeof name === "string" && /^[\w.-]{1,64}$/.test(name)) return name;
+  if (typeof name === "string" && /^[a-z\d][\w.-]{0,63}$/i.test(name)) return name;
   throw new InvalidOptionsError(
-    `The name of a stream must be 1 to 64 letters, digits, "_", "." or "-"; got ${shown(name)}.`,
+    `The name of a stream must be 1 to 64 letters, digits, "_", "." or "-", and begin with a ` +
+      `letter or digit; got ${shown(name)}.`,
   );
 }

@@ -18,7 +18,7 @@ import type { AttemptSteps } from "../steps/attempt-steps.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { AttemptStreams } from "../streams/attempt-streams.ts";
-import { callEndOf } from "../streams/call-end.ts";
+import { handlerEndOf } from "../streams/handler-end.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
@@ -304,7 +304,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const { streams } = this;
     const writes = this.#closeOutput(outcome);
     if (!streams) return writes;
-    const end = callEndOf(outcome, Boolean(this.cancelRequest ?? this.#steps?.cancel));
+    const end = handlerEndOf(outcome, Boolean(this.cancelRequest ?? this.#steps?.cancel));
     // The parts are judged once the last records of the steps are stored.
     return Promise.resolve(writes)
       .then(() => streams.close(end))

@@ -26,7 +26,7 @@ import {
   type TryFate,
 } from "../../task/stream-records.ts";
 import { isUndoing } from "../../task/undo.ts";
-import type { CallEnd, HostStreams } from "../steps/engine/host.ts";
+import type { HandlerEnd, HostStreams } from "../steps/engine/host.ts";
 import type { Journal } from "../steps/engine/journal.ts";
 import { type Context, currentContext, type Scope } from "../steps/engine/scope.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
@@ -190,7 +190,7 @@ export class AttemptStreams implements HostStreams {
     return this.#log.flush();
   }
 
-  end(end: CallEnd): Promise<void> {
+  end(end: HandlerEnd): Promise<void> {
     if (!this.#call.hasEnded) this.#judge(end);
     if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
       const { passed, generation } = this.#run.journal ?? {};
@@ -201,7 +201,7 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Ends the attempt, and resolves when its outcome may be recorded. */
-  async close(end: CallEnd): Promise<void> {
+  async close(end: HandlerEnd): Promise<void> {
     const log = this.#log;
     this.#isClosed = true;
     if (!this.exist) return;
@@ -321,7 +321,7 @@ export class AttemptStreams implements HostStreams {
   }
 
   /** Resets the parts that no longer count. `end`: how the call has ended, if it has. */
-  #judge(end?: CallEnd): void {
+  #judge(end?: HandlerEnd): void {
     const fateOf = fateOfTries(this.#spec, this.#records);
     for (const part of this.#parts) {
       const { step, fence, place } = part.record;
@@ -332,7 +332,7 @@ export class AttemptStreams implements HostStreams {
     }
   }
 
-  #stateOfTry(step: string, fence: number, fate: TryFate, end?: CallEnd): LoggedPart["state"] {
+  #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {
     const { is, hasLost } = fate;
     if (is === "void") return "reset";
     if (is === "succeeded") {
@@ -347,7 +347,7 @@ export class AttemptStreams implements HostStreams {
     return isLastWork && !hasLost ? "counts" : "reset";
   }
 
-  #judgeHandler(part: LoggedPart, place: HandlerPlace, end?: CallEnd): void {
+  #judgeHandler(part: LoggedPart, place: HandlerPlace, end?: HandlerEnd): void {
     const { reached, skips, hasSteps } = this.#call;
     const now = this.#placeIn(undefined);
     const ahead = compare(now.position, place.position);

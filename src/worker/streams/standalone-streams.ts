@@ -3,7 +3,7 @@ import { listAll } from "../../coordination/follower.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
 import { parseStreamEntryKey, streamsPrefix, streamsRange } from "../../task/keys/stream-keys.ts";
 import { decodeStreamEntry, readStreams } from "../../task/stream-records.ts";
-import type { CallEnd } from "../steps/engine/host.ts";
+import type { HandlerEnd } from "../steps/engine/host.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { AttemptStreams } from "./attempt-streams.ts";
 
@@ -28,7 +28,7 @@ export class StandaloneStreams {
   }
 
   /** Reports each chunk that counts, stream by stream. */
-  async close(end: CallEnd): Promise<void> {
+  async close(end: HandlerEnd): Promise<void> {
     if (!this.#streams) return;
     await this.#streams.close(end);
     const { store, attempt } = this.#workflow.host;

@@ -94,7 +94,7 @@ export interface HostPolicy {
  * How a call of the handler has ended. `stopped`: by a cancel or the total timeout. `retried`: it
  * has failed, and is called again. `paused`: it is called again without having failed.
  */
-export type CallEnd = "succeeded" | "failed" | "stopped" | "retried" | "paused";
+export type HandlerEnd = "succeeded" | "failed" | "stopped" | "retried" | "paused";
 
 /** What the streams of a task need to know about its steps. */
 export interface HostStreams {
@@ -107,7 +107,7 @@ export interface HostStreams {
   /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
   flush(): Promise<void>;
   /** The same, after the call of the handler has ended. */
-  end(end: CallEnd): Promise<void>;
+  end(end: HandlerEnd): Promise<void>;
 }
 
 /** The attempt in which a handler runs: a worker's, or that of `runHandler`. */

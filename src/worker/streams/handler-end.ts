@@ -1,8 +1,8 @@
 import type { Outcome } from "../../broker/moves/finish.ts";
-import type { CallEnd } from "../steps/engine/host.ts";
+import type { HandlerEnd } from "../steps/engine/host.ts";
 
 /** What an outcome means for the streams of its attempt. */
-export function callEndOf(outcome: Outcome, isCancelled: boolean): CallEnd {
+export function handlerEndOf(outcome: Outcome, isCancelled: boolean): HandlerEnd {
   const { kind } = outcome;
   if (kind === "succeeded" || "again" in outcome) return "succeeded";
   if (kind === "cancelled" || isCancelled) return "stopped";
