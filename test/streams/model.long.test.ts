@@ -94,7 +94,7 @@ function defineFlow({ clock, random }: World, rounds: readonly Node[], isFixed: 
     }
     const options = is === "undoable" ? { undo: () => {} } : {};
     const step = ctx.step(name, ({ attempt }) => ctx.stream(text).pipe(words(attempt)), options);
-    return step.catch((error) =>
+    return step.catch<Output>((error) =>
       is === "caught" && error.code === "STEP_FAILED" ? [] : Promise.reject(error),
     );
   };

@@ -26,7 +26,7 @@ const retry = { attempts: 2, delay: 10 };
 const say = (ctx: TaskContext, value: string) => ctx.stream(text).write(value);
 const fail = () => Promise.reject(new FinalError("no"));
 /** A step that writes its name. */
-const step = (ctx: TaskContext, name: string, rest = (): unknown => {}, options = {}) =>
+const step = (ctx: TaskContext, name: string, rest = (): unknown => undefined, options = {}) =>
   ctx.step(name, () => say(ctx, name).then(rest), options);
 
 /** Runs a handler, with a reader in another app that is there from the start. */
