@@ -201,3 +201,13 @@ test("types: what puts off a step is no part of its result", () => {
     expectTypeOf(later).resolves.toEqualTypeOf<7>();
   });
 });
+
+test("types: every function after run knows the input", () => {
+  const task = defineTask({
+    name: "summarize",
+    run: async ({ tenant }: { tenant: string; tokens: number }, ctx) => ctx.id + tenant,
+    tags: ({ tenant }) => [tenant],
+    limit: { key: ({ tenant }) => tenant, starts: "90000/1m", cost: ({ tokens }) => tokens },
+  });
+  expectTypeOf(task.delay).parameter(0).toExtend<{ tokens: number }>();
+});

@@ -46,11 +46,12 @@ type TaggedUrl = { readonly type: "url"; readonly url: URL };
 /**
  * Goes with the parameter of a signature that is only for tasks whose results or details arrive as
  * something else than they were. Generic code, where that is not known, gets the next signature.
+ * A plain `never` would leave the parameters of the definition's later functions without types.
  */
 export type OnlyIfChanged<Out, Progress> = [Out, Progress] extends [Arrived<Out>, Arrived<Progress>]
   ? unknown extends Out
     ? unknown
-    : never
+    : { readonly unchanged: never }
   : unknown;
 
 /** Whether an input arrives as its type says; a `Date` does not, it is text by then. */
