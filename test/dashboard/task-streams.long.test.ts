@@ -16,8 +16,17 @@ import {
   type DashboardOptions,
   type Redact,
 } from "../../src/dashboard/index.ts";
-import { type App, createApp, defineStream } from "../../src/index.ts";
+import {
+  type App,
+  again,
+  createApp,
+  defineSignal,
+  defineStream,
+  defineTask,
+  type Store,
+} from "../../src/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
 import { createVirtualClock } from "../../src/testing/index.ts";
 import { defineTeller } from "../support/teller.ts";
 import { SECRET, serveFeed } from "./served-feed.ts";
@@ -106,6 +115,58 @@ test("followStream: a token opens only the streams that it names, of its own tas
   await (await app.enqueue("teller", 1, { id: "a" })).result();
   expect([await outcome(own), await outcome(acme, { id: "a" })]).toEqual([404, 404]);
   expect(await outcome(feed.token("a", { streams }))).toEqual(["second"]);
+});
+
+test("followStream: a cursor that a loop has left behind is refused", async () => {
+  const loop = defineTask({
+    name: "loop",
+    async run(round: number, ctx) {
+      await ctx.step("write", () => ctx.stream(defineStream("answer")).write(round));
+      if (round === 1) await ctx.waitFor(defineSignal("go"));
+      return round < 300 ? again(round + 1) : round;
+    },
+  });
+  await using fed = await serveFeed({ tasks: [loop] });
+  await fed.app.createWorker().start();
+  const handle = await loop.delay(1);
+  const follow = (after?: string) =>
+    followStream(fed.url, fed.feed.token(handle.id, { streams }), "answer", { after });
+  const events = follow()[Symbol.asyncIterator]();
+  const { cursor } = (await events.next()).value;
+  await events.return?.();
+  await handle.signal(defineSignal("go"));
+  await handle.result();
+  await expect(read(follow(cursor))).rejects.toMatchObject({ status: 410 });
+  expect((await read(follow())).at(-1)).toBe(300);
+});
+
+class WatchedStore extends PassingStore {
+  watches = 0;
+
+  override async *watch(...[range, options]: Parameters<Store["watch"]>) {
+    const count = Number(range.start === "stream/");
+    this.watches += count;
+    try {
+      yield* super.watch(range, options);
+    } finally {
+      this.watches -= count;
+    }
+  }
+}
+
+test("feed.fetch: a silent stream ends by itself, and one that is left frees its watch", async () => {
+  const [store, clock] = [new WatchedStore(createMemoryStorage().open()), createVirtualClock()];
+  await using fed = await serveFeed({ store }, clock);
+  const { id } = await fed.app.enqueue("held", undefined);
+  const headers = { authorization: `Bearer ${fed.feed.token(id, { streams })}` };
+  const get = () => fed.feed.fetch(new Request(`${fed.url}?stream=answer`, { headers }));
+  const unread = await get();
+  await poll(() => store.watches).toBe(1);
+  await unread.body?.cancel();
+  await poll(() => store.watches).toBe(0);
+  const text = (await get()).text();
+  await clock.advance(5_000);
+  expect(await text).toBe('data: {"type":"open"}\n\n');
 });
 
 /** Asks for the stream without a client. */
