@@ -184,7 +184,7 @@ async function cancelWaiting(
   };
 }
 
-/** Ends a workflow whose key may be gone for good. A retry runs its undos, as after a failed one. */
+/** Ends a workflow whose key may be gone for good. A retry still runs its undos. */
 async function failUndos(
   store: Store,
   task: StoredTask,
