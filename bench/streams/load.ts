@@ -29,7 +29,7 @@ export function now(): number {
 
 /** Resolves no earlier than `time`. */
 export async function until(time: number): Promise<void> {
-  while (now() < time) await sleep(time - now());
+  while (now() < time) await sleep(Math.max(0, time - now()));
 }
 
 /** Writes each chunk when it is due. A writer that falls behind omits the last ones. */

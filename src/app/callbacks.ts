@@ -59,8 +59,8 @@ export class Callbacks {
     const sent = await sendToCallback(writer, clock, given);
 
     const late = () =>
-      `No worker has answered the callback within ${ms} ms. The value is stored, and completes ` +
-      "the callback if a worker finds it valid.";
+      `The workflow has not checked the value within ${ms} ms. The value stays stored, and counts ` +
+      `if the workflow accepts it. To see why it has not: etask tasks why ${sent.id}`;
     using limit = limitWait({ clock, ms, signal: options.signal, late });
     const wait = () => answerTo(store, sent, limit.signal);
     const answered = await within(untilAnswered(wait, this.#runtime, limit.signal), {
@@ -71,7 +71,7 @@ export class Callbacks {
     if (!error) return;
     // Refusals must not pile up. If this fails, the record goes with its task.
     await store.commit([{ guards: [], writes: [del(sent.sentKey)] }]).catch(() => {});
-    throw new SignalRefusedError(sent.id, sent.own, shownFailure(error));
+    throw new SignalRefusedError(sent.id, sent.own, shownFailure(error), "value for the callback");
   }
 }
 

@@ -15,6 +15,7 @@ import type { StepRecord } from "./step-record.ts";
 /** `of` in the record of a seed. Other functions have no `of`. */
 export const CALLBACK_SEED = "callback";
 
+const SIGNAL_PREFIX = "etask.callback:";
 const TOKEN = /^([\w-]{4,2000})[0-9a-f]{32}$/;
 const PLACE = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
 
@@ -49,7 +50,12 @@ export function seedKeyOf(spec: SpecRecord, key: string): string {
 
 /** The signal that only the wait with this key receives. */
 export function callbackSignal(key: string): string {
-  return `callback:${digestOf(key)}`;
+  return SIGNAL_PREFIX + digestOf(key);
+}
+
+/** Whether a signal is that of a callback. */
+export function isCallbackSignal(name: string): boolean {
+  return name.startsWith(SIGNAL_PREFIX);
 }
 
 /** Whether a record is that of a callback's wait. */

@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { again, defineSignal, defineTask, type TaskContext } from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
+import { callbackSignal } from "../../src/task/callback-token.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { KEY_A, withKeys } from "../codec/keys.ts";
 import { openDesk, outcomeOf, schema } from "./desk.ts";
@@ -11,7 +12,7 @@ type Flow = Parameters<typeof openDesk>[0];
 const once: Flow = async (ask) => (await ask()).result();
 
 async function mailOf(store: Store): Promise<string[]> {
-  return (await store.range(prefixRange("mail/one#callback"))).entries.map(({ key }) => key);
+  return (await store.range(prefixRange("mail/one#etask.callback"))).entries.map(({ key }) => key);
 }
 
 describe.each([0, 5_000])("awake %d ms", (awake) => {
@@ -126,13 +127,24 @@ test("a token opens no later task with its id, and no changed token opens anythi
   expect([await desk.complete(0), await desk.complete(1)]).toEqual(["unknown", "accepted"]);
 });
 
+test("why names the callback, and no signal takes the place of its token", async () => {
+  await using desk = await openDesk(once);
+  await desk.clock.advance(10_000);
+  expect((await desk.app.tasks.why("one")).reasons[0]).toMatchObject({
+    text: expect.stringMatching(/step approve.*token of its callback/),
+    remedy: "etask tasks tree one",
+  });
+  const signal = desk.app.tasks.signal("one", callbackSignal("approve"), { n: 1 });
+  await expect(signal).rejects.toThrow("belongs to a callback");
+});
+
 test("without a worker at most 100 values wait, and a valid one counts later", async () => {
   await using desk = await openDesk(once);
   await desk.drive(desk.worker.stop());
   const complete = (n: unknown) =>
     desk.drive(outcomeOf(desk.sender.callbacks.complete(`${desk.tokens}`, { n }, { timeout: 1 })));
   for (let count = 1; count < 100; count += 1) expect(await complete("x")).toBe("WAIT_TIMEOUT");
-  expect([await complete(5), await complete(6)]).toEqual(["WAIT_TIMEOUT", "SIGNAL_REFUSED"]);
+  expect([await complete(5), await complete(6)]).toEqual(["WAIT_TIMEOUT", "STORE_BUSY"]);
   await desk.clock.advance(700_000);
   await desk.app.createWorker().start();
   expect(await desk.result()).toEqual({ n: 5 });

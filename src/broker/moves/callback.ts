@@ -7,6 +7,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
 import {
   type CallbackPlace,
   callbackSignal,
@@ -17,7 +18,6 @@ import {
 import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { CallbackClosedError, type CallbackClosedReason } from "../../task/define/callback.ts";
-import { SignalRefusedError } from "../../task/define/steps.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { currentKey, takeForgotten } from "../../task/forgotten-steps.ts";
 import { mailRange, stepKey } from "../../task/keys/step-keys.ts";
@@ -48,7 +48,7 @@ export interface SentValue extends CallbackPlace {
   readonly revision: Revision;
 }
 
-/** @throws CallbackClosedError (`CALLBACK_CLOSED`), SignalRefusedError or DecodeFailedError. */
+/** @throws CallbackClosedError (`CALLBACK_CLOSED`), StoreBusyError or DecodeFailedError. */
 export async function sendToCallback(
   store: Store,
   clock: Clock,
@@ -66,8 +66,9 @@ export async function sendToCallback(
     if (reason) throw new CallbackClosedError(reason);
     const signal = { name: callbackSignal(wait), value, id: sequence, asks: true } as const;
     if ((await store.range(mailRange(id, signal.name), { limit: UNREAD_MAX - 1 })).more) {
-      const message = "Too many values are waiting for a worker. Try again later.";
-      throw new SignalRefusedError(id, own, { name: "Error", message });
+      throw new StoreBusyError(
+        `${UNREAD_MAX} values for the callback ${own} are waiting for a worker. Try again later.`,
+      );
     }
     const state = currentState(task.spec, task.state);
     const { key: mailKey, writes } = signalWrites(task, state, signal, { at, sequence });

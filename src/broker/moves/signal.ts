@@ -21,6 +21,7 @@ import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { isCallbackSignal } from "../../task/callback-token.ts";
 import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
@@ -74,6 +75,11 @@ export function signalOf(
   bytesMax: number,
 ): SentSignal {
   const name = requireSignalName(typeof signal === "string" ? signal : Object(signal).name);
+  if (isCallbackSignal(name)) {
+    throw new InvalidOptionsError(
+      `The signal ${name} belongs to a callback. Pass its token to app.callbacks.complete.`,
+    );
+  }
   requireKnownKeys("signal", options, ["id"]);
   const { id } = options;
   if (id !== undefined && (typeof id !== "string" || id === "" || id.length > ID_LENGTH_MAX)) {

@@ -1,5 +1,6 @@
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { isCallbackSignal } from "../../task/callback-token.ts";
 import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { isPaused } from "../../task/paused.ts";
@@ -92,10 +93,11 @@ async function whyAsleep(
     : isNext
       ? "not started yet"
       : "gone";
-  const [signal] = signals;
+  const signal = signals.find((name) => !isCallbackSignal(name));
   const wakes = [
     ...(first === undefined ? [] : [`the end of ${first}, which is ${itsState}`]),
     ...(signal === undefined ? [] : [`signal ${signal}`]),
+    ...(signals.some(isCallbackSignal) ? ["a call with the token of its callback"] : []),
     ...(until === undefined ? [] : [`a timer in ${ageText(until - now)}`]),
   ];
   const remedy =

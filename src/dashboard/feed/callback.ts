@@ -56,6 +56,8 @@ async function completeCallback(
         return { ...CLOSED, reason: (error as CallbackClosedError).reason };
       case "SIGNAL_REFUSED":
         return { status: 422, message: messageOf(error.cause) };
+      case "STORE_BUSY":
+        return BUSY;
       case "PAYLOAD_TOO_LARGE":
         return { status: 413, message: "Your response is too large." };
       case "NOT_JSON":

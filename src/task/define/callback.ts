@@ -28,8 +28,8 @@ const REASONS: Readonly<Record<CallbackClosedReason, string>> = {
   "lost-race": "The callback has lost a race, so its workflow no longer waits for it.",
   ended: "The callback's workflow has ended, or is being cancelled or undone.",
   unknown:
-    "No callback has this token. The token is wrong, or its workflow has started over, was " +
-    "retried from an earlier step, or was removed.",
+    "No open callback has this token. Its workflow has started over, was retried from an " +
+    "earlier step or was removed, or the token is wrong.",
 };
 
 /** A token's callback accepts no value. The message reveals nothing else about its task. */

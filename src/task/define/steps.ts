@@ -284,8 +284,8 @@ export class UndoFailedError extends EtaskError implements FailureHints {
 export class SignalRefusedError extends EtaskError {
   readonly code = "SIGNAL_REFUSED";
 
-  constructor(id: string, signal: string, failure: TaskFailure) {
-    super(`Task ${id} refused the signal ${signal}: ${failure.message}`, {
+  constructor(id: string, signal: string, failure: TaskFailure, what = "signal") {
+    super(`Task ${id} refused the ${what} ${signal}: ${failure.message}`, {
       cause: rebuildError(failure),
     });
   }

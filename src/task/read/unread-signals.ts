@@ -3,6 +3,7 @@ import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
 import { getSince, readingSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { isCallbackSignal } from "../callback-token.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
 import { signalInKey, signalsRange } from "../keys/step-keys.ts";
@@ -30,6 +31,7 @@ export async function readUnread(
   const unread: UnreadSignal[] = [];
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
     for (const entry of entries) {
+      if (isCallbackSignal(signalInKey(entry.key))) continue;
       const starts = readOr(entry, decodeMail)?.starts === 1;
       unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, starts });
     }
