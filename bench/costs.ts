@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- costs`: what each step of a task costs the store, counted in virtual time, so
- * the same on every machine. test/cost/bounds.ts says what it may cost; `npm test` sees to that.
+ * the same on every machine. test/cost/bounds.ts says what it may cost; CI checks that.
  */
 import { grown } from "../test/cost/bounds.ts";
 import { measureCosts } from "../test/cost/measure-costs.ts";
