@@ -20,6 +20,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["known events go before a further try that was cut off", "rollback", 83100609],
   ["a race with nothing to undo need not move ctx.now()", "rollback", 82600680],
   ["an empty map need not move ctx.now()", "rollback", 83100186],
+  ["a success in a chunk that runs again makes its map keep its inputs", "undo", 1728800133],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

@@ -40,7 +40,7 @@ export class MapTasks {
   failure: { readonly error: TaskFailure; readonly revision: Revision } | undefined;
   /** The end of the last task. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
-  /** The tasks that need not run again have the inputs that the handler gives now. */
+  /** What need not run again, also within a chunk, has the inputs that the handler gives now. */
   isSame = true;
   /** Tasks that failed before a manual retry and have not been started again, in order. */
   readonly again: StoredTask[] = [];
@@ -107,6 +107,10 @@ export class MapTasks {
     for await (const item of itemsOf(host, task)) {
       const failure = failureIn(item);
       if (failure) failures.push(failure);
+      else if (spec.chunk) {
+        const now = Object(given[indexInStep(task)]?.input)[inputs];
+        this.isSame &&= isDeepStrictEqual(now, Object(spec.input)[inputs]);
+      }
       inputs += 1;
     }
     const [error] = failures;
