@@ -46,6 +46,8 @@ export class Lane {
   readonly busyFlights: number;
   readonly flightsMax: number;
   flights = 0;
+  /** The number of commits that were sent since the last turn, without waiting for the next. */
+  sentEarly = 0;
   first: Call | undefined;
   /** Totals of the ready calls. */
   parts = 0;

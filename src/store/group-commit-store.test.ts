@@ -105,6 +105,24 @@ test("group commit: a full commit is sent and the rest goes in the next", async 
   expect(gated.sent.map((parts) => parts.length)).toEqual([COMMIT_PARTS_MAX, COMMIT_PARTS_MAX, 1]);
 });
 
+test("group commit: a full commit follows an answer at once, but only one per turn", async () => {
+  const gated = new GatedStore();
+  const turns: (() => void)[] = [];
+  const clock = { ...systemClock, nextTurn: (run: () => void) => void turns.push(run) };
+  const store = createGroupCommitStore(gated.store, { clock, flightsMax: 1 });
+  const keys = Array.from({ length: COMMIT_PARTS_MAX * 5 + 1 }, (_, index) => `k${index}`);
+  const calls = keys.map((key) => store.commit([putPart(key)]));
+  // The last commit is not full, so it waits for a turn of its own.
+  for (const commits of [2, 4, 5, 6]) {
+    turns.shift()?.();
+    await calls[(commits - 1) * COMMIT_PARTS_MAX];
+    await turn();
+    expect(gated.sent).toHaveLength(commits);
+  }
+  expect(gated.sent.flatMap(keysOf)).toEqual(keys);
+  expect(gated.inFlightMax).toBe(1);
+});
+
 test("group commit: the parts of one call stay together", async () => {
   const { gated, store } = setup();
   const call = (name: string) =>

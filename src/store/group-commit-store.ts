@@ -157,6 +157,7 @@ class GroupCommitStore extends PassingStore {
   readonly #takeTurn = (): void => {
     this.#turnDue = false;
     for (const lane of [this.#puts, this.#deletes]) {
+      lane.sentEarly = 0;
       while (lane.flights < lane.flightsMax && isWorthSending(lane)) {
         const batch = this.#takeBatch(lane);
         if (batch.length === 0) break;
@@ -192,8 +193,20 @@ class GroupCommitStore extends PassingStore {
     await this.#send(batch);
     lane.flights -= 1;
     for (const call of batch) this.#keys.release(call.turns, call.parts, this.#makeReady);
+    this.#sendEarly(lane);
     // In the next turn, because callers that were just answered may add to the same commit.
     if (lane.first !== undefined || this.#drained !== undefined) this.#scheduleTurn();
+  }
+
+  /**
+   * Replaces a flight with a full commit at once, so that the store works while the answered
+   * callers continue. Bounded per turn, or a store that answers at once would block the event loop.
+   */
+  #sendEarly(lane: Lane): void {
+    if (!fillsCommit(lane) || lane.sentEarly >= lane.flightsMax) return;
+    lane.sentEarly += 1;
+    const batch = this.#takeBatch(lane);
+    if (batch.length > 0) void this.#fly(lane, batch);
   }
 
   /** Commits the calls and settles each one. Never rejects. */
@@ -249,9 +262,14 @@ class GroupCommitStore extends PassingStore {
   }
 }
 
-function isWorthSending({ flights, busyFlights, parts, bytes }: Lane): boolean {
+function fillsCommit({ parts, bytes }: Lane): boolean {
+  return parts >= COMMIT_PARTS_MAX || bytes >= TOGETHER_BYTES_MAX;
+}
+
+function isWorthSending(lane: Lane): boolean {
+  const { flights, busyFlights, parts, bytes } = lane;
   if (flights < busyFlights) return true;
-  if (flights >= MANY_FLIGHTS) return parts >= COMMIT_PARTS_MAX || bytes >= TOGETHER_BYTES_MAX;
+  if (flights >= MANY_FLIGHTS) return fillsCommit(lane);
   return parts >= WORTH_A_FLIGHT.parts || bytes >= WORTH_A_FLIGHT.bytes;
 }
 
