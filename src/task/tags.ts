@@ -20,12 +20,15 @@ export class TagMismatchError extends EtaskError {
   readonly code = "TAG_MISMATCH";
 }
 
+function isTag(given: unknown): given is string {
+  if (typeof given !== "string" || given === "") return false;
+  if (given.length <= TAG_LENGTH_MAX) return true;
+  return given.length <= 2 * TAG_LENGTH_MAX && [...given].length <= TAG_LENGTH_MAX;
+}
+
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a tag. */
 export function requireTag(given: unknown, option = "tag"): string {
-  const fits = (text: string) =>
-    text.length <= TAG_LENGTH_MAX ||
-    (text.length <= 2 * TAG_LENGTH_MAX && [...text].length <= TAG_LENGTH_MAX);
-  if (typeof given === "string" && given !== "" && fits(given)) return given;
+  if (isTag(given)) return given;
   throw new InvalidOptionsError(
     `${option} must be a string of 1 to ${TAG_LENGTH_MAX} characters, such as "tenant:acme"; ` +
       `got ${shown(given)}.`,
@@ -39,9 +42,9 @@ export function requireTags(given: unknown, of = ""): readonly string[] {
       `tags${of} must be a list of strings, such as ["tenant:acme"]; got ${shown(given)}.`,
     );
   }
-  const distinct = new Set<string>();
-  for (const [at, tag] of given.entries()) distinct.add(requireTag(tag, `tags[${at}]${of}`));
-  const tags = [...distinct];
+  const wrong = given.findIndex((tag) => !isTag(tag));
+  if (wrong >= 0) requireTag(given[wrong], `tags[${wrong}]${of}`);
+  const tags = [...new Set<string>(given)];
   requireFew(tags);
   return tags;
 }
