@@ -375,3 +375,14 @@ test("no input passes for an envelope, and no key for a codec", async () => {
   await expect(tasks.enqueue("job", input)).rejects.toThrow(/reserved name/);
   await expect(createApp({ codec: KEY_A as never })).rejects.toThrow(/decode; got a string\./);
 });
+
+test.each([
+  ["without a codec", {}],
+  ["with a codec", withKeys(KEY_A)],
+])("closing an app %s completes the calls that were made before", async (_, options) => {
+  const { echo } = echoTask();
+  const app = await createApp({ store: "memory:", tasks: [echo], ...options });
+  const calls = [echo.delay("x"), echo.delayMany(["y"]), app.tasks.enqueue("echo", "z")];
+  const settled = await Promise.allSettled([...calls, app.close()]);
+  expect(settled.filter(({ status }) => status === "rejected")).toEqual([]);
+});

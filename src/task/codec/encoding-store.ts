@@ -10,7 +10,8 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
-import { encodeJson, fieldsIn } from "../../base/values/json.ts";
+import { NEXT_STAGE } from "../../base/async/next-stage.ts";
+import { fieldsIn } from "../../base/values/json.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Deposit, NewValue, StoreInbox } from "../../store/inbox.ts";
 import type { Part, Write } from "../../store/part.ts";
@@ -22,7 +23,8 @@ import { isUnavailable } from "../../store/store-errors.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import type { CodecContext } from "./codec.ts";
 import { allOf, type Coder, type Pending } from "./coder.ts";
-import { contextOf, mayHaveUserData, userRecordIn } from "./user-fields.ts";
+import { type ContextLookup, DraftWrites } from "./draft-writes.ts";
+import { contextOf, mayHaveUserData } from "./user-fields.ts";
 
 /** Options of {@link encodingStore}. */
 export interface EncodingOptions {
@@ -32,9 +34,11 @@ export interface EncodingOptions {
   readonly patience?: { readonly ms: number; readonly runtime: Runtime };
 }
 
-type Written = Write | NewValue;
-/** The encoded records, by their plain bytes. A spec shares its bytes with its index entry. */
-type Encoded = Map<Uint8Array, Uint8Array>;
+/** A part of a commit. It has no draft if an earlier commit has encoded it. */
+interface DraftedPart {
+  readonly part: Part;
+  readonly draft: DraftWrites<Write> | undefined;
+}
 
 const NEVER = new AbortController().signal;
 
@@ -51,6 +55,8 @@ class EncodingStore extends PassingStore {
   readonly #deposited = new WeakMap<Uint8Array, Uint8Array>();
   /** By key, the last commit that writes it and has not been sent yet. */
   readonly #unsent = new Map<string, Promise<unknown>>();
+  /** The number of commits that are between their first and their last stage. */
+  #staged = 0;
 
   constructor(below: Store, coder: Coder, options: EncodingOptions) {
     super(below);
@@ -64,7 +70,8 @@ class EncodingStore extends PassingStore {
     return {
       requests: inbox.requests,
       read: (tx, keys) => inbox.read(tx, keys),
-      put: async (tx, deposits) => inbox.put(tx, await this.#encodeDeposits(deposits)),
+      put: async (tx, deposits) =>
+        inbox.put(tx, await inLanes(deposits, (each) => this.#encodeDeposit(each))),
       pending: (key) => {
         const found = inbox.pending(key);
         const value = found && this.#deposited.get(found.value);
@@ -74,26 +81,44 @@ class EncodingStore extends PassingStore {
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
-    if (this.#unsent.size === 0 && !parts.some(mayNeedEncoding)) return this.below.commit(parts);
-    const send = () => this.below.commit(parts.map((part) => this.#parts.get(part) ?? part));
-    const encoding = this.#patiently(() => allOf(parts.map((part) => this.#encodePart(part))));
+    const isIdle = this.#staged === 0 && this.#unsent.size === 0;
+    return isIdle && !parts.some(mayNeedEncoding) ? this.below.commit(parts) : this.#commit(parts);
+  }
+
+  /** Every commit passes all stages, also one without user data, so none overtakes another here. */
+  async #commit(parts: readonly Part[]): Promise<PartResult[]> {
+    let drafts: DraftedPart[];
+    let encoding: Pending;
+    let encoded: Part[] | undefined;
+    this.#staged += 1;
+    try {
+      await NEXT_STAGE;
+      drafts = parts.map((part) => this.#drafted(part));
+      await NEXT_STAGE;
+      encoding = this.#patiently(() => allOf(drafts.map(({ draft }) => this.#encode(draft))));
+      await NEXT_STAGE;
+      if (!encoding) encoded = drafts.map((each) => this.#encoded(each) as Part);
+      await NEXT_STAGE;
+    } finally {
+      this.#staged -= 1;
+    }
     const earlier = this.#unsent.size === 0 ? [] : this.#unsentBefore(parts);
-    if (!encoding && earlier.length === 0) return send();
+    if (encoded && earlier.length === 0) return this.below.commit(encoded);
 
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
     const turn = Promise.allSettled([encoding, ...earlier]);
     for (const key of keys) this.#unsent.set(key, turn);
-    return turn.then(([own]) => {
-      for (const key of keys) if (this.#unsent.get(key) === turn) this.#unsent.delete(key);
-      return own.status === "rejected" ? this.#commitIfStale(parts, own.reason) : send();
-    });
+    const [own] = await turn;
+    for (const key of keys) if (this.#unsent.get(key) === turn) this.#unsent.delete(key);
+    if (own.status === "rejected") return this.#commitIfStale(drafts, own.reason);
+    return this.below.commit(drafts.map((each) => this.#encoded(each) as Part));
   }
 
   /** A part that can never apply needs no encoding, so an attempt that has lost its task ends. */
-  async #commitIfStale(parts: readonly Part[], failure: unknown): Promise<PartResult[]> {
-    const encoded = parts.map((part) => this.#parts.get(part));
+  async #commitIfStale(drafts: readonly DraftedPart[], failure: unknown): Promise<PartResult[]> {
+    const encoded = drafts.map((each) => this.#encoded(each));
     const refused: PartResult[] = [];
-    for (const part of parts.filter((_, index) => !encoded[index])) {
+    for (const { part } of drafts.filter((_, index) => !encoded[index])) {
       const refusal = await refusalOf(this.below, part).catch(() => undefined);
       if (!refusal) throw failure;
       refused.push(refusal);
@@ -108,62 +133,36 @@ class EncodingStore extends PassingStore {
     return named.flatMap(({ key }) => this.#unsent.get(key) ?? []);
   }
 
-  #encodePart(part: Part): Pending {
-    if (this.#parts.has(part)) return undefined;
-    return this.#encode(part.writes, (writes) => {
-      // An earlier try may have finished meanwhile, and been sent.
-      if (this.#parts.has(part)) return;
-      const isSame = writes.every((write, index) => write === part.writes[index]);
-      this.#parts.set(part, isSame ? part : { ...part, writes });
-    });
+  #drafted(part: Part): DraftedPart {
+    return { part, draft: this.#parts.has(part) ? undefined : new DraftWrites(part.writes) };
   }
 
-  async #encodeDeposits(deposits: readonly Deposit[]): Promise<Deposit[]> {
-    const encoded: Deposit[] = [];
-    const encode = (deposit: Deposit, index: number) =>
-      this.#encode([deposit, ...deposit.others], ([spec, ...others]) => {
-        const { value } = spec as NewValue;
-        this.#deposited.set(value, deposit.value);
-        encoded[index] = { ...deposit, value, others };
-      });
-    await inLanes([...deposits.entries()], async ([index, deposit]) =>
-      this.#patiently(() => encode(deposit, index)),
-    );
+  #encode(draft: DraftWrites<Write | NewValue> | undefined): Pending {
+    return draft?.encode(this.#coder, this.#contextOf);
+  }
+
+  /** The encoded part, once there is one. An earlier commit may have sent its own meanwhile. */
+  #encoded({ part, draft }: DraftedPart): Part | undefined {
+    const earlier = this.#parts.get(part);
+    if (earlier || !draft?.isEncoded) return earlier;
+    const writes = draft.serialize();
+    const encoded = writes === part.writes ? part : { ...part, writes };
+    this.#parts.set(part, encoded);
     return encoded;
   }
 
-  /** Calls `use` with the same writes, encoded. */
-  #encode<Each extends Written>(writes: readonly Each[], use: (encoded: Each[]) => void): Pending {
-    const encoded: Encoded = new Map();
-    const replaced = (write: Each) => {
-      const value = "value" in write && encoded.get(write.value);
-      return value ? { ...write, value } : write;
-    };
-    const pending = allOf(writes.map((write) => this.#encodeRecord(write, writes, encoded)));
-    return after(pending, () => use(writes.map(replaced)));
+  async #encodeDeposit(deposit: Deposit): Promise<Deposit> {
+    const draft = new DraftWrites([deposit, ...deposit.others]);
+    await this.#patiently(() => this.#encode(draft));
+    const [spec, ...others] = draft.serialize();
+    const { value } = spec as NewValue;
+    this.#deposited.set(value, deposit.value);
+    return { ...deposit, value, others };
   }
 
-  #encodeRecord(write: Written, others: readonly Written[], encoded: Encoded): Pending {
-    if (!("value" in write) || encoded.has(write.value)) return undefined;
-    const found = userRecordIn(write.key, write.value);
-    if (!found) return undefined;
-    const { record, fields, task } = found;
-    encoded.set(write.value, write.value);
-    const encode = (context: CodecContext) =>
-      after(this.#coder.encodeFields(fields, context), () => {
-        encoded.set(write.value, encodeJson(record));
-      });
-    const context = typeof task === "string" ? this.#contextOf(task, others) : task;
-    return context instanceof Promise ? context.then(encode) : encode(context);
-  }
-
-  #contextOf(id: string, writes: readonly Written[]): CodecContext | Promise<CodecContext> {
-    const key = taskKey(id, "spec");
-    const spec = writes.find((write) => write.key === key);
-    if (spec && "value" in spec) return contextOf(fieldsIn(spec.value));
-    const known = this.#options.known?.(id);
-    return known ?? this.below.get(key).then((entry) => contextOf(fieldsIn(entry?.value)));
-  }
+  readonly #contextOf: ContextLookup = (id) =>
+    this.#options.known?.(id) ??
+    this.below.get(taskKey(id, "spec")).then((entry) => contextOf(fieldsIn(entry?.value)));
 
   #patiently(encode: () => Pending): Pending {
     const first = encode();
@@ -191,8 +190,4 @@ async function refusalOf(store: Store, part: Part): Promise<PartResult | undefin
     return { applied: false, revision, reads: await Promise.all(reads) };
   }
   return undefined;
-}
-
-function after(pending: Pending, action: () => void): Pending {
-  return pending ? pending.then(action) : void action();
 }

@@ -1,3 +1,4 @@
+import { NEXT_STAGE } from "../../base/async/next-stage.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -36,6 +37,7 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
   if (run.spec && isEncodedSpec(run.spec)) {
     const spec = { ...run.spec };
     if (spec.ending) spec.ending = { ...spec.ending };
+    await NEXT_STAGE;
     const pending = coder.decodeFields(fieldsOfSpec(spec));
     if (pending) await pending.catch((error) => waitForKey(run, deps, error));
     run.spec = spec;
