@@ -1,12 +1,13 @@
 /**
  * `npm run bench -- tenants [--quick] [--store embedded|etcd|postgres]
- * [--only cost|list|erase|profile] [--tasks 10000] [--rounds 3] [--among 1000000]
+ * [--only cost|list|erase|profile] [--tasks 10000] [--rounds 15] [--among 1000000]
  * [--erase 100000]`: tags, encryption and erasure, on each store. Every measurement gets a new
  * store, and producer and worker are this process.
  *
  * - `cost`: tasks per second from the first `delay` to the last end, plain, with two tags, and
- *   encrypted. After a round that warms up, each round begins with another variant. The CPU time is
- *   that of this process, without the store's server.
+ *   encrypted. For comparison, the caller and the handler also encrypt manually, without a codec.
+ *   After a round that warms up, each round begins with another variant. A cost compares a variant
+ *   with the plain run of the same round. The CPU time is that of this process, without the server.
  * - `list`: the first page of a tag among `--among` waiting tasks, of 1,000 for each tenant.
  * - `erase`: the time per task for a tenth of `--erase` and for all, half of them ended and half
  *   waiting; and the time from `delay` to result of another tenant, before and meanwhile.
@@ -17,7 +18,7 @@
 import { randomBytes } from "node:crypto";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type App, createApp } from "etask";
+import { type App, createApp, defineTask } from "etask";
 import { encrypt } from "etask/codec";
 import { inLanes } from "../src/base/async/lanes.ts";
 import { readOptions } from "../test/support/program-options.ts";
@@ -27,8 +28,9 @@ import { spreadOf } from "./spread.ts";
 import { empty, input } from "./tasks.ts";
 
 const STORES = ["embedded", "etcd", "postgres"];
-const VARIANTS = ["plain", "two tags", "encrypted"] as const;
-const COST_MAX = { "two tags": 25, encrypted: 20 };
+const VARIANTS = ["plain", "two tags", "encrypted", "encrypted manually"] as const;
+type Variant = (typeof VARIANTS)[number];
+const COST_MAX: Partial<Record<Variant, number>> = { "two tags": 25, encrypted: 20 };
 const TENANT_TASKS = 1_000;
 const PAGE = 100;
 const LISTS = 20;
@@ -46,18 +48,33 @@ const { values, number, oneOf } = readOptions(import.meta.url, {
 const size = (name: "tasks" | "among" | "erase", full: number) =>
   values[name] ? number(name, PAGE, 10 * full) : full / (values.quick ? 20 : 1);
 const [tasks, among, erased] = [size("tasks", 10_000), size("among", 1e6), size("erase", 100_000)];
-const rounds = values.rounds ? number("rounds", 1, 100) : values.quick ? 1 : 3;
+const rounds = values.rounds ? number("rounds", 1, 100) : values.quick ? 1 : 15;
+
+const cipher = encrypt({ keys: [randomBytes(32).toString("base64")] });
+const CONTEXT = { name: "bench.manual", tags: [] };
+
+/** Decrypts its own input, as a program without a codec would. */
+const manual = defineTask({
+  name: CONTEXT.name,
+  run(text: string) {
+    JSON.parse((cipher.decode(Buffer.from(text, "base64"), CONTEXT) as Buffer).toString());
+  },
+});
+
+function delayManually(): Promise<unknown> {
+  const encrypted = cipher.encode(Buffer.from(JSON.stringify(input)), CONTEXT) as Buffer;
+  return manual.delay(encrypted.toString("base64"));
+}
 
 /** Starts a new store. */
 type Start = (typeof etaskContenders)[number]["start"];
 
 async function withApp<T>(start: Start, use: (app: App) => Promise<T>, encrypts = false) {
   await using servers = await start();
-  const codec = encrypts && { codec: encrypt({ keys: [randomBytes(32).toString("base64")] }) };
   await using app = await createApp({
     store: `${servers.connection.url}`,
-    tasks: [empty],
-    ...codec,
+    tasks: [empty, manual],
+    ...(encrypts && { codec: cipher }),
   });
   return await use(app);
 }
@@ -100,13 +117,15 @@ interface Speed {
   readonly cpu: number;
 }
 
-async function throughput(app: App, isTagged: boolean): Promise<Speed> {
+async function throughput(app: App, variant: Variant): Promise<Speed> {
   const calls = Array.from({ length: tasks }, (_, n) =>
-    isTagged ? { tags: [`tenant:${n % 100}`, `order:${n}`] } : {},
+    variant === "two tags" ? { tags: [`tenant:${n % 100}`, `order:${n}`] } : {},
   );
+  const delay = (options: (typeof calls)[number]) =>
+    variant === "encrypted manually" ? delayManually() : empty.delay(input, options);
   const before = process.cpuUsage();
   const ms = await timed(async () => {
-    await inLanes(calls, (options) => empty.delay(input, options), 1_000);
+    await inLanes(calls, delay, 1_000);
     await work(app, tasks);
   });
   const { user, system } = process.cpuUsage(before);
@@ -118,24 +137,30 @@ async function cost(start: Start): Promise<void> {
   for (let round = 0; round <= rounds; round += 1) {
     const first = round % VARIANTS.length;
     for (const variant of [...VARIANTS.slice(first), ...VARIANTS.slice(0, first)]) {
-      const measure = (app: App) => throughput(app, variant === "two tags");
+      const measure = (app: App) => throughput(app, variant);
       const speed = await withApp(start, measure, variant === "encrypted");
       if (round > 0) speeds.get(variant)?.push(speed);
     }
   }
-  const plain = spreadOf(speeds.get("plain")?.map(({ rate }) => rate) ?? []).median;
+  const plain = speeds.get("plain") ?? [];
   for (const [variant, all] of speeds) {
     const { min, median, max } = spreadOf(all.map(({ rate }) => rate));
     const cpu = `${Math.round(spreadOf(all.map((each) => each.cpu)).median)} µs of CPU each`;
-    const lost = Math.round(100 * (1 - median / plain));
-    const verdict = variant === "plain" ? "" : `, costs ${lost} % (goal: ${COST_MAX[variant]} %)`;
+    const verdict = variant === "plain" ? "" : `, costs ${costText(variant, all, plain)}`;
     console.log(`  ${variant}: ${median} tasks/s (${min} to ${max}), ${cpu}${verdict}`);
   }
 }
 
+function costText(variant: Variant, speeds: readonly Speed[], plain: readonly Speed[]): string {
+  const lost = speeds.map(({ rate }, round) => 1 - rate / (plain[round] as Speed).rate);
+  const { min, median, max } = spreadOf(lost.map((share) => Math.round(100 * share)));
+  const goal = variant in COST_MAX ? ` (goal: ${COST_MAX[variant]} %)` : "";
+  return `${median} %${goal}, by round ${min} to ${max} %`;
+}
+
 async function profile(start: Start): Promise<void> {
   for (const variant of VARIANTS) {
-    const load = (app: App) => throughput(app, variant === "two tags");
+    const load = (app: App) => throughput(app, variant);
     const encrypts = variant === "encrypted";
     await withApp(start, load, encrypts);
     const shares = await withApp(start, (app) => sharesOf(() => load(app)), encrypts);
