@@ -3,7 +3,7 @@ import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
 import { postgresError } from "./failure.ts";
 import { type SchemaFacts, schemaFactsSql } from "./schema-warnings.ts";
-import { INDEXED_INBOX, TABLES } from "./sql/tables.ts";
+import { ALL_TABLES } from "./sql/tables.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** What a server says about itself and the store's tables, for people. */
@@ -45,7 +45,7 @@ export interface OldestTransaction {
 
 const LOCKED_BY = `(select min(l.pid) from pg_locks l join pg_class c on c.oid = l.relation
   join pg_database d on d.oid = l.database and d.datname = current_database()
-  where c.relnamespace = to_regnamespace($1) and c.relname = any('{${TABLES},${INDEXED_INBOX}}')
+  where c.relnamespace = to_regnamespace($1) and c.relname = any('{${ALL_TABLES}}')
     and l.locktype = 'relation'
     and l.mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))`;
 

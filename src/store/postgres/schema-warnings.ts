@@ -2,7 +2,7 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { addedSql, missingAdditionsSql } from "./sql/additions.ts";
 import { FUNCTIONS_VERSION, functionsVersionSql, UNTIMED_VERSION } from "./sql/install.ts";
-import { INDEXED_INBOX, TABLES } from "./sql/tables.ts";
+import { ALL_TABLES } from "./sql/tables.ts";
 import { DEFAULT_SCHEMA } from "./url.ts";
 
 /** What the catalog says about the schema of a store. */
@@ -25,7 +25,7 @@ export function schemaFactsSql(schema: string): string {
   return `json_build_object('functionsVersion', ${functionsVersionSql(schema)},
     'missing', ${missingAdditionsSql(schema)},
     'otherTables', array(select tablename from pg_tables where schemaname = '${schema}'
-      and tablename <> all('{${TABLES},${INDEXED_INBOX}}' || ${addedSql(schema, "table")})
+      and tablename <> all('{${ALL_TABLES}}' || ${addedSql(schema, "table")})
       order by 1))`;
 }
 

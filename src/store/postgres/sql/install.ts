@@ -12,7 +12,7 @@
 import { channelOf, quoted } from "../url.ts";
 import { addedSql, additionsSql } from "./additions.ts";
 import { readingSql } from "./reading.ts";
-import { firstRowsSql, INDEXED_INBOX, MARKER_TABLE, TABLES, tablesSql } from "./tables.ts";
+import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
@@ -112,7 +112,7 @@ end loop;
 
 function grantsSql(schema: string, to: string): string {
   const s = quoted(schema);
-  const tables = [...TABLES, INDEXED_INBOX].map((table) => `${s}.${table}`).join(", ");
+  const tables = ALL_TABLES.map((table) => `${s}.${table}`).join(", ");
   // A role's name may have dollar signs, so the block is an ordinary string.
   const block = `declare added text; begin
 foreach added in array ${addedSql(schema, "table")} loop

@@ -17,6 +17,9 @@ export const TABLES: readonly string[] = [
   "inbox",
 ];
 
+/** The same, and the tables that this release adds. */
+export const ALL_TABLES: readonly string[] = [...TABLES, INDEXED_INBOX];
+
 /** Rows come and go all the time, so they are vacuumed by number, and at full speed. */
 export const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off)`;
