@@ -75,7 +75,8 @@ export function loadPg(): typeof Pg {
 
 /**
  * One connection, which runs one statement at a time and keeps the process alive only meanwhile.
- * It keeps state on the server only if it is direct, so a pooler may stand in between.
+ * It relies on session state only if it is direct, so a pooler may stand in between. The `etask.*`
+ * settings that our functions leave in a session are hints, which hold for any client.
  * Its methods throw what `pg` throws.
  */
 export class Connection {
