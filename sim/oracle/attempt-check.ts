@@ -204,7 +204,7 @@ export class AttemptCheck {
       this.#find("I5", revision, id, `${whose} ended attempt ${holder.attempt} (${holder.fence})`);
       return;
     }
-    const run = this.#ledger.runsOf.get(id)?.find((each) => each.fence === fence);
+    const run = this.#ledger.lastRun(id, fence);
     if (run?.result === JSON.stringify(result)) return;
     this.#find("I6", revision, id, `its result is not what its handler returned: ${run?.result}`);
   }

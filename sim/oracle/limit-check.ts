@@ -347,7 +347,7 @@ export class LimitCheck {
     const { id, fence, worker, stands } = take;
     const { state } = this.#history.tasks.get(id) ?? {};
     if (state?.state === "running" && this.#lastTake.get(id) === take) return true;
-    const run = this.#ledger.runsOf.get(id)?.find((each) => each.fence === fence);
+    const run = this.#ledger.lastRun(id, fence);
     return run !== undefined && !run.over && !stands && this.#history.isAlive(worker);
   }
 

@@ -112,6 +112,11 @@ export class Ledger {
     for (const key of this.#told.keys()) if (key.startsWith(`${id}#`)) this.#told.delete(key);
   }
 
+  /** The handler's last start in an attempt. An attempt that was continued has several. */
+  lastRun(id: string, fence: number): Run | undefined {
+    return this.runsOf.get(id)?.findLast((run) => run.fence === fence);
+  }
+
   begin(run: Omit<Run, "over" | "result">): Run {
     const begun: Run = { ...run, over: false, result: undefined };
     this.runs.push(begun);

@@ -54,3 +54,28 @@ test.each([
   }
   assert.equal(check.findings.length, findings);
 });
+
+const RESULT = { fence: 1, attempt: 1 };
+
+test.each([
+  ["the last start", [undefined, RESULT], []],
+  ["an earlier start", [RESULT, undefined], ["I6"]],
+  ["no start", [undefined, { ...RESULT, other: true }], ["I6"]],
+])("a continued attempt stores the result of %s", (_, returned, findings) => {
+  const ledger = new Ledger();
+  for (const result of returned) {
+    ledger.begin({ id: "t1", ...RESULT } as never).result = JSON.stringify(result);
+  }
+  const check = new AttemptCheck(undefined as never, ledger);
+  const running = { state: "running", attempt: 1, worker: "w", takenAt: 0 };
+  const steps = [
+    { next: running },
+    { before: running, next: running, isAtNode: true },
+    { before: running, next: { state: "succeeded", attempt: 1, result: RESULT } },
+  ];
+  for (const [index, step] of steps.entries()) {
+    check.step({ revision: index + 1, events: [] }, [{ id: "t1", task: {}, ...step } as never]);
+  }
+  const broken = check.findings.map(({ invariant }) => invariant);
+  assert.deepEqual(broken, findings);
+});
