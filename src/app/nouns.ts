@@ -257,7 +257,7 @@ export class Tasks {
    * `latest` sorts by the time in generated ids and in those of scheduled tasks, and by `createdAt`
    * for all others, each of which has to be read. If these are too many for one call, it returns
    * only what was created in the last minutes, which the store's history tells, and marks the end
-   * with `partial`; a `prefix` narrows the search.
+   * with `partial`; a `prefix` narrows the search. Tasks of the same millisecond are sorted by id.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */

@@ -7,7 +7,12 @@ vi.setConfig({ testTimeout: PROCESSES_MS });
 
 async function enqueueIn(place: Place, ...ids: readonly string[]): Promise<void> {
   await place.within(async (app) => {
-    for (const id of ids) await app.enqueue("disk.format", { device: "/dev/sdb" }, { id });
+    for (const id of ids) {
+      await app.enqueue("disk.format", { device: "/dev/sdb" }, { id });
+      // Tasks of the same millisecond are listed by id.
+      const enqueuedAt = Date.now();
+      await vi.waitUntil(() => Date.now() > enqueuedAt, { interval: 1 });
+    }
   });
 }
 
