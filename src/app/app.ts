@@ -62,6 +62,8 @@ declare module "../task/define/app-definition.ts" {
 }
 
 const OBSERVED_MS_MAX = 5_000;
+/** How long `close` waits for enqueues in progress. */
+const DRAIN_MS_MAX = 10_000;
 /** How long a call waits for a codec that fails, as it would for a store that is away. */
 const CODEC_PATIENCE_MS = 9_000;
 
@@ -278,8 +280,9 @@ export class App implements AsyncDisposable {
   }
 
   /**
-   * Stops the workers, ends all waits, and closes the store if the app opened it. Idempotent. Calls
-   * of `task.delay` and their handles continue while another app of the same store is open.
+   * Stops the workers, ends all waits, gives enqueues in progress up to 10 s, and closes the store
+   * if the app opened it. Idempotent. Calls of `task.delay` and their handles continue while
+   * another app of the same store is open.
    */
   close(...extra: []): Promise<void> {
     requireNoOptions("app.close", extra);
@@ -298,6 +301,8 @@ export class App implements AsyncDisposable {
     const { services, host } = this.#own;
     await services.consumer.close();
     await services.endWaits();
+    const enqueued = services.producer.drain();
+    if (enqueued) await within(enqueued, { ms: DRAIN_MS_MAX, clock: this.#runtime.clock });
     const uses = [this.#workforce.departures, host.outliving];
     await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
   }

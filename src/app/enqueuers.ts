@@ -1,6 +1,7 @@
 /** How tasks reach the producer of their app, also of one that their first use opens. */
 
 import { readerOfEvents } from "../backend/stream-reader.ts";
+import { PendingCalls } from "../base/async/pending-calls.ts";
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -23,9 +24,7 @@ export class AppHost implements Host {
   readonly payloadBytesMax: number;
   readonly takeOver: Host["takeOver"];
   unmarked = 0;
-  /** Number of enqueues under way, and what to call when there is none left. */
-  #calls = 0;
-  #drained = () => {};
+  readonly #enqueues = new PendingCalls();
   readonly #parts = () => hostFor(this).app.services.parts;
 
   constructor(app: App, payloadBytesMax: number, takeOver: Host["takeOver"]) {
@@ -37,20 +36,17 @@ export class AppHost implements Host {
 
   /** After the app has closed: resolves when the enqueues that outlive it have ended, if any do. */
   get outliving(): Promise<unknown> | undefined {
-    if (this.#calls === 0 || hostFor(this) === this) return undefined;
-    return new Promise<void>((resolve) => {
-      this.#drained = resolve;
-    });
+    return hostFor(this) === this ? undefined : this.#enqueues.drained();
   }
 
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle> {
     if (this.#now !== this) return this.#now.enqueue(request, wait);
     const { services } = this.app;
-    this.#calls += 1;
+    this.#enqueues.begin();
     try {
       return services.handle(await services.producer.enqueue(request, wait), this.#parts);
     } finally {
-      this.#ended();
+      this.#enqueues.end();
     }
   }
 
@@ -58,12 +54,12 @@ export class AppHost implements Host {
     if (this.#now !== this) return this.#now.enqueueMany(requests, wait);
     const { services } = this.app;
     const handleOf: HandleMaker = (receipt) => services.handle(receipt, this.#parts);
-    return this.#count(services.producer.enqueueMany(requests, handleOf, wait));
+    return this.#enqueues.track(services.producer.enqueueMany(requests, handleOf, wait));
   }
 
   enqueueEach(...given: Parameters<Host["enqueueEach"]>): Promise<EnqueuedCount> {
     if (this.#now !== this) return this.#now.enqueueEach(...given);
-    return this.#count(this.app.services.producer.enqueueEach(...given));
+    return this.#enqueues.track(this.app.services.producer.enqueueEach(...given));
   }
 
   handle(id: string): TaskHandle {
@@ -74,17 +70,6 @@ export class AppHost implements Host {
   get #now(): Host {
     return hostFor(this).app.host;
   }
-
-  #count<T>(call: Promise<T>): Promise<T> {
-    this.#calls += 1;
-    call.then(this.#ended, this.#ended);
-    return call;
-  }
-
-  readonly #ended = () => {
-    this.#calls -= 1;
-    if (this.#calls === 0) this.#drained();
-  };
 }
 
 /** The access to an app that `open` opens, or returns once it is open. */

@@ -1,5 +1,6 @@
 import { Breather } from "../base/async/breather.ts";
 import type { Runtime } from "../base/async/loop.ts";
+import { PendingCalls } from "../base/async/pending-calls.ts";
 import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
@@ -57,6 +58,7 @@ export class Producer {
   readonly #middleware: readonly Middleware[];
   readonly #limits: UsedLimits;
   readonly #begin: BeginNew;
+  #pending = new PendingCalls();
 
   constructor(
     store: Store,
@@ -86,14 +88,17 @@ export class Producer {
    */
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
     const taken = takenRequest(request, this.#payloadBytesMax);
+    const pending = this.#pending;
     if (taken.tx !== undefined) {
-      const receipts = await this.#sending(wait, ({ store }) => this.#deposit([taken], store));
+      const deposit = this.#sending(wait, ({ store }) => this.#deposit([taken], store));
+      const receipts = await pending.track(deposit);
       return receipts[0] as EnqueueReceipt;
     }
     const sequence = this.#nextSequence();
     const signal = signalIn(taken, sequence, this.#payloadBytesMax);
     const call = callOf(request, 1);
     const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
+    pending.begin();
     try {
       return await this.#sending(wait, ({ store, one }) => {
         const enqueue = (added: Additions) => {
@@ -107,6 +112,8 @@ export class Producer {
       });
     } catch (error) {
       throw unconfirmed(error, taken, idOf(taken, sequence));
+    } finally {
+      pending.end();
     }
   }
 
@@ -120,7 +127,7 @@ export class Producer {
     handleOf: HandleMaker,
     wait?: WaitOptions,
   ): Promise<TaskHandle[]> {
-    return this.#sending(wait, async (first) => {
+    const handles = this.#sending(wait, async (first) => {
       const { store } = first;
       const checked: EnqueueRequest[] = [];
       const createdAt = this.#runtime.clock.now();
@@ -153,6 +160,7 @@ export class Producer {
       const summarize = ({ length }: readonly TaskHandle[]) => ({ count: length });
       return aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
     });
+    return this.#pending.track(handles);
   }
 
   /**
@@ -195,6 +203,17 @@ export class Producer {
     return boundedBy(undefined, { store: on, clock: this.#runtime.clock }, (store) =>
       this.#enqueue(encodeSpec(request, facts), store, signal),
     );
+  }
+
+  /**
+   * Resolves when the calls of {@link enqueue} and {@link enqueueMany} made so far have settled;
+   * `undefined` if they all have. Later calls do not count, and neither does {@link enqueueEach},
+   * whose source may be endless.
+   */
+  drain(): Promise<void> | undefined {
+    const earlier = this.#pending;
+    this.#pending = new PendingCalls();
+    return earlier.drained();
   }
 
   async *#limited(requests: AsyncIterator<EnqueueRequest>): AsyncGenerator<EnqueueRequest, void> {
