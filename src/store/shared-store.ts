@@ -8,6 +8,7 @@
 import { resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { onAbort } from "../base/async/aborted.ts";
+import { PendingCalls } from "../base/async/pending-calls.ts";
 import { processWide } from "../base/process/process-wide.ts";
 import { openStore } from "./open-store.ts";
 import type { Part } from "./part.ts";
@@ -100,9 +101,7 @@ async function joinedTo(connection: Connection, place: Place): Promise<Store> {
 class SharedStore extends PassingStore {
   readonly #leave: () => Promise<void>;
   readonly #closing = new AbortController();
-  /** Number of commits under way, and what to call when there is none left. */
-  #commits = 0;
-  #drained = () => {};
+  readonly #commits = new PendingCalls();
   #closed: Promise<void> | undefined;
 
   constructor(below: Store, leave: () => Promise<void>) {
@@ -120,12 +119,11 @@ class SharedStore extends PassingStore {
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const commit = this.#open.commit(parts);
-    this.#commits += 1;
+    this.#commits.begin();
     try {
       return await commit;
     } finally {
-      this.#commits -= 1;
-      if (this.#commits === 0) this.#drained();
+      this.#commits.end();
     }
   }
 
@@ -166,10 +164,7 @@ class SharedStore extends PassingStore {
 
   async #end(): Promise<void> {
     this.#closing.abort();
-    await new Promise<void>((resolve) => {
-      this.#drained = resolve;
-      if (this.#commits === 0) resolve();
-    });
+    await this.#commits.drained();
     await this.#leave();
   }
 }
