@@ -3,6 +3,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import type { ServiceError } from "@grpc/grpc-js";
 import { expect, test } from "vitest";
+import { createDeferred } from "../../base/async/deferred.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clock.ts";
@@ -191,4 +192,50 @@ test("dispatcher: failures and progress count towards the size of ended calls", 
   expect(calls).toBe(1_700);
   await call("0");
   expect(calls).toBe(1_701);
+});
+
+const RECORDED = { worker: "w", keep: true, edition: "1.1", outcomes: 1 };
+
+/** A dispatcher whose store answers after `resume`, and the fences that it asks to record. */
+function createStalled({ isWriting }: { isWriting: boolean }) {
+  const resumed = createDeferred<void>();
+  const recorded: number[] = [];
+  const accept = async ({ fence }: CallRequest) => {
+    recorded.push(fence);
+    await resumed.promise;
+    return true;
+  };
+  const flush = () => resumed.promise;
+  const book = { accept, flush, ended: () => {}, isWriting: () => isWriting };
+  return { ...createDispatcher({ book }), recorded, resume: resumed.resolve };
+}
+
+test.each(["expires", "is aborted"])(
+  "dispatcher: a call that %s behind an earlier write of its task gets no record",
+  async (event) => {
+    const { clock, dispatcher, admit, recorded, resume } = createStalled({ isWriting: true });
+    const call = admit(1, { ...RECORDED, expiresAt: clock.now() + 1_000 });
+    await clock.settle();
+    if (event === "expires") await clock.advance(1_000);
+    else dispatcher.abortAll("preempted");
+    resume();
+    await clock.settle();
+    expect(recorded).toEqual([]);
+    expect(call).toEqual(["AGENT_BUSY"]);
+  },
+);
+
+test("dispatcher: an attempt that takes a call over is recorded once the call is accepted", async () => {
+  const { clock, admit, ends, recorded, resume } = createStalled({ isWriting: false });
+  admit(1, RECORDED);
+  await clock.settle();
+  admit(2, { ...RECORDED, outcomes: 2 });
+  await clock.settle();
+  expect(recorded).toEqual([1]);
+  resume();
+  await clock.advance(1);
+  expect(recorded).toEqual([1, 2]);
+  admit(3, { ...RECORDED, outcomes: 3 });
+  expect(recorded).toEqual([1, 2, 3]);
+  expect(ends).toHaveLength(1);
 });

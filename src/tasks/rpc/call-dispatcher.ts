@@ -24,6 +24,9 @@
  * its record (`call-book.ts`). A node that has announced its end has no places, and a drained one
  * has them only for tasks with `whileDrained` (`agent-drain.ts`).
  *
+ * The record is written after all other checks. A worker that finds it takes the task for started,
+ * so a call that may still be refused must not have one.
+ *
  * After an agent was frozen, it finds calls that arrived meanwhile, while later messages about them
  * are still on their way. So for a moment it asks the store before it starts a call that is not
  * recorded.
@@ -179,10 +182,8 @@ export class CallDispatcher {
     if (isNewest && known?.isFor(request)) {
       this.#fences.note(task, fence);
       known.takeOver(stream);
-      // Its record may be that of an earlier attempt, or it may have none.
-      if (known.isRecorded && known === this.#running.get(task) && !known.outcome) {
-        void this.#deps.book.accept(request, this.incarnation, this.#exempt.has(request));
-      }
+      if (this.#exempt.has(request)) this.#exempt.add(known.request);
+      if (known.hasBegun && known === this.#running.get(task)) this.#recordTakeover(known);
       return;
     }
     const claim = this.open ? this.#claim(request) : GONE;
@@ -207,6 +208,12 @@ export class CallDispatcher {
       this.#follow(older, call);
     } else this.#run(call);
     if (!request.idle) this.preempt();
+  }
+
+  /** The record of a call that was taken over may be that of an earlier attempt, or be missing. */
+  #recordTakeover({ request, isRecorded, outcome }: ServedCall): void {
+    if (!isRecorded || outcome) return;
+    void this.#deps.book.accept(request, this.incarnation, this.#exempt.has(request));
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */
@@ -334,7 +341,8 @@ export class CallDispatcher {
   }
 
   async #run(call: ServedCall): Promise<void> {
-    const { task, idle } = call.request;
+    const offered = call.request;
+    const { task, idle } = offered;
     const { book, restarts, idleRoom } = this.#deps;
     this.#running.set(task, call);
     const ended = idle ? idleRoom.work.begin() : () => {};
@@ -344,7 +352,10 @@ export class CallDispatcher {
     else {
       const lack = await this.#whyNot(call);
       if (lack) call.drop(this.#refused(call.request, lack));
-      else await call.run(before ? () => checked?.result : this.#methodOf(call));
+      else {
+        if (call.request !== offered) this.#recordTakeover(call);
+        await call.run(before ? () => checked?.result : this.#methodOf(call));
+      }
     }
     ended();
     if (call.outcome) book.ended(task, call.outcome, call.isSent);
@@ -373,11 +384,15 @@ export class CallDispatcher {
   async #whyNot(call: ServedCall): Promise<string | undefined> {
     const { line, book, wasAway } = this.#deps;
     if (!(await line.admits(call.request, this.#places()))) return "An earlier task is waiting.";
+    // The record would wait for that write, and the checks below could be outdated by then.
+    const { task } = call.request;
+    if (call.isRecorded && book.isWriting(task)) await book.flush(task);
     if (call.hasExpired) return "The task has expired.";
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
       return undefined;
     }
+    if (call.signal.aborted) return "The call was told to stop before it began.";
     const { request } = call;
     const isAccepted =
       !this.#whyShut(request) &&

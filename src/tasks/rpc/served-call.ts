@@ -53,6 +53,8 @@ export class ServedCall {
   #end: AgentEnd | undefined;
   /** Its caller is told that it is accepted. That waits for its record, if it has one. */
   #isAccepted: boolean;
+  /** It has passed all checks, and can no longer be dropped. */
+  hasBegun = false;
   /** How the method has ended; `undefined` if it has not, or ends the agent. */
   outcome: MethodEnd | undefined;
 
@@ -164,6 +166,7 @@ export class ServedCall {
   /** Runs the handler and tells the caller its outcome. Never rejects. */
   async run(method: AgentMethod): Promise<void> {
     this.#waits = false;
+    this.hasBegun = true;
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
