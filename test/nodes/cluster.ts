@@ -49,7 +49,7 @@ export async function openCluster(tasks: readonly RegisteredTask[], shared: AppO
       const entry = await app.store.get(workerKey(worker.id as string));
       await app.store.revoke(entry?.lease ?? "");
     };
-    return { stop: () => worker.stop(), kill };
+    return { store, stop: () => worker.stop(), kill };
   };
 
   const startAgent = async (name: string, options: Partial<AgentOptions> = {}) => {

@@ -1,5 +1,5 @@
 /** `forget` with stale reads, with an agent that returns, and with what earlier calls have left. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { forgetNode } from "../../src/broker/nodes/forget.ts";
@@ -107,3 +107,23 @@ test("without the definition, forget stops the inputs that were given before it"
   await cli.tasks.retry("before");
   expect((await cli.tasks.wait("before")).state).toBe("succeeded");
 });
+
+test.each(["stays off", "is replaced"])(
+  "forget stops a task that a worker has just checked, if the node %s",
+  async (node) => {
+    await using cluster = await openCluster([work]);
+    await (await cluster.startAgent("n")).stop();
+    const { store } = await cluster.startWorker();
+    await using cli = await createApp({ store: cluster.app.store, logger: false });
+    const read = store.range.bind(store);
+    vi.spyOn(store, "range").mockImplementation(async (range, options) => {
+      const page = await read(range, options);
+      if (range.start !== "forgotten/n" || page.entries.length > 0) return page;
+      expect((await cli.agents.forget("n")).ids).toEqual([]);
+      if (node === "is replaced") await cluster.startAgent("n", { methods: { work: () => {} } });
+      return page;
+    });
+    const handle = await cli.enqueue("work", N);
+    expect((await handle.settle(WAIT)).state).toBe("cancelled");
+  },
+);

@@ -20,7 +20,7 @@ import { deadlinesMoved, deadlineWrite, deadlineWrites } from "../../task/deadli
 import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
-import { unreachableKey } from "../../task/keys/node-keys.ts";
+import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { MISSING_KEY } from "../../task/paused.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
@@ -221,12 +221,15 @@ function neverBegun({ kept: _returned, ...state }: StateRecord): StateRecord {
   return state.attempt > 0 ? { ...state, unbegun: state.attempt } : state;
 }
 
-/** Holds while nothing has happened to the agent for which the Beat would release the task. */
-function agentAsSeen({ choice, seen, unreachable }: AgentWait): Guard[] {
+/** Holds while nothing has happened to the agent that would release or cancel the task. */
+function agentAsSeen({ choice, seen, unreachable, forgottenSeen }: AgentWait): Guard[] {
   // If any agent with some labels will do, no single key shows whether one has changed.
   if (typeof choice !== "string") return [];
-  const asSeen = keyUnchanged(agentKey(choice), seen);
-  return unreachable ? [asSeen, keyPresent(unreachableKey(choice))] : [asSeen];
+  return [
+    keyUnchanged(agentKey(choice), seen),
+    ...(unreachable ? [keyPresent(unreachableKey(choice))] : []),
+    ...(forgottenSeen === undefined ? [] : [keyUnchanged(forgottenNodeKey(choice), forgottenSeen)]),
+  ];
 }
 
 /**
@@ -249,7 +252,8 @@ export function snoozeAgain(
   const seen = entry?.modRevision ?? 0;
   const agent = entry && agentIn(entry);
   const hasRoom = agent && (agent.free !== 0 || agent.freeWhileDrained) && !agent.leaving;
-  if (seen !== calls.seen && !hasRoom) return { ...outcome, calls: { choice: calls.choice, seen } };
+  const { unreachable: _outdated, ...wait } = calls;
+  if (seen !== calls.seen && !hasRoom) return { ...outcome, calls: { ...wait, seen } };
   return { ...outcome, delayMs: CALL_AGAIN_MS, unguarded: true };
 }
 

@@ -6,7 +6,7 @@
  *
  * The records of some tasks do not name their agent, for example if they were enqueued without
  * their definition. The worker that computes the agent of such a task cancels it, if it is older
- * than `forgotten/{name}`.
+ * than `forgotten/{name}`. That key also guards the wait of such a task for its agent.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -14,7 +14,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import { del, keyAbsent, put, type Write } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
-import type { PartResult, Store } from "../../store/store.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { isOfEdition, listAcceptances } from "../../task/acceptances.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
 import { drainKey, forgottenNodeKey, nodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
@@ -119,26 +119,22 @@ async function cancelTasksOf(
   );
 }
 
-/** Whether a task got its input, or was last retried, before a node of this name was forgotten. */
-async function isForForgottenNode(store: Store, id: string, agent: string): Promise<boolean> {
-  const forgotten = await store.get(forgottenNodeKey(agent));
-  if (!forgotten) return false;
-  const task = await readTask(store, id);
-  if (!task) return false;
-  const requestedAt = task.spec.requestRevision ?? task.specRevision;
-  return requestedAt < forgotten.modRevision;
-}
-
-/** Cancels a task if it was meant for a forgotten node. Returns whether it was. */
+/**
+ * Cancels a task if it got its input, or was last retried, before a node of this name was
+ * forgotten. Otherwise returns the revision of `forgotten/{name}`, or 0 if that is absent.
+ */
 export async function cancelForForgottenNode(
   store: Store,
   clock: Clock,
   id: string,
   agent: string,
-): Promise<boolean> {
-  if (!(await isForForgottenNode(store, id, agent))) return false;
+): Promise<Revision | "cancelled"> {
+  const forgottenAt = (await store.get(forgottenNodeKey(agent)))?.modRevision ?? 0;
+  const task = forgottenAt === 0 ? undefined : await readTask(store, id);
+  const isOlder = task && (task.spec.requestRevision ?? task.specRevision) < forgottenAt;
+  if (!isOlder) return forgottenAt;
   await cancelTask(store, { clock }, id, { reason: reasonFor(agent) });
-  return true;
+  return "cancelled";
 }
 
 function reasonFor(agent: string): string {

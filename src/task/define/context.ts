@@ -55,6 +55,8 @@ export interface AgentCalls {
   note(agent: string, status: CallStatus): void;
   /** Cancels the task if it was meant for a forgotten node of this name. Returns whether it did. */
   cancelIfForgotten(agent: string): Promise<boolean>;
+  /** The revision of `forgotten/{name}` as that check last read it, if it had to. */
+  readonly forgottenSeen: Revision | undefined;
   /** Call this before a call that its agent will not record. */
   beginUnrecorded(): Promise<void>;
   /** An agent has begun a method for the task, for the `begun`th time. */

@@ -32,6 +32,8 @@ export interface AgentWait {
   readonly seen: Revision;
   /** It is registered, and recorded as unreachable. */
   readonly unreachable?: true;
+  /** The revision of `forgotten/{name}`, for a task that `forget` cannot find while it runs. */
+  readonly forgottenSeen?: Revision | undefined;
 }
 
 /** Made by {@link retryAt}. */

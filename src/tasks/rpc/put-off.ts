@@ -116,7 +116,8 @@ async function inLine(
   const soon = POLL_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
   const spread = 0.75 + 0.5 * directory.runtime.random.next();
   const delayMs = Math.round(Math.min(late, typeof choice === "string" ? late : soon) * spread);
-  return { ...snooze(delayMs, reason), calls: { choice, ...wait } };
+  const forgottenSeen = context.calls?.forgottenSeen;
+  return { ...snooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
 }
 
 function choiceText(choice: AgentChoice): string {

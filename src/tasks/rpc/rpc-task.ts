@@ -173,11 +173,8 @@ async function run(options: CallOptions, beforeCall?: () => unknown): Promise<un
     const stopped = (error: unknown) => putOff(error, { ...options, isRecorded: true });
     return followRecorded(options, record).catch(stopped);
   }
-  const expiry = ifExpired(options);
-  if (expiry) return expiry;
-  if (typeof choice === "string" && (await context.calls?.cancelIfForgotten(choice))) {
-    return { ...snooze(0, "its cancellation"), unbegun: true };
-  }
+  const ending = ifExpired(options) ?? (await ifForgotten(options));
+  if (ending) return ending;
   if (record && mustAwaitCall(options, record)) return untilCallEnds(options, record);
   const agent = await chooseAgent(options);
   if (!agent) return untilPresent(options);
@@ -187,6 +184,9 @@ async function run(options: CallOptions, beforeCall?: () => unknown): Promise<un
     { agent, seen: agent.revision },
   ];
   try {
+    // The chosen agent may have replaced a node that was forgotten since the check above.
+    const forgotten = await ifForgotten(options);
+    if (forgotten) return forgotten;
     const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
     const seen = record?.revision ?? 0;
@@ -201,6 +201,13 @@ function ifExpired({ context, directory }: CallOptions): Snooze | undefined {
   const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
   if (expiresAt > directory.runtime.clock.now()) return undefined;
   return { ...snooze(0, "its expiry"), unbegun: true };
+}
+
+/** Cancels and gives back a task that was meant for a forgotten node. */
+async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | undefined> {
+  if (typeof choice !== "string") return undefined;
+  const isCancelled = await context.calls?.cancelIfForgotten(choice);
+  return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
 }
 
 /** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */

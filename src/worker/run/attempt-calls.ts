@@ -50,6 +50,7 @@ export class RecordChanged extends Error {
 export class AttemptCalls implements AgentCalls {
   /** What the task's state says of its calls; `undefined` if no agent has accepted one. */
   facts: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
+  forgottenSeen: Revision | undefined;
   readonly #run: AttemptRun;
   readonly #deps: AttemptRunDeps;
   readonly #calls = new Map<string, CallStatus>();
@@ -128,12 +129,16 @@ export class AttemptCalls implements AgentCalls {
 
   async cancelIfForgotten(agent: string): Promise<boolean> {
     const { spec, attempt } = this.#run;
+    this.forgottenSeen = undefined;
     // `forget` itself finds the tasks that name their agent.
     if (spec?.agent === agent) return false;
     const { store, runtime, giveUp } = this.#deps;
     const fresh = new StoreSince(store, attempt.fence);
     const cancel = () => cancelForForgottenNode(fresh, runtime.clock, attempt.id, agent);
-    return untilAnswered(cancel, runtime, giveUp);
+    const result = await untilAnswered(cancel, runtime, giveUp);
+    if (result === "cancelled") return true;
+    this.forgottenSeen = result;
+    return false;
   }
 
   async beginUnrecorded(): Promise<void> {
