@@ -12,7 +12,7 @@ import {
 } from "../store/store-errors.ts";
 import { createSeededRandom } from "../testing/seeded-random.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
-import { commitHeld, commitUntilKnown } from "./commit-until-known.ts";
+import { commitHeld, commitUntilKnown, commitWhileWanted } from "./commit-until-known.ts";
 
 const PART = { guards: [], writes: [put("a", new Uint8Array())] };
 const APPLIED: PartResult = { applied: true, revision: 7, reads: [] };
@@ -74,3 +74,19 @@ test("hold: the signal ends the tries after a last one", async () => {
   await expect(held).rejects.toBe(gone);
   expect(sent).toHaveLength(2);
 });
+
+test.each([
+  { failures: ["no", "no"], tries: 1, answer: undefined },
+  { failures: ["unknown", "no"], tries: 3, answer: APPLIED },
+] as const)(
+  "an unwanted part is sent again only if it may have been applied: $failures",
+  async ({ failures, tries, answer }) => {
+    const errors = failures.map((applied) => new StoreUnavailableError("gone", applied));
+    const { clock, world, store, sent } = setup(errors);
+    const write = { part: PART, isWanted: () => sent.length === 0 };
+    const result = commitWhileWanted(store, write, world, new AbortController().signal);
+    await clock.advance(10_000);
+    expect(await result).toBe(answer);
+    expect(sent).toHaveLength(tries);
+  },
+);

@@ -3,6 +3,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
+import { StoreError } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
 /** Errors that time or an operator resolves. Until then the data to be written exist only here. */
@@ -28,6 +29,29 @@ export function commitUntilKnown(
   signal: AbortSignal,
 ): Promise<PartResult[]> {
   return untilAnswered(() => store.commit(parts), runtime, signal, passes);
+}
+
+/**
+ * Like {@link commitUntilKnown}, but asks `isWanted` before each try, and returns `undefined` if
+ * the part is no longer wanted. Once a try may have been applied, it goes on until that is known.
+ */
+export function commitWhileWanted(
+  store: Store,
+  { part, isWanted }: { readonly part: Part; readonly isWanted: () => boolean },
+  runtime: Runtime,
+  signal: AbortSignal,
+): Promise<PartResult | undefined> {
+  let mayBeApplied = false;
+  const commit = async () => {
+    if (!mayBeApplied && !isWanted()) return undefined;
+    try {
+      return (await store.commit([part]))[0];
+    } catch (error) {
+      mayBeApplied ||= !(error instanceof StoreError && error.applied === "no");
+      throw error;
+    }
+  };
+  return untilAnswered(commit, runtime, signal, passes);
 }
 
 function passes(error: unknown): boolean {

@@ -12,7 +12,7 @@
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../base/async/loop.ts";
-import { commitUntilKnown } from "../coordination/commit-until-known.ts";
+import { commitUntilKnown, commitWhileWanted } from "../coordination/commit-until-known.ts";
 import { listAll } from "../coordination/follower.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import {
@@ -25,7 +25,7 @@ import {
   put,
 } from "../store/part.ts";
 import { getSince, requireSince } from "../store/read-since.ts";
-import type { Entry, PartResult, Revision, Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
 import {
   acceptanceKey,
   acceptancesRange,
@@ -59,6 +59,8 @@ export interface Offerer {
   readonly order: string;
   /** The task has `whileDrained`. */
   readonly whileDrained?: boolean;
+  /** Whether the call still needs a record: it has not expired, and was not told to stop. */
+  readonly isWanted: () => boolean;
 }
 
 /** Tells the calls of one task apart. */
@@ -133,7 +135,8 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
 
 /**
  * Records that an agent accepts a call, however long the store is away. `undefined` if the method
- * must not begin: the attempt is over or cancelled, the node is drained, or a record decides it.
+ * must not begin: the call is no longer wanted, the attempt is over or cancelled, the node is
+ * drained, or a record decides it.
  */
 export async function acceptCall(
   store: Store,
@@ -143,6 +146,7 @@ export async function acceptCall(
   giveUp: AbortSignal,
 ): Promise<Acceptance | undefined> {
   const key = acceptanceKey(agent, id);
+  const { isWanted } = offerer;
   const wanted = [
     keyUnchanged(taskKey(id, "state"), offerer.revision),
     keyPresent(workerKey(offerer.worker)),
@@ -155,9 +159,10 @@ export async function acceptCall(
       put(key, encodeRecord(record)),
       del(expectedKey({ callee: agent, order: offerer.order, id })),
     ];
-    const part = { guards, writes, otherwise: [key] };
-    const [result] = await commitUntilKnown(store, [{ ...part, witness: key }], runtime, giveUp);
-    const { applied, revision, reads } = result as PartResult;
+    const part = { guards, writes, otherwise: [key], witness: key };
+    const result = await commitWhileWanted(store, { part, isWanted }, runtime, giveUp);
+    if (!result) return undefined;
+    const { applied, revision, reads } = result;
     if (applied) return { agent, id, record, revision };
     const before = acceptanceIn(reads[0]);
     const found = reads[0]?.modRevision ?? 0;

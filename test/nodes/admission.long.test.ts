@@ -1,7 +1,8 @@
-/** A call changes workers while its agent waits for the store, and has not accepted it yet. */
+/** What happens to a call while its agent waits for the store, and has not accepted it yet. */
 import { afterEach, expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { ServedCall } from "../../src/tasks/rpc/served-call.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
@@ -15,8 +16,7 @@ const STAGES = [
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** A cluster whose agent gets no answer at a stage until `resume`. */
-async function openStalled({ request, key }: (typeof STAGES)[number]) {
+async function openNode() {
   const format = rpcTask<void>({
     name: "format",
     agent: "node",
@@ -29,6 +29,13 @@ async function openStalled({ request, key }: (typeof STAGES)[number]) {
   const cluster = await openCluster([format], { clock });
   const worker = await cluster.startWorker();
   const { agent, store } = await cluster.startAgent("node", { callsMax: 1, clock });
+  return { ...cluster, clock, format, worker, agent, store };
+}
+
+/** A cluster whose agent gets no answer at a stage until `resume`. */
+async function openStalled({ request, key }: (typeof STAGES)[number]) {
+  const cluster = await openNode();
+  const { worker, agent, store } = cluster;
   const resumed = createDeferred<void>();
   const send = store[request].bind(store) as (...args: unknown[]) => Promise<never>;
   let isHeld = false;
@@ -46,7 +53,7 @@ async function openStalled({ request, key }: (typeof STAGES)[number]) {
     await cluster.startWorker();
     await until(() => takeOver.mock.calls.length > 0);
   };
-  return { ...cluster, clock, format, changeWorker, resume: resumed.resolve };
+  return { ...cluster, changeWorker, resume: resumed.resolve };
 }
 
 test.each(STAGES)("a task that expires while its agent $stage does not begin", async (stage) => {
@@ -75,3 +82,41 @@ test.each(STAGES.flatMap((stage) => [false, true].map((drained) => ({ ...stage, 
     expect(await cluster.keys("accepted/")).toEqual([]);
   },
 );
+
+/** A cluster with a task whose record the store has refused, and refuses until `resume`. */
+async function openRefusing() {
+  const cluster = await openNode();
+  const { store, format } = cluster;
+  const refused = createDeferred<void>();
+  store.trouble = (parts) => {
+    if (!parts[0]?.witness?.startsWith("accepted/")) return undefined;
+    refused.resolve();
+    return { at: "before", error: new StoreUnavailableError("The store is away.", "no") };
+  };
+  const handle = await format.delay(undefined, { expiresIn: "20s" });
+  await refused.promise;
+  const resume = () => {
+    store.trouble = undefined;
+  };
+  return { ...cluster, handle, resume };
+}
+
+test("a task expires while its agent cannot reach the store", async () => {
+  await using cluster = await openRefusing();
+  cluster.clock.skewMs = 20_000;
+  cluster.resume();
+  expect((await cluster.handle.settle(WAIT)).state).toBe("expired");
+  expect(cluster.works).toHaveLength(0);
+});
+
+test("an agent that stops while it cannot reach the store leaves the task to its successor", async () => {
+  await using cluster = await openRefusing();
+  const abort = vi.spyOn(ServedCall.prototype, "abort");
+  const stopped = cluster.agent.stop();
+  await until(() => abort.mock.calls.length > 0);
+  cluster.resume();
+  await stopped;
+  await cluster.startAgent("node", { methods: { work: () => "done" } });
+  expect(await cluster.handle.result(WAIT)).toBe("done");
+  expect(cluster.works).toHaveLength(0);
+});

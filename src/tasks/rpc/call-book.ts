@@ -14,6 +14,7 @@ import {
   isUnderWay,
   listAcceptances,
   type MethodEnd,
+  type Offerer,
   storeEnd,
 } from "../../task/acceptances.ts";
 import type { CallRequest } from "./protocol.ts";
@@ -45,7 +46,11 @@ export class CallBook {
   /**
    * Records that a call is accepted, unless that is recorded for its attempt. False if it is not.
    */
-  async accept(request: CallRequest, incarnation: string, whileDrained = false): Promise<boolean> {
+  async accept(
+    request: CallRequest,
+    incarnation: string,
+    conditions: Pick<Offerer, "whileDrained" | "isWanted">,
+  ): Promise<boolean> {
     const { store, agent, clock, giveUp } = this.#deps;
     const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
     const { worker = "", revision = 0, order = "" } = request;
@@ -63,7 +68,7 @@ export class CallBook {
         begun,
         at: clock.now(),
       };
-      const offerer = { worker, revision, order, whileDrained };
+      const offerer = { worker, revision, order, ...conditions };
       const found = await acceptCall(store, this.#deps, { agent, id, record }, offerer, giveUp);
       if (found) this.#open.set(id, found);
       return found;

@@ -197,36 +197,36 @@ test("dispatcher: failures and progress count towards the size of ended calls", 
 const RECORDED = { worker: "w", keep: true, edition: "1.1", outcomes: 1 };
 
 /** A dispatcher whose store answers after `resume`, and the fences that it asks to record. */
-function createStalled({ isWriting }: { isWriting: boolean }) {
+function createStalled() {
   const resumed = createDeferred<void>();
   const recorded: number[] = [];
-  const accept = async ({ fence }: CallRequest) => {
+  const accept: CallDispatcherOptions["book"]["accept"] = async ({ fence }, _, { isWanted }) => {
     recorded.push(fence);
     await resumed.promise;
-    return true;
+    return isWanted();
   };
   const flush = () => resumed.promise;
-  const book = { accept, flush, ended: () => {}, isWriting: () => isWriting };
+  const book = { accept, flush, ended: () => {}, isWriting: () => false };
   return { ...createDispatcher({ book }), recorded, resume: resumed.resolve };
 }
 
 test.each(["expires", "is aborted"])(
-  "dispatcher: a call that %s behind an earlier write of its task gets no record",
+  "dispatcher: a call that %s while its record waits to be written is refused",
   async (event) => {
-    const { clock, dispatcher, admit, recorded, resume } = createStalled({ isWriting: true });
+    const { clock, dispatcher, admit, ends, resume } = createStalled();
     const call = admit(1, { ...RECORDED, expiresAt: clock.now() + 1_000 });
     await clock.settle();
     if (event === "expires") await clock.advance(1_000);
     else dispatcher.abortAll("preempted");
     resume();
     await clock.settle();
-    expect(recorded).toEqual([]);
+    expect(ends).toEqual([]);
     expect(call).toEqual(["AGENT_BUSY"]);
   },
 );
 
 test("dispatcher: an attempt that takes a call over is recorded once the call is accepted", async () => {
-  const { clock, admit, ends, recorded, resume } = createStalled({ isWriting: false });
+  const { clock, admit, ends, recorded, resume } = createStalled();
   admit(1, RECORDED);
   await clock.settle();
   admit(2, { ...RECORDED, outcomes: 2 });

@@ -212,8 +212,12 @@ export class CallDispatcher {
 
   /** The record of a call that was taken over may be that of an earlier attempt, or be missing. */
   #recordTakeover({ request, isRecorded, outcome }: ServedCall): void {
-    if (!isRecorded || outcome) return;
-    void this.#deps.book.accept(request, this.incarnation, this.#exempt.has(request));
+    if (isRecorded && !outcome) void this.#record(request, () => true);
+  }
+
+  #record(request: CallRequest, isWanted: () => boolean): Promise<boolean> {
+    const whileDrained = this.#exempt.has(request);
+    return this.#deps.book.accept(request, this.incarnation, { whileDrained, isWanted });
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */
@@ -382,21 +386,16 @@ export class CallDispatcher {
 
   /** Why the method of a call that has a place must not begin. */
   async #whyNot(call: ServedCall): Promise<string | undefined> {
-    const { line, book, wasAway } = this.#deps;
+    const { line, wasAway } = this.#deps;
     if (!(await line.admits(call.request, this.#places()))) return "An earlier task is waiting.";
-    // The record would wait for that write, and the checks below could be outdated by then.
-    const { task } = call.request;
-    if (call.isRecorded && book.isWriting(task)) await book.flush(task);
     if (call.hasExpired) return "The task has expired.";
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
       return undefined;
     }
-    if (call.signal.aborted) return "The call was told to stop before it began.";
     const { request } = call;
-    const isAccepted =
-      !this.#whyShut(request) &&
-      (await book.accept(request, this.incarnation, this.#exempt.has(request)));
+    const isWanted = () => !call.hasExpired && !call.signal.aborted;
+    const isAccepted = !this.#whyShut(request) && (await this.#record(request, isWanted));
     if (!isAccepted)
       return (
         this.#whyShut(request) ?? "The agent could not record the call as accepted in the store."
