@@ -13,9 +13,12 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBetween } from "../../task/above.ts";
+import { stepEnded } from "../../task/belongings.ts";
 import { handRange } from "../../task/keys/keyspace.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -92,6 +95,19 @@ export async function cancelBelow(
     });
   }
   return ids.filter((id) => !ended.has(id));
+}
+
+/** Cancels the steps that the Beat has not cancelled yet, before their task runs again. */
+export async function cancelRemainingSteps(
+  store: Store,
+  runtime: Pick<Runtime, "clock">,
+  ended: Pick<OverTask, "id" | "stateRevision">,
+): Promise<void> {
+  const { id, stateRevision: since } = ended;
+  if (!(await getSince(store, overKey(id), since))) return;
+  for await (const below of tasksBelow(store, id, { since })) {
+    if (!stepEnded(below)) await cancelOrphan(store, runtime, below.task.id, since);
+  }
 }
 
 /** Tells all running tasks below an ended one to stop. */

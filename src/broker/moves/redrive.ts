@@ -47,6 +47,7 @@ import { removeSteps } from "../../task/remove-steps.ts";
 import { decideRetry } from "../../task/retry-decision.ts";
 import { isUndoing, UNDO } from "../../task/undo.ts";
 import { ownPosition, withoutDeadlines } from "./begin-undo.ts";
+import { cancelRemainingSteps } from "./cancel-steps.ts";
 import { requireFree } from "./claim-holder.ts";
 import { type Edit, editedSpec, movedTo } from "./edit.ts";
 import { inheritPermits, withInputSince, withOwnLimits } from "./inherit-permits.ts";
@@ -110,6 +111,7 @@ export async function redrivePart(
     );
   }
   if (anew && !edit.dryRun) await forgetRun(store, clock, task);
+  if (!anew) await cancelStepsIfRetryWaits(store, clock, task, edit);
   const removing = removingKey(id);
   const kept = ended.steps === 1 ? [anew ? keyPresent(removing) : keyAbsent(removing)] : [];
   if (ended.steps === 1 && !anew && (await store.get(removing))) throw new TaskNotFoundError(id);
@@ -140,6 +142,21 @@ export async function redrivePart(
       ...left.writes,
     ],
   });
+}
+
+/**
+ * Steps that are not cancelled yet can start as soon as their workflow is retried. That is too
+ * early if the workflow has to wait for its due time, or for a permit that covers its steps.
+ */
+export async function cancelStepsIfRetryWaits(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+  { dryRun, dueAt }: Edit,
+): Promise<void> {
+  if (dryRun || task.state?.steps !== 1) return;
+  const needsPermit = withOwnLimits(task.spec).limits?.some(({ kind }) => kind === "unfinished");
+  if (needsPermit || dueAt !== undefined) await cancelRemainingSteps(store, { clock }, task);
 }
 
 /** The permits and calls that the last run has left at nodes, and the spec that uses them. */

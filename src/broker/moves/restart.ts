@@ -8,13 +8,12 @@ import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { overKey, removingKey } from "../../task/keys/step-keys.ts";
-import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { countsOf, type SpecRecord } from "../../task/records/records.ts";
-import { cancelOrphan } from "./cancel.ts";
+import { cancelRemainingSteps } from "./cancel-steps.ts";
 import { requireFree } from "./claim-holder.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
@@ -33,12 +32,7 @@ export async function restartPart(
 ): Promise<Part | undefined> {
   const { id, stateRevision: since } = task;
   if (await getSince(store, removingKey(id), since)) return undefined;
-  // Steps that the Beat has not cancelled yet could start once the task is active again.
-  if (await getSince(store, overKey(id), since)) {
-    for await (const below of tasksBelow(store, id, { since })) {
-      await cancelOrphan(store, runtime, below.task.id, since);
-    }
-  }
+  await cancelRemainingSteps(store, runtime, task);
   const at = runtime.clock.now();
   const spec = { ...next, round: (task.spec.round ?? 1) + 1 };
   const { attempt, generation = 1, logged = 0, steps = 0 } = currentState(task.spec, task.state);

@@ -26,7 +26,7 @@ import { isFinal } from "../../task/records/state.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import { type Edit, resolveManualRetry } from "../moves/edit.ts";
-import { type RedriveFacts, redrivePart } from "../moves/redrive.ts";
+import { cancelStepsIfRetryWaits, type RedriveFacts, redrivePart } from "../moves/redrive.ts";
 import { olderWorkersWarning, planRetry } from "../moves/retry-plan.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
 import { PreviewStore } from "./preview-store.ts";
@@ -96,7 +96,7 @@ export async function resolveTask(
     result: resultOf(id, options.result, facts.bytesMax),
     resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
   };
-  const edit = resolveManualRetry({ rerun }, facts.clock.now());
+  const edit = resolveManualRetry({ rerun, dryRun }, facts.clock.now());
   if (step !== undefined && rerun.includes(step)) {
     throw new InvalidOptionsError(
       `rerun names the step that is resolved, ${shown(step)}, whose work would be done twice. ` +
@@ -166,8 +166,10 @@ async function resume(
       warnings: [...warnings, ...siblingWarnings(step, task)],
     });
   }
+  await cancelStepsIfRetryWaits(store, facts.clock, task, facts.edit);
   const preview = new PreviewStore(store, writes, task.readRevision + 1);
-  const retry = await redrivePart(preview, task, facts.edit, facts);
+  // Nothing may be written on the basis of a preview.
+  const retry = await redrivePart(preview, task, { ...facts.edit, dryRun: true }, facts);
   const {
     needsFrom: _from,
     expiresAt: _date,
