@@ -3,7 +3,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
-import { StoreError } from "../store/store-errors.ts";
+import { mayHaveLanded } from "../store/store-errors.ts";
 import { untilAnswered } from "./until-answered.ts";
 
 /** Errors that time or an operator resolves. Until then the data to be written exist only here. */
@@ -47,7 +47,7 @@ export function commitWhileWanted(
     try {
       return (await store.commit([part]))[0];
     } catch (error) {
-      mayBeApplied ||= !(error instanceof StoreError && error.applied === "no");
+      mayBeApplied ||= mayHaveLanded(error);
       throw error;
     }
   };

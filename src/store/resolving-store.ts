@@ -8,7 +8,7 @@ import type { Random } from "../base/values/random.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { Entry, PartResult, Store } from "./store.ts";
-import { asUnknown, isUnavailable, StoreClosedError, StoreError } from "./store-errors.ts";
+import { asUnknown, isUnavailable, mayHaveLanded, StoreClosedError } from "./store-errors.ts";
 
 /**
  * # Finding out whether a write was applied when its answer was lost
@@ -125,10 +125,6 @@ class ResolvingStore extends PassingStore {
     }
     return unknown ? asUnknown(error) : error;
   }
-}
-
-function mayHaveLanded(error: unknown): boolean {
-  return !(error instanceof StoreError) || error.applied === "unknown";
 }
 
 function withWitnessRead(part: Part): Part {

@@ -124,6 +124,11 @@ export function isUnavailable(error: unknown): error is StoreUnavailableError | 
   return code === "STORE_UNAVAILABLE" || code === "STORE_FULL";
 }
 
+/** Whether a commit that has failed with this error may have been applied. */
+export function mayHaveLanded(error: unknown): boolean {
+  return !(error instanceof StoreError) || error.applied === "unknown";
+}
+
 /** The same error, saying that an earlier copy of a commit may have been applied. */
 export function asUnknown(error: unknown): unknown {
   const applied: Applied = "unknown";
