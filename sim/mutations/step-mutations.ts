@@ -185,8 +185,8 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/cancel-steps.ts",
-        find: "{ task } of tasksBelow(store, id, { since })",
-        replace: "{ task } of tasksBelow(store, id, { since: 0 * since })",
+        find: "tasksBelow(store, id, { since })",
+        replace: "tasksBelow(store, id, { since: 0 * since })",
       },
     ],
     caughtBy: ["W6"],

@@ -1,6 +1,7 @@
 /** A workflow runs again before the Beat has cancelled the steps that it left waiting. */
 import { expect, test } from "vitest";
 import { defineTask } from "../../src/task/define/task.ts";
+import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 /** Workflow `a` has failed with a waiting step, and `b` has the only permit for 10 s. */
@@ -66,4 +67,45 @@ test("a dry run cancels no step", async () => {
   await world.drive(tasks.retry("a", { dryRun: true }));
   await world.drive(tasks.resolve("a", { step: "check", result: null, dryRun: true }));
   expect(await step()).toBe("pending");
+});
+
+test("a retry waits for a nested workflow whose steps could still start", async () => {
+  await using world = createWorld();
+  const reboots: string[] = [];
+  const reboot = defineTask({
+    name: "reboot",
+    queue: "nodes",
+    run: (node: string) => void reboots.push(node),
+  });
+  const nested = defineTask({
+    name: "nested",
+    queue: "nested",
+    run: (node: string, ctx) => ctx.run(reboot, node),
+  });
+  const renew = defineTask({
+    name: "renew",
+    limit: { unfinished: 1 },
+    run: (node: string, ctx) => ctx.run(nested, node),
+  });
+  const tasks = [reboot, nested, renew];
+  const slow = new TroubledStore(world.storage.open());
+  const other = await world.app(tasks, { beat: false, decorate: () => slow });
+  await other.createWorker({ queues: ["nested"] }).start();
+  const app = await world.app(tasks, { beat: false });
+  await app.createWorker({ queues: ["default"] }).start();
+  const handle = await renew.delay("a", { id: "a" });
+  await world.clock.advance(100);
+  slow.away = true;
+  await handle.cancel();
+  await world.drive(handle.settle());
+  expect((await app.tasks.get("a/nested"))?.state).toBe("running");
+  await expect(world.drive(handle.retry())).rejects.toMatchObject({ code: "TASK_NOT_ENDED" });
+  slow.away = false;
+  app.createBeat().start();
+  await world.drive(handle.retry({ in: "20s" }));
+  await app.createWorker({ queues: ["nodes"] }).start();
+  await world.clock.advance(10_000);
+  expect(reboots).toEqual([]);
+  await world.drive(handle.result());
+  expect(reboots).toEqual(["a"]);
 });

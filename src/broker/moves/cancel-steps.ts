@@ -16,7 +16,6 @@ import { listAll } from "../../coordination/follower.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBetween } from "../../task/above.ts";
-import { stepEnded } from "../../task/belongings.ts";
 import { handRange } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -25,6 +24,7 @@ import { currentState } from "../../task/records/current.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isUndoing } from "../../task/undo.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
@@ -97,17 +97,29 @@ export async function cancelBelow(
   return ids.filter((id) => !ended.has(id));
 }
 
-/** Cancels the steps that the Beat has not cancelled yet, before their task runs again. */
+/**
+ * Cancels the steps that the Beat has not cancelled yet, before their task runs again. Returns a
+ * step that could still start then, because its nested workflow has not stopped yet.
+ */
 export async function cancelRemainingSteps(
   store: Store,
   runtime: Pick<Runtime, "clock">,
   ended: Pick<OverTask, "id" | "stateRevision">,
-): Promise<void> {
-  const { id, stateRevision: since } = ended;
-  if (!(await getSince(store, overKey(id), since))) return;
-  for await (const below of tasksBelow(store, id, { since })) {
-    if (!stepEnded(below)) await cancelOrphan(store, runtime, below.task.id, since);
+): Promise<string | undefined> {
+  const since = ended.stateRevision;
+  if (!(await getSince(store, overKey(ended.id), since))) return undefined;
+  const open: string[] = [];
+  const running = new Set<string | undefined>();
+  const mayStart = new Set<string>();
+  for await (const { task } of tasksBelow(store, ended.id, { since })) {
+    const current = currentState(task.spec, task.state);
+    if (isFinal(current.state) || isUndoing(current)) continue;
+    open.push(task.id);
+    if (current.state === "running") running.add(task.id);
+    else if (running.has(task.spec.parent?.id)) mayStart.add(task.id);
   }
+  const left = await cancelBelow(store, runtime, ended, open);
+  return left.find((step) => mayStart.has(step));
 }
 
 /** Tells all running tasks below an ended one to stop. */

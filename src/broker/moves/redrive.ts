@@ -147,6 +147,8 @@ export async function redrivePart(
 /**
  * Steps that are not cancelled yet can start as soon as their workflow is retried. That is too
  * early if the workflow has to wait for its due time, or for a permit that covers its steps.
+ *
+ * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when a step could still start after 10 s.
  */
 export async function cancelStepsIfRetryWaits(
   store: Store,
@@ -156,7 +158,19 @@ export async function cancelStepsIfRetryWaits(
 ): Promise<void> {
   if (dryRun || task.state?.steps !== 1) return;
   const needsPermit = withOwnLimits(task.spec).limits?.some(({ kind }) => kind === "unfinished");
-  if (needsPermit || dueAt !== undefined) await cancelRemainingSteps(store, { clock }, task);
+  if (!needsPermit && dueAt === undefined) return;
+  const until = clock.monotonic() + WAIT_MS;
+  for (;;) {
+    const step = await cancelRemainingSteps(store, { clock }, task);
+    if (step === undefined) return;
+    if (clock.monotonic() >= until) {
+      throw new TaskNotEndedError(
+        `Task ${task.id} cannot run again yet, because its step ${step} is still being ` +
+          "cancelled. Try again after that step has ended.",
+      );
+    }
+    await clock.sleep(POLL_MS);
+  }
 }
 
 /** The permits and calls that the last run has left at nodes, and the spec that uses them. */

@@ -3,6 +3,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { del, keyAbsent, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { taskAsRead } from "../../task/change.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -32,7 +33,9 @@ export async function restartPart(
 ): Promise<Part | undefined> {
   const { id, stateRevision: since } = task;
   if (await getSince(store, removingKey(id), since)) return undefined;
-  await cancelRemainingSteps(store, runtime, task);
+  const step = await cancelRemainingSteps(store, runtime, task);
+  // Callers take this error for temporary, and try again.
+  if (step) throw new StoreUnavailableError(`Step ${step} is still being cancelled.`, "no");
   const at = runtime.clock.now();
   const spec = { ...next, round: (task.spec.round ?? 1) + 1 };
   const { attempt, generation = 1, logged = 0, steps = 0 } = currentState(task.spec, task.state);
