@@ -86,8 +86,12 @@ export type {
 } from "./broker/queues/worker-view.ts";
 export type { DrainOptions, PauseOptions, PurgeOptions, QueueChange } from "./broker/queues.ts";
 export { Queues } from "./broker/queues.ts";
-export type { ResolveOptions, ResolveReceipt } from "./broker/resolve/resolve.ts";
-export type { RetryEndedOptions, RetryManyOptions, RetryManyReport } from "./broker/retry-many.ts";
+export type { ResolveOptions, ResolveReceipt } from "./broker/retry/resolve.ts";
+export type {
+  RetryEndedOptions,
+  RetryManyOptions,
+  RetryManyReport,
+} from "./broker/retry/retry-many.ts";
 export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
 export {

@@ -60,7 +60,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/broker/moves/redrive.ts",
+        file: "src/broker/retry/retry.ts",
         find: "      ...(ended.steps === 1 ? [del(overKey(id))] : []),",
         replace: "      ...(ended.steps === -1 ? [del(overKey(id))] : []),",
       },

@@ -234,12 +234,12 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; BullMQ #3362 (removal of tasks that are still needed)",
     edits: [
       {
-        file: "src/broker/moves/redrive.ts",
+        file: "src/broker/retry/retry.ts",
         find: "  const kept = ended.steps === 1 ?",
         replace: "  const kept = ended.steps === -1 ?",
       },
       {
-        file: "src/broker/moves/redrive.ts",
+        file: "src/broker/retry/retry.ts",
         find: "  if (ended.steps === 1 && !anew &&",
         replace: "  if (ended.steps === -1 && !anew &&",
       },

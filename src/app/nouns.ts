@@ -32,12 +32,12 @@ import {
   listWorkers,
   type WorkerView,
 } from "../broker/queues/worker-view.ts";
+import { type ResolveOptions, type ResolveReceipt, resolveTask } from "../broker/retry/resolve.ts";
 import {
-  type ResolveOptions,
-  type ResolveReceipt,
-  resolveTask,
-} from "../broker/resolve/resolve.ts";
-import { type RetryEndedOptions, type RetryManyReport, retryMany } from "../broker/retry-many.ts";
+  type RetryEndedOptions,
+  type RetryManyReport,
+  retryMany,
+} from "../broker/retry/retry-many.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
 import { whyOf } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";

@@ -34,11 +34,11 @@ import {
   resolveReschedule,
 } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
-import { redrivePart } from "./moves/redrive.ts";
-import { replayPausedPart } from "./moves/replay-paused.ts";
-import { olderWorkersWarning, planRetry } from "./moves/retry-plan.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
+import { olderWorkersWarning, planRetry } from "./retry/plan.ts";
+import { replayPausedPart } from "./retry/replay-paused.ts";
+import { redrivePart } from "./retry/retry.ts";
 
 /** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {

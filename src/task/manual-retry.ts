@@ -1,7 +1,7 @@
 /**
  * Which failures run again after a manual retry (rule 10), and which races reopen. The engine and
  * the plan of a retry both ask this class. It gets the failures that stay from the task's spec,
- * where the retry has stored them (`retry-decision.ts`).
+ * where the retry has stored them (`broker/retry/decision.ts`).
  */
 import { isRaceKey } from "./keys/step-keys.ts";
 import type { StoredTask } from "./read/task-reader.ts";

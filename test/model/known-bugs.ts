@@ -23,11 +23,11 @@ export interface KnownBug {
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
 
-const DECISION = "src/task/retry-decision.ts";
+const DECISION = "src/broker/retry/decision.ts";
 const LOOP = "src/worker/steps/engine/loop.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
 const MANUAL_RETRY = "src/task/manual-retry.ts";
-const PLAN = "src/broker/moves/retry-plan.ts";
+const PLAN = "src/broker/retry/plan.ts";
 const RACE = "src/worker/steps/kinds/race.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
 const UNDO = "src/worker/steps/kinds/undo.ts";
@@ -300,7 +300,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 12,
     bug: "a retry from a step keeps what has followed it",
-    edits: [edit("src/task/retry-from.ts", "if (!end) return [first];", "return [first];")],
+    edits: [edit("src/broker/retry/steps-from.ts", "if (!end) return [first];", "return [first];")],
     shownBy: { mode: "from", seeds: [5, 9] },
   },
   {
@@ -312,7 +312,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 12,
     bug: "a plan does not warn of work on top of an undone step",
-    edits: [edit("src/broker/moves/retry-warnings.ts", "kept.length > 0", "false")],
+    edits: [edit("src/broker/retry/warnings.ts", "kept.length > 0", "false")],
     shownBy: { program: INSTALL_ON_A_VM, setting: { awake: 0, retryAt: 2_000 } },
   },
   {

@@ -3,14 +3,14 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { readEndedRun } from "../../task/ended-run.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { isPaused } from "../../task/paused.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { requireFree } from "../moves/claim-holder.ts";
-import { olderWorkersWarning, planRetry } from "../moves/retry-plan.ts";
+import { readEndedRun } from "../retry/ended-run.ts";
+import { olderWorkersWarning, planRetry } from "../retry/plan.ts";
 import type { WhyReason } from "./reason.ts";
 
 /** Replaces a remedy that is a plain retry, if that cannot work or needs a person's decision. */

@@ -3,7 +3,7 @@ import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/undo.ts";
-import { readFailedWorkflow, wasUndone } from "../resolve/failed-step.ts";
+import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /** How to record the result of interrupted work, if that has failed the task. */

@@ -10,8 +10,8 @@ import {
   requireText,
   shown,
 } from "../../base/values/options.ts";
-import { planRetry } from "../../broker/moves/retry-plan.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
+import { planRetry } from "../../broker/retry/plan.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";

@@ -1,5 +1,6 @@
 import { digestOf } from "../../../base/values/digest.ts";
-import { redrivePart } from "../../../broker/moves/redrive.ts";
+import { choiceBelow } from "../../../broker/retry/decision.ts";
+import { redrivePart } from "../../../broker/retry/retry.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { requireSince } from "../../../store/read-since.ts";
@@ -11,7 +12,6 @@ import { AttemptStaleError } from "../../../task/failure.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
-import { choiceBelow } from "../../../task/retry-decision.ts";
 import type { Position } from "../../../task/step-record.ts";
 import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "../engine/host.ts";

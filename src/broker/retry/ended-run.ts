@@ -1,15 +1,20 @@
 /** The history of a task that has ended, as a manual retry reads it. */
-import { inLanes } from "../base/async/lanes.ts";
-import { requireSince } from "../store/read-since.ts";
-import type { Revision, Store } from "../store/store.ts";
-import { isCallbackSeed } from "./callback-token.ts";
-import type { TaskFailure } from "./failure.ts";
-import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
-import { compare, endOf, eventPosition } from "./history-position.ts";
-import type { StepTask } from "./manual-retry.ts";
-import { readRecords, type StoredTask } from "./read/task-reader.ts";
-import { isFinal } from "./records/state.ts";
-import { CHUNK_STEP, type Position, readAllSteps, type StoredStep } from "./step-record.ts";
+import { inLanes } from "../../base/async/lanes.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { isCallbackSeed } from "../../task/callback-token.ts";
+import type { TaskFailure } from "../../task/failure.ts";
+import { attachedKey, takeForgotten } from "../../task/forgotten-steps.ts";
+import { compare, endOf, eventPosition } from "../../task/history-position.ts";
+import type { StepTask } from "../../task/manual-retry.ts";
+import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
+import {
+  CHUNK_STEP,
+  type Position,
+  readAllSteps,
+  type StoredStep,
+} from "../../task/step-record.ts";
 
 /** All that decides about a retry. */
 export interface EndedRun {

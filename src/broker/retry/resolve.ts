@@ -26,9 +26,8 @@ import { isFinal } from "../../task/records/state.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import { type Edit, resolveManualRetry } from "../moves/edit.ts";
-import { cancelStepsIfRetryWaits, type RedriveFacts, redrivePart } from "../moves/redrive.ts";
-import { olderWorkersWarning, planRetry } from "../moves/retry-plan.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
+import { olderWorkersWarning, planRetry } from "./plan.ts";
 import { PreviewStore } from "./preview-store.ts";
 import {
   type GivenResult,
@@ -37,6 +36,7 @@ import {
   stepResolution,
   taskResolution,
 } from "./resolution.ts";
+import { cancelStepsIfRetryWaits, type RedriveFacts, redrivePart } from "./retry.ts";
 
 /** The options of `app.tasks.resolve`. */
 export interface ResolveOptions extends IfRevision {

@@ -1,12 +1,12 @@
 /** What a person must check before a manual retry, because the history cannot tell. */
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "../../task/ended-run.ts";
-import { hasTimedOut } from "../../task/failure-responses.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { nameInPlan, type StepsDecision, stepsOfRun } from "../../task/retry-decision.ts";
 import { racesIn } from "../../task/step-record.ts";
 import { undosIn } from "../../task/undo.ts";
+import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
+import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
+import { hasTimedOut } from "./failure-responses.ts";
 
 /** The most names that one warning lists. */
 export const NAMES_SHOWN = 5;

@@ -4,9 +4,16 @@
  * A plan shows the decision, and the retry stores it in the task's spec, where the engine reads it.
  * It is not made again in a replay, because the steps that run again change the history.
  */
-import { InvalidOptionsError } from "../base/errors.ts";
-import { firstFew } from "../base/text/first-few.ts";
-import { shown } from "../base/values/options.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
+import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/forgotten-steps.ts";
+import { compare, END, eventPosition, latest, START } from "../../task/history-position.ts";
+import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { failedIn, keptIn, ManualRetry } from "../../task/manual-retry.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { raceIn } from "../../task/step-record.ts";
+import { undosIn } from "../../task/undo.ts";
 import {
   type EndedRun,
   endOfStep,
@@ -18,14 +25,7 @@ import {
   wasFatal,
 } from "./ended-run.ts";
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
-import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "./forgotten-steps.ts";
-import { compare, END, eventPosition, latest, START } from "./history-position.ts";
-import { isRaceKey } from "./keys/step-keys.ts";
-import { failedIn, keptIn, ManualRetry } from "./manual-retry.ts";
-import type { SpecRecord } from "./records/records.ts";
-import { stepsFrom } from "./retry-from.ts";
-import { raceIn } from "./step-record.ts";
-import { undosIn } from "./undo.ts";
+import { stepsFrom } from "./steps-from.ts";
 
 /** What the caller of a retry says about steps, by their names. */
 export interface RetryChoice {

@@ -18,9 +18,9 @@ import { raceIn, readAllSteps, type StepRecord } from "../../task/step-record.ts
 import { isUndoing, undosIn } from "../../task/undo.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
-import { lastAttempt, runAgain } from "../moves/redrive.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
+import { lastAttempt, runAgain } from "./retry.ts";
 
 /** The result that a person has given, with its author. */
 export interface GivenResult {

@@ -1,13 +1,13 @@
 /** Which steps `retry({ from })` forgets (rule 12). */
-import { InvalidOptionsError } from "../base/errors.ts";
-import { firstFew } from "../base/text/first-few.ts";
-import { shown } from "../base/values/options.ts";
-import { isCallbackWait, seedKeyOf } from "./callback-token.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { shown } from "../../base/values/options.ts";
+import { isCallbackWait, seedKeyOf } from "../../task/callback-token.ts";
+import { stepOfRecord } from "../../task/forgotten-steps.ts";
+import { compare, eventPosition } from "../../task/history-position.ts";
+import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { raceIn, racesIn, type StoredStep } from "../../task/step-record.ts";
 import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
-import { stepOfRecord } from "./forgotten-steps.ts";
-import { compare, eventPosition } from "./history-position.ts";
-import { isRaceKey } from "./keys/step-keys.ts";
-import { raceIn, racesIn, type StoredStep } from "./step-record.ts";
 
 /**
  * The keys of a step, of what started after its end, and of the losers of races among that.

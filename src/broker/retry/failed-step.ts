@@ -3,7 +3,6 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { readEndedRun, wasFatal } from "../../task/ended-run.ts";
 import { attachedKey, stepOfTask } from "../../task/forgotten-steps.ts";
 import { compare, eventPosition } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
@@ -12,6 +11,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StoredStep } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
+import { readEndedRun, wasFatal } from "./ended-run.ts";
 
 /** A step or an undo that has failed. */
 export interface FailedStep {

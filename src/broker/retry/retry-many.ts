@@ -7,26 +7,26 @@
  * call. Other tasks are listed by id, so none comes twice.
  */
 
-import { InvalidOptionsError } from "../base/errors.ts";
-import type { Clock } from "../base/time/clock.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import {
   requireBoolean,
   requireInteger,
   requireKnownKeys,
   requireOneOf,
-} from "../base/values/options.ts";
-import type { Store } from "../store/store.ts";
-import type { EditOptions } from "../task/define/control.ts";
-import { actOnMany, type ManyProgress, type ManyWork } from "../task/query/act-on-many.ts";
-import { type Selection, selectionOf } from "../task/query/filter.ts";
-import { placeIn } from "../task/query/listing.ts";
-import { currentRevision } from "../task/read/current-revision.ts";
-import { readTask } from "../task/read/task-reader.ts";
-import { FINAL_STATES, type FinalState } from "../task/records/state.ts";
-import { isUndoing } from "../task/undo.ts";
-import { resolveEdit } from "./moves/edit.ts";
-import { planRetry } from "./moves/retry-plan.ts";
-import { type DeadLetterFilter, FILTER_OPTIONS } from "./queues/dead-letters.ts";
+} from "../../base/values/options.ts";
+import type { Store } from "../../store/store.ts";
+import type { EditOptions } from "../../task/define/control.ts";
+import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
+import { type Selection, selectionOf } from "../../task/query/filter.ts";
+import { placeIn } from "../../task/query/listing.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { FINAL_STATES, type FinalState } from "../../task/records/state.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { resolveEdit } from "../moves/edit.ts";
+import { type DeadLetterFilter, FILTER_OPTIONS } from "../queues/dead-letters.ts";
+import { planRetry } from "./plan.ts";
 
 /** Which failed tasks to retry, and how. */
 export interface RetryManyOptions extends DeadLetterFilter {

@@ -5,7 +5,7 @@
  * queue. Its attempts, its total timeout and its count of lost workers start afresh; attempt
  * numbers go on, and the records of earlier attempts stay. If several callers retry a task, one
  * succeeds, and the others find that it has not ended. A workflow keeps its steps, unless it gets
- * another input; see {@link beginsAnew} and `task/retry-decision.ts`. A unique task takes its key
+ * another input; see {@link beginsAnew} and `broker/retry/decision.ts`. A unique task takes its key
  * again, if no other task has it. A cancellation that came too late for the old generation does not
  * affect the new one.
  */
@@ -27,7 +27,6 @@ import {
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/change.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
-import { readEndedRun } from "../../task/ended-run.ts";
 import { TaskHasParentError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
 import { scheduleKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey, removingKey } from "../../task/keys/step-keys.ts";
@@ -44,17 +43,18 @@ import {
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeSteps } from "../../task/remove-steps.ts";
-import { decideRetry } from "../../task/retry-decision.ts";
 import { isUndoing, UNDO } from "../../task/undo.ts";
-import { ownPosition, withoutDeadlines } from "./begin-undo.ts";
-import { cancelRemainingSteps } from "./cancel-steps.ts";
-import { requireFree } from "./claim-holder.ts";
-import { type Edit, editedSpec, movedTo } from "./edit.ts";
-import { inheritPermits, withInputSince, withOwnLimits } from "./inherit-permits.ts";
+import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
+import { cancelRemainingSteps } from "../moves/cancel-steps.ts";
+import { requireFree } from "../moves/claim-holder.ts";
+import { type Edit, editedSpec, movedTo } from "../moves/edit.ts";
+import { inheritPermits, withInputSince, withOwnLimits } from "../moves/inherit-permits.ts";
+import { move } from "../moves/move.ts";
+import { firstStartOf, waitingState } from "../moves/next-state.ts";
+import { attemptWrite } from "../moves/wait-again.ts";
+import { decideRetry } from "./decision.ts";
+import { readEndedRun } from "./ended-run.ts";
 import { lateCallsPart } from "./late-calls.ts";
-import { move } from "./move.ts";
-import { firstStartOf, waitingState } from "./next-state.ts";
-import { attemptWrite } from "./wait-again.ts";
 
 /** The clock and the place of the new generation. */
 export interface RedriveFacts {

@@ -2,7 +2,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Part } from "../../store/part.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { type Edit, editPart } from "./edit.ts";
+import { type Edit, editPart } from "../moves/edit.ts";
 
 /**
  * Builds the part that ends the backoff of a paused workflow.

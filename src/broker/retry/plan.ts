@@ -1,5 +1,5 @@
 /**
- * The plan of a manual retry: its decision (`task/retry-decision.ts`) in names and sentences,
+ * The plan of a manual retry: its decision (`broker/retry/decision.ts`) in names and sentences,
  * together with those for the child workflows that it retries.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -10,7 +10,6 @@ import { isEnvelope } from "../../base/values/envelope.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
-import { endOfStep, readEndedRun, startedAfter } from "../../task/ended-run.ts";
 import { stepOfTask } from "../../task/forgotten-steps.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
 import { isPaused } from "../../task/paused.ts";
@@ -18,17 +17,13 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
-import {
-  choiceBelow,
-  decideRetry,
-  type StepsDecision,
-  stepsOfRun,
-} from "../../task/retry-decision.ts";
 import { CHUNK_STEP } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
-import { type Edit, editedSpec } from "./edit.ts";
+import { type Edit, editedSpec } from "../moves/edit.ts";
+import { choiceBelow, decideRetry, type StepsDecision, stepsOfRun } from "./decision.ts";
+import { endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
 import { lateResultsOf } from "./late-calls.ts";
-import { beginsAnew } from "./redrive.ts";
+import { beginsAnew } from "./retry.ts";
 import {
   aboutInterruptedTasks,
   aboutRetryFrom,
@@ -37,7 +32,7 @@ import {
   neededFrom,
   quotedNames,
   retryWarnings,
-} from "./retry-warnings.ts";
+} from "./warnings.ts";
 
 const WARNINGS_MAX = 20;
 const LATE_RESULTS_MAX = 100;
