@@ -21,8 +21,8 @@ const FINDINGS_MAX = 20;
 const FINDING_LENGTH_MAX = 300;
 /** Test files between two progress messages. */
 const PROGRESS_STEP = 20;
-/** The commit of 0.3.0, whose processes share a store with ours during a deploy. */
-const PREVIOUS_RELEASE = "03af8039";
+/** The commit of 0.4.0, whose processes share a store with ours during a deploy. */
+const PREVIOUS_RELEASE = "dcff73f7";
 /** Runs of chaos/main.ts, on each kind of store. Half of the processes run the `older` version. */
 const STORMS = [
   { members: "embedded", older: PREVIOUS_RELEASE },
