@@ -3,7 +3,6 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { shown } from "../base/values/options.ts";
-import type { SpecRecord } from "./records/records.ts";
 import type { StepKind } from "./step-record.ts";
 
 /** Longest name of a step. */
@@ -38,13 +37,4 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
   if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
   const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
   return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
-}
-
-/**
- * The id of a function step, as a UUID of version 8. A task that is created again with the same id,
- * or retried with another input, has other steps and so other ids.
- */
-export function idOfFunction({ id, createdAt, sequence, input }: SpecRecord, key: string): string {
-  const hex = digestOf([id, createdAt, sequence, input, key]);
-  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
 }

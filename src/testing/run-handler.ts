@@ -6,6 +6,7 @@ import { createMemoryStorage } from "../store/memory/index.ts";
 import { parseWith } from "../task/define/input.ts";
 import { realCostOf } from "../task/define/limit-options.ts";
 import { runTask } from "../task/define/run-task.ts";
+import { idempotencyKeyOf } from "../task/idempotency-key.ts";
 import { reportIn } from "../task/progress.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
@@ -28,7 +29,7 @@ export interface HandlerOptions
 }
 
 const CONTEXT = [
-  ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence"],
+  ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence", "idempotencyKey"],
   ...["signal", "progress", "advance", "setCost", "log", "stream", "store", "app"],
 ];
 
@@ -61,7 +62,7 @@ export async function runHandler(
   const given = new GivenSteps(steps);
   const alone = {
     task,
-    spec: { ...place, input: own, createdAt: systemClock.now() },
+    spec: { ...place, input: arrived(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,
@@ -71,6 +72,7 @@ export async function runHandler(
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...place,
+      idempotencyKey: idempotencyKeyOf(alone.spec, { is: "task" }),
       headers: {},
       tags: [],
       fence: 1,

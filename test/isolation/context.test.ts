@@ -1,5 +1,8 @@
 /** What a handler sees of its task in a runner, and what the task sees of its handler. */
 import { expect, test } from "vitest";
+import { createApp } from "../../src/app/app.ts";
+import { createMemoryStorage } from "../../src/store/memory/index.ts";
+import type { Middleware } from "../../src/task/define/middleware.ts";
 import { actors, derived, inline, type Place, picky, shout } from "./compiled-tasks.ts";
 import { errorOf, startWorker } from "./support.ts";
 
@@ -44,6 +47,21 @@ each("isolation: %s: a handler knows its task, and its result is JSON", async (_
       failure: { name: "NotInRunnerError", code: "NOT_IN_RUNNER" },
     });
   }
+});
+
+each("isolation: %s: a handler has the key that the worker derives", async (_kind, task) => {
+  const keys: string[] = [];
+  const run: Middleware["run"] = (attempt, next) => {
+    keys.push(attempt.idempotencyKey);
+    return next();
+  };
+  const store = createMemoryStorage().open();
+  await using app = await createApp({ store, tasks: [task], middleware: [{ run }] });
+  await app.createWorker({ drain: 0 }).start();
+  const handle = await task.delay({ act: "key" }, { id: "chosen" });
+  const first = await handle.result();
+  const second = await (await handle.retry({ input: { act: "key", number: 2 } })).result();
+  expect([first, second]).toEqual(keys);
 });
 
 each("isolation: %s: user code has Node's own channel to itself", async (_kind, task) => {

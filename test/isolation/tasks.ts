@@ -44,6 +44,10 @@ const acts = {
     const { id, name, queue, priority, headers, attempt, fence } = ctx;
     return { id, name, queue, priority, headers, attempt, fence };
   },
+  key: (act: Act, ctx: TaskContext) => {
+    Object.assign(act, { text: "changed" });
+    return ctx.idempotencyKey;
+  },
   store: (_act: Act, ctx: TaskContext) => ctx.store,
   sleep: (_act: Act, ctx: TaskContext) => ctx.sleep("a while", "1s"),
   report: async (_act: Act, ctx: TaskContext) => {

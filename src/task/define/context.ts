@@ -72,6 +72,12 @@ export interface HandlerApp {}
 /** The context of one attempt, which its handler gets. */
 export interface TaskContext<Progress = unknown> extends TaskSteps {
   readonly id: string;
+  /**
+   * A UUID to pass to other services, so that they do this work once. It stays through attempts and
+   * plain retries. It is new after another input, in a new round, and for a later task with the
+   * same id. Each input of a chunk has its own. Inside `ctx.step`, use the step's `id` instead.
+   */
+  readonly idempotencyKey: string;
   readonly name: string;
   readonly queue: string;
   readonly priority: number;

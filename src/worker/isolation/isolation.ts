@@ -19,6 +19,7 @@ import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
+import type { KeySource } from "../../task/idempotency-key.ts";
 import { notLoadable } from "./find-task.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
@@ -45,7 +46,7 @@ export interface IsolatedPlace extends Disposable {
    *
    * @throws an error like the one that the handler threw; RunnerDiedError, MemoryLimitError.
    */
-  run(input: unknown, context: TaskContext): Promise<unknown>;
+  run(spec: KeySource, context: TaskContext): Promise<unknown>;
 }
 
 /** Dependencies of an {@link Isolation}. */
@@ -126,7 +127,7 @@ export class Isolation {
       throw error;
     }
     return {
-      run: (input, context) => this.#run(runner, place, input, context),
+      run: (spec, context) => this.#run(runner, place, spec, context),
       [Symbol.dispose]: leave,
     };
   }
@@ -170,21 +171,14 @@ export class Isolation {
   async #run(
     runner: Runner,
     place: TaskPlace,
-    input: unknown,
+    { id, createdAt, sequence, round, newInputs, input }: KeySource,
     context: TaskContext,
   ): Promise<unknown> {
-    const { id, queue, priority, headers, tags, attempt, fence, signal } = context;
+    const { queue, priority, headers, tags, attempt, fence, signal } = context;
     const { resultBytesMax } = this.#deps;
     const call = {
-      id,
-      queue,
-      priority,
-      headers,
-      tags,
-      attempt,
-      fence,
-      input,
-      resultBytesMax,
+      ...({ id, createdAt, sequence, round, newInputs, input } as KeySource),
+      ...{ queue, priority, headers, tags, attempt, fence, resultBytesMax },
       ...place,
     };
     using _listening = this.#forwardAborts(runner, signal);

@@ -7,9 +7,11 @@
  * During a run the runner may send reports. It sends `crashed` when user code throws where nothing
  * can catch it; the worker then ends the runner. A runner that ends sends no answer.
  */
+
 import type { MessagePort } from "node:worker_threads";
 import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
+import type { KeySource } from "../../task/idempotency-key.ts";
 
 /** What a thread sends on `parentPort` at its start: the port for all other messages. */
 export interface ThreadGreeting {
@@ -27,10 +29,8 @@ export interface TaskPlace {
 }
 
 /** The data of one attempt. */
-export interface RunCall extends TaskPlace {
-  readonly input: unknown;
+export interface RunCall extends TaskPlace, KeySource {
   readonly resultBytesMax: number;
-  readonly id: string;
   readonly queue: string;
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;

@@ -11,6 +11,7 @@ import type { AttemptAbort } from "../../task/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
+import { idempotencyKeyOf } from "../../task/idempotency-key.ts";
 import { requireLogText } from "../../task/log.ts";
 import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/progress.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
@@ -78,6 +79,9 @@ export class RunnerContext {
     };
     return {
       ...{ id, name, queue, priority, headers, tags, attempt, fence },
+      get idempotencyKey() {
+        return idempotencyKeyOf(call, { is: "task" });
+      },
       get signal() {
         return abort.signal;
       },

@@ -7,7 +7,9 @@
  * Here it is reported to the worker (`crashed`), which ends this runner and fails the current
  * attempt, if there is one.
  */
+
 import { systemClock } from "../../base/time/clock.ts";
+import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempt-abort.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
@@ -89,7 +91,8 @@ async function outcomeOf(
   try {
     isolatedTask.id = call.id;
     task = await load(call);
-    const input = await parseWith(task.input, `input of ${call.name}`, call.input);
+    // The handler may change its input, from which its key is derived.
+    const input = await parseWith(task.input, `input of ${call.name}`, copyJson(call.input));
     const result = await runTask(task, input, context.of(call, abort));
     return { kind: "returned", result: returned(result, call) };
   } catch (error) {

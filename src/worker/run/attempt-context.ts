@@ -9,6 +9,7 @@ import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
+import { idempotencyKeyOf } from "../../task/idempotency-key.ts";
 import { reportIn } from "../../task/progress.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -98,6 +99,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
   get #output(): HandlerOutput | undefined {
     return this.#isOver && this.#prefix === "" ? undefined : this.#run.output;
+  }
+
+  get idempotencyKey(): string {
+    return idempotencyKeyOf(this.#run.spec as SpecRecord, { is: "task", prefix: this.#prefix });
   }
 
   get app(): TaskContext["app"] {

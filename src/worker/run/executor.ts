@@ -345,8 +345,7 @@ export class Executor {
       const { runtime, isolation, resultBytesMax: max } = this.#deps;
       // A runner checks the input itself.
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
-      const own = place ? spec.input : copyJson(spec.input);
-      const input = place ? own : await checkedInput(task, spec, own);
+      const input = place ? undefined : await checkedInput(task, spec, copyJson(spec.input));
       if (!place && !run.batch && mayHaveHistory(run.attempt)) await run.recall();
       if (run.attempt.state.logged) await run.recallStreams();
       // An abort that came while the spec was read must keep the handler from starting.
@@ -364,7 +363,7 @@ export class Executor {
         return await undoAttempt(AttemptContext.workflowOf(context), call, judge);
       }
       let result = await (place
-        ? place.run(input, context)
+        ? place.run(spec, context)
         : callHandler(run, input, context, this.#deps.rehearsal));
       if (run.workflow) {
         await run.workflow.returned(result);

@@ -31,6 +31,7 @@ export function createAttempt(facts: Partial<TaskContext> = {}): Attempt {
     headers: {},
     tags: [],
     attempt: 1,
+    idempotencyKey: "key-1",
     fence: 7,
     signal: controller.signal,
     progress: (percent: unknown, detail?: unknown) => {

@@ -8,8 +8,8 @@ import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
 import { type AbortReason, briefFailure, type TaskFailure } from "../../../task/failure.ts";
 import { isUndoKey } from "../../../task/forgotten-steps.ts";
+import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
-import { idOfFunction } from "../../../task/step-names.ts";
 import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
@@ -195,7 +195,7 @@ export class FunctionWork implements StepWork {
     const returned = await this.#work(
       {
         get id() {
-          return idOfFunction(spec, key);
+          return idempotencyKeyOf(spec, { is: "function", step: key });
         },
         attempt: call.attempt,
         get signal() {

@@ -15,11 +15,11 @@ import {
 } from "../../../task/define/steps.ts";
 import { attachedKey } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
+import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { runAsUndo } from "../../../task/in-undo.ts";
 import { hasSucceeded, keptIn } from "../../../task/manual-retry.ts";
 import { hasBegun } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import { idOfFunction } from "../../../task/step-names.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
 import { isUndoing, UNDO, type UndoResult, undosIn } from "../../../task/undo.ts";
 import { undoMissing } from "../engine/misuse.ts";
@@ -234,7 +234,9 @@ export class Undos implements StepUndos {
       throw undoMissing(name, hasResult, given ? undefined : this.#blockedAt);
     }
     const isTask = given.step.facts.kind === "task";
-    const stepId = isTask ? childId(spec.id, key) : idOfFunction(spec, key);
+    const stepId = isTask
+      ? childId(spec.id, key)
+      : idempotencyKeyOf(spec, { is: "function", step: key });
     const undo = () => given.undo.run(copyJson(end.value), { ...context, stepId });
     const returned = await runAsUndo(undo);
     return isDirective(returned) ? returned : "undone";

@@ -1,12 +1,10 @@
 /** What tells the rows of steps apart, when several stores use one database. */
-import { digestOf } from "../../../base/values/digest.ts";
 import { encodeJson, fieldsIn } from "../../../base/values/json.ts";
 import { secureBytes } from "../../../base/values/random.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { keyAbsent, put } from "../../../store/part.ts";
 import { getSince } from "../../../store/read-since.ts";
 import { IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
-import type { SpecRecord } from "../../../task/records/records.ts";
 import type { StepsHost } from "../engine/host.ts";
 
 /** By the lease of a worker, which ends if its store is emptied. */
@@ -31,9 +29,4 @@ async function readOrCreate({ store }: StepsHost): Promise<string> {
     entry = await getSince(store, IDENTITY_KEY, result?.revision ?? 0);
   }
   return String(fieldsIn(entry.value).id);
-}
-
-/** The id of a step's row. It does not depend on the input, which may be encrypted. */
-export function stepRowId(store: string, spec: SpecRecord, key: string): string {
-  return digestOf([store, spec.id, spec.createdAt, spec.sequence, spec.newInputs, key]);
 }

@@ -3,9 +3,10 @@ import { hasSqlState } from "../../../store/postgres/failure.ts";
 import type { CallerTransaction } from "../../../store/postgres/transaction.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
+import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
-import { stepRowId, storeIdentity } from "./identity.ts";
+import { storeIdentity } from "./identity.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
 import { sweepStepRows } from "./sweep.ts";
@@ -126,7 +127,8 @@ export class StepRow implements AtomicEffect {
   }
 
   get #id(): string {
-    return stepRowId(this.#store, this.#step.engine.host.spec, this.#step.key);
+    const { engine, key } = this.#step;
+    return idempotencyKeyOf(engine.host.spec, { is: "row", step: key, store: this.#store });
   }
 
   async #put(sql: CallerTransaction, state: "open" | "done" | "closed", result = ""): Promise<Row> {

@@ -4,11 +4,11 @@ import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
 import { keyRange } from "../../../store/range.ts";
 import { isForgotten } from "../../../task/forgotten-steps.ts";
+import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
 import type { StepsHost } from "../engine/host.ts";
-import { stepRowId } from "./identity.ts";
 import { isSqlConflict, type OpenTransaction, transact } from "./runner.ts";
 
 const ROWS_MAX = 1_000;
@@ -86,7 +86,8 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
     horizon = Math.max(horizon, revision);
     for (const [id, key, fence] of steps) {
       const isObsolete = spec
-        ? stepRowId(store, spec, key) !== id || (!spec.chunk && isForgotten(spec, key))
+        ? idempotencyKeyOf(spec, { is: "row", step: key, store }) !== id ||
+          (!spec.chunk && isForgotten(spec, key))
         : entries.length === 0;
       // A read from before the row was written proves nothing.
       (isObsolete && revision >= fence ? obsolete : kept).push(id);

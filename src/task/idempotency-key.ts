@@ -1,0 +1,39 @@
+/**
+ * Idempotency keys. A key stays through attempts and plain retries, and never serves two pieces of
+ * work. It is derived from fields of the spec, and is not stored.
+ *
+ * - `id`, `createdAt` and `sequence` tell a task from an earlier one with the same id.
+ * - `round` and `newInputs` never fall, so no key comes back with an earlier input. Steps have the
+ *   round in their own key, as they have the retry that forgot them (`forgotten-steps.ts`).
+ * - `input` covers an edit by 0.4.0, which raises no count.
+ *
+ * Processes of 0.4.0 derive the keys of steps and rows too, so those two formulas must not change.
+ */
+import { digestOf } from "../base/values/digest.ts";
+import type { SpecRecord } from "./records/records.ts";
+
+/** The fields of a spec from which keys are derived. */
+export type KeySource = Pick<
+  SpecRecord,
+  "id" | "createdAt" | "sequence" | "round" | "newInputs" | "input"
+>;
+
+/** A piece of a task's work. `step` is the current key of a step. */
+export type Work =
+  /** The handler; in a chunk, its call for the input with this prefix. */
+  | { readonly is: "task"; readonly prefix?: string }
+  /** The function of `ctx.step`, or an undo. */
+  | { readonly is: "function"; readonly step: string }
+  /** The row of `ctx.transaction`, in a database that several stores may share. */
+  | { readonly is: "row"; readonly step: string; readonly store: string };
+
+/** The key of a piece of work: a UUID of version 8, for a row 32 hexadecimal digits. */
+export function idempotencyKeyOf(spec: KeySource, work: Work): string {
+  const { id, createdAt, sequence, input, round = 1, newInputs } = spec;
+  const task = [id, createdAt, sequence];
+  // Rows are swept by processes that may be unable to decrypt the input.
+  if (work.is === "row") return digestOf([work.store, ...task, newInputs, work.step]);
+  const own = work.is === "function" ? [work.step] : [round, newInputs ?? 0, work.prefix ?? ""];
+  const hex = digestOf([...task, input, ...own]);
+  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
+}
