@@ -1,29 +1,9 @@
 /** Workflows that older versions left half-way finish without repeating a step. */
-import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { defineSignal, defineTask } from "../../src/index.ts";
-import { put } from "../../src/store/part.ts";
-import { createWorld, type World } from "../support/world.ts";
+import { createWorld } from "../support/world.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
-
-interface Left {
-  /** The side effects that had happened. */
-  readonly effects: string[];
-  readonly records: Record<string, [created: number, modified: number, value: string]>;
-}
-
-/** Writes each record at its original revisions, because these are the order of the events. */
-function restore({ storage }: World, { records }: Left): void {
-  const entries = Object.entries(records);
-  const last = Math.max(...entries.map(([, [, modified]]) => modified));
-  while (storage.revision < last) {
-    const revision = storage.revision + 1;
-    const writes = entries
-      .filter(([, [created, modified]]) => created === revision || modified === revision)
-      .map(([key, [, , value]]) => put(key, Buffer.from(value)));
-    storage.commit([{ guards: [], writes: [...writes, put("unused", Buffer.from("{}"))] }]);
-  }
-}
+import { restore } from "./left-records.ts";
 
 const RESULTS = {
   sleeps: ["sleeps 1", "sleeps 2", null, "sleeps 3"],
@@ -41,12 +21,9 @@ test.each([
   ["d525e15b", "5s"],
   ["d525e15b", 0],
 ] as const)("stored data: workflows of %s finish, with awake %s", async (commit, awake) => {
-  const file = new URL(`./workflows-${commit}.json`, import.meta.url);
-  const left: Left = JSON.parse(await readFile(file, "utf8"));
   await using world = createWorld();
-  restore(world, left);
+  const effects = await restore(world, commit);
   await world.clock.advance("1m");
-  const effects = [...left.effects];
   const did = (effect: string) => effects[effects.push(effect) - 1] ?? "";
   const { tasks } = defineHalfWay({ defineTask, defineSignal, did, isRepaired: true });
   const app = await world.app(tasks);

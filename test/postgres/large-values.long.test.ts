@@ -8,8 +8,8 @@ import { del, put } from "../../src/store/part.ts";
 import { LARGE_BYTES } from "../../src/store/postgres/sql/large-values.ts";
 import { keyRange } from "../../src/store/range.ts";
 import type { Entry, Revision, Store } from "../../src/store/store.ts";
-import { buildOldRelease } from "../support/postgres-release.ts";
 import { startPostgres } from "../support/postgres-server.ts";
+import { buildRelease } from "../support/releases.ts";
 import { putText } from "./support.ts";
 
 const BEYOND_ALL_KEYS = { start: "", end: "\uffff" };
@@ -22,7 +22,7 @@ const COMMIT = fc.uniqueArray(CHANGE, { minLength: 1, selector: ({ key }) => key
 
 let old: typeof current;
 beforeAll(async () => {
-  old = await import(join(await buildOldRelease(), "dist/index.js"));
+  old = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
 }, 300_000);
 
 function noise(outputLength: number, seed: unknown): Buffer {

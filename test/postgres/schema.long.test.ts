@@ -6,14 +6,14 @@ import { keyAbsent, put } from "../../src/store/part.ts";
 import { TABLES } from "../../src/store/postgres/sql/tables.ts";
 import { makePlace } from "../cli/command.ts";
 import { openDriverAt } from "../support/postgres-harness.ts";
-import { buildOldRelease } from "../support/postgres-release.ts";
+import { buildRelease } from "../support/releases.ts";
 import { backends, loseReplica, requireReplica, setupWarnings } from "./server-states.ts";
 import { type Database, SETUPS } from "./setups.ts";
 import { begin } from "./support.ts";
 
 let old: typeof current;
 beforeAll(async () => {
-  old = await import(join(await buildOldRelease(), "dist/index.js"));
+  old = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
 }, 300_000);
 
 /** An app with a worker. */

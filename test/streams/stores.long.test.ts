@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import * as current from "../../src/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
-import { buildOldRelease } from "../support/postgres-release.ts";
 import { startPostgres } from "../support/postgres-server.ts";
+import { buildRelease } from "../support/releases.ts";
 import { brief, collect, keysUnder, shownAfter, storedOf, text } from "./support.ts";
 import { inline, inProcess, inThread, wordOf } from "./tasks.ts";
 
@@ -38,7 +38,7 @@ test.each([
 });
 
 test("0.3.0 may retry, run and remove a task that has a stream", async () => {
-  const old: typeof current = await import(join(await buildOldRelease(), "dist/index.js"));
+  const old: typeof current = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
   await using server = await startPostgres();
   const options = { store: server.url, logger: false, beat: false } as const;
   const tasks = [old.defineTask({ name: "inline", run: () => {} })];

@@ -6,39 +6,40 @@ import { promisify } from "node:util";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 
-/** 0.3.0, the first release with the PostgreSQL store. */
-const COMMIT = "03af8039";
-/** Vitest leaves the modules below `.cache/programs` to Node. */
-const FOLDER = join(ROOT, ".cache/programs", `release-${COMMIT}`);
+/** 0.3.0 is the first release with the PostgreSQL store, and 0.4.0 the previous one. */
+const COMMITS = { "0.3.0": "03af8039", "0.4.0": "dcff73f7" } as const;
 
 const run = promisify(execFile);
 
 /**
- * Builds release 0.3.0, once for each clone, and returns the folder of the package: it has
+ * Builds a release, once for each clone, and returns the folder of the package: it has
  * `dist/index.js` and `dist/cli/main.js`, and runs its own threads.
  *
  * @throws MissingProgram if the clone lacks the commit, which skips the test.
  */
-export async function buildOldRelease(): Promise<string> {
-  if (existsSync(FOLDER)) return FOLDER;
-  await run("git", ["cat-file", "-e", COMMIT], { cwd: ROOT }).catch(() => {
-    throw new MissingProgram(`commit ${COMMIT} is missing; run git fetch --unshallow`);
+export async function buildRelease(version: keyof typeof COMMITS): Promise<string> {
+  const commit = COMMITS[version];
+  // Vitest leaves the modules below `.cache/programs` to Node.
+  const folder = join(ROOT, ".cache/programs", `release-${commit}`);
+  if (existsSync(folder)) return folder;
+  await run("git", ["cat-file", "-e", commit], { cwd: ROOT }).catch(() => {
+    throw new MissingProgram(`commit ${commit} is missing; run git fetch --unshallow`);
   });
-  await mkdir(dirname(FOLDER), { recursive: true });
-  const draft = await mkdtemp(`${FOLDER}.`);
+  await mkdir(dirname(folder), { recursive: true });
+  const draft = await mkdtemp(`${folder}.`);
   try {
     const paths = ["src", "web", "scripts", "package.json", "tsconfig.json", "tsconfig.build.json"];
-    await run("git", ["archive", "-o", join(draft, "source.tar"), COMMIT, ...paths], { cwd: ROOT });
+    await run("git", ["archive", "-o", join(draft, "source.tar"), commit, ...paths], { cwd: ROOT });
     await run("tar", ["-xf", "source.tar"], { cwd: draft });
     await symlink(join(ROOT, "node_modules"), join(draft, "node_modules"));
     // Run as a program, the script would install its packages over the current ones.
     const build = 'import("./scripts/build.mjs").then(({ build }) => build())';
     await run(process.execPath, ["-e", build], { cwd: draft });
-    await rename(draft, FOLDER).catch((error) => {
+    await rename(draft, folder).catch((error) => {
       // Another test may have been first.
-      if (!existsSync(FOLDER)) throw error;
+      if (!existsSync(folder)) throw error;
     });
-    return FOLDER;
+    return folder;
   } finally {
     await rm(draft, { recursive: true, force: true });
   }

@@ -1,0 +1,28 @@
+/** What an older version has left in a store, from `workflows-COMMIT.json`. */
+import { readFile } from "node:fs/promises";
+import { put } from "../../src/store/part.ts";
+import type { World } from "../support/world.ts";
+
+interface Left {
+  readonly effects: string[];
+  readonly records: Record<string, [created: number, modified: number, value: string]>;
+}
+
+/**
+ * Writes each record at its original revisions, because these are the order of the events. Returns
+ * the side effects that had happened.
+ */
+export async function restore({ storage }: World, commit: string): Promise<string[]> {
+  const file = new URL(`./workflows-${commit}.json`, import.meta.url);
+  const { effects, records }: Left = JSON.parse(await readFile(file, "utf8"));
+  const entries = Object.entries(records);
+  const last = Math.max(...entries.map(([, [, modified]]) => modified));
+  while (storage.revision < last) {
+    const revision = storage.revision + 1;
+    const writes = entries
+      .filter(([, [created, modified]]) => created === revision || modified === revision)
+      .map(([key, [, , value]]) => put(key, Buffer.from(value)));
+    storage.commit([{ guards: [], writes: [...writes, put("unused", Buffer.from("{}"))] }]);
+  }
+  return effects;
+}
