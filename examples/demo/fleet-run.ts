@@ -163,7 +163,7 @@ export class FleetRun implements AsyncDisposable {
     const repeated = await repeatedMessages();
     if (repeated.length > 0) {
       const why = `as ${this.#killed?.letter} was killed before recording it`;
-      const meaning = 'That is "at least once"; an idempotency key (ctx.id) guards against it.';
+      const meaning = 'That is "at least once"; ctx.idempotencyKey guards against it.';
       this.#tell(`Sent twice: message ${repeated.join(" and ")}, ${why}. ${meaning}`, "yellow");
     }
   }

@@ -67,7 +67,7 @@ export const rebootNode = defineTask({
 
 /**
  * Sends a message and waits for the receipt. A second run sends it again. To prevent that, pass
- * `ctx.id` as an idempotency key: a mail service that supports it drops the second message.
+ * `ctx.idempotencyKey` along: a mail service that supports it drops the second message.
  */
 export const sendMessage = defineTask({
   name: "message.send",

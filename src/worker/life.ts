@@ -161,9 +161,7 @@ export class Incarnation {
       registry: this.#tasks,
       host: deps.host,
       middleware: deps.middleware,
-      takenBatches,
-      worker,
-      resultBytesMax,
+      ...{ takenBatches, worker, resultBytesMax },
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       book: this.#book,
@@ -179,6 +177,7 @@ export class Incarnation {
       leaseLost: session.lost,
       leaseTtlMs: session.lease.ttlMs,
       cancelRequestOf: (id) => this.#inbox.cancelRequestOf(id),
+      hasOlderPeers: () => this.#roster.hasOlder,
       next: () => this.#taker.next,
     });
     this.#executor.awake.report = (awake) => this.#presence.change({ awake });

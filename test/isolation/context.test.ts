@@ -3,8 +3,10 @@ import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import type { Middleware } from "../../src/task/define/middleware.ts";
+import { defineTask } from "../../src/task/define/task.ts";
 import { actors, derived, inline, type Place, picky, shout } from "./compiled-tasks.ts";
 import { errorOf, startWorker } from "./support.ts";
+import type { Act } from "./tasks.ts";
 
 const each = test.each(actors);
 const tasks = actors.map(([, task]) => task);
@@ -62,6 +64,13 @@ each("isolation: %s: a handler has the key that the worker derives", async (_kin
   const first = await handle.result();
   const second = await (await handle.retry({ input: { act: "key", number: 2 } })).result();
   expect([first, second]).toEqual(keys);
+});
+
+each("isolation: %s: an HTTP task can tell whether it sends its key", async (_kind, task) => {
+  const parent = defineTask({ name: "parent", run: (act: Act, ctx) => ctx.run(task, act) });
+  await using _world = await startWorker([parent, task]);
+  expect(await (await parent.delay({ act: "keyed" })).result()).toBe(true);
+  expect(await (await task.delay({ act: "keyed" })).result()).toBe(false);
 });
 
 each("isolation: %s: user code has Node's own channel to itself", async (_kind, task) => {

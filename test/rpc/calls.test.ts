@@ -106,6 +106,24 @@ describe.each(stores)("calls on %s:", (_name, open) => {
   });
 });
 
+test("call: the method gets the task's idempotency key", async () => {
+  const keys: string[] = [];
+  const remote = rpcTask<number, string>({ name: "x", agent: "node-1", method: "x" });
+  const noting = remote.derive({
+    run: (base, input: number, ctx) => {
+      keys.push(ctx.idempotencyKey);
+      return base(input, ctx);
+    },
+  });
+  await using fleet = await openFleet([noting]);
+  await fleet.agent({ methods: { x: (_input, call) => call.idempotencyKey } });
+  const handle = await noting.delay(1);
+  const first = await handle.result(WAIT);
+  const second = await (await handle.retry({ input: 2 })).result(WAIT);
+  expect([first, second]).toEqual(keys);
+  expect(new Set([first, second, handle.id]).size).toBe(3);
+});
+
 test("call: the method knows task, attempt, fence and headers", async () => {
   const fails = rpcTask<void>({
     name: "x",

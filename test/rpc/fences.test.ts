@@ -72,6 +72,12 @@ test("fence: an attempt older than one that ran is refused, also when that has e
   expect(await other.ended).toBe("result");
 });
 
+test("call: for a worker that sends no idempotency key, the task's id takes its place", async () => {
+  await using world = await openAgent();
+  world.caller.call({ task: "order-1/pay" });
+  expect((await world.begun(0)).call.idempotencyKey).toBe("order-1/pay");
+});
+
 test("fence: a newer attempt ends the older call, and runs when its handler has ended", async () => {
   await using world = await openAgent();
   const older = world.caller.call({ fence: 3 });

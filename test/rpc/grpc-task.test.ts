@@ -58,6 +58,7 @@ test("grpc: the service learns which attempt at which task calls, and the trace"
     tenant: "a",
     traceparent: "00-1-2-01",
     "etask-task": "t-1",
+    "etask-idempotency-key": "key-1",
     "etask-attempt": "3",
     "etask-fence": "9",
   });

@@ -40,6 +40,7 @@ test("protocol: a call is on the wire what agent.proto says", () => {
     begun: 2,
     expiresAt: 1_800_000_000_000,
     hasCodec: true,
+    idempotencyKey: "0b70b5cc-f150-8dc8-87e2-fc4a9967599d",
   };
   const bytes = AGENT_SERVICE.Call.requestSerialize(request);
   expect(reread("CallRequest", bytes)).toEqual({ ...request, input: "e30=" });

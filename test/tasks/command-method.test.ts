@@ -14,6 +14,7 @@ async function run(script: string, call: Partial<AgentCall> = {}): Promise<unkno
   );
   return method(undefined, {
     task: "t",
+    idempotencyKey: "key-1",
     method: "m",
     attempt: 1,
     begun: 1,
@@ -29,6 +30,7 @@ async function run(script: string, call: Partial<AgentCall> = {}): Promise<unkno
 
 test.each([
   ['set -e; read -r input; echo "[$input]"', [null]],
+  ['echo "$ETASK_TASK_ID $ETASK_IDEMPOTENCY_KEY"', "t key-1"],
   ["seq 100000; echo '{\"a\":1}'", { a: 1 }],
   [`${ANNOUNCE}; ${ANNOUNCE}; echo $ok`, "ok"],
   [`${ANNOUNCE}; echo 1; kill -TERM $$`, 1],

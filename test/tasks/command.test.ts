@@ -116,6 +116,7 @@ test("command: it sees the allowed variables, its own and those of the attempt, 
   expect(lines.filter((line) => !/^(PWD|SHLVL)=/.test(line)).sort()).toEqual([
     "ETASK_ATTEMPT=2",
     "ETASK_FENCE=9",
+    "ETASK_IDEMPOTENCY_KEY=key-1",
     "ETASK_TASK_ID=task-1",
     "MORE=3",
     "PASSED=yes",

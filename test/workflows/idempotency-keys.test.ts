@@ -5,6 +5,7 @@ import { batched } from "../../src/task/define/batch.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import type { Middleware } from "../../src/task/define/middleware.ts";
 import { again } from "../../src/task/define/outcome.ts";
+import type { UndoContext } from "../../src/task/define/steps.ts";
 import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import { runHandler } from "../../src/testing/run-handler.ts";
@@ -126,6 +127,24 @@ test("keys: a workflow keeps its own through an undo and a retry from a step", a
   await world.drive(handle.settle());
   await world.drive((await handle.retry({ from: "pay" })).settle());
   expect(pattern(keys)).toBe("aa");
+});
+
+test("keys: an undo is told that of its step, with or without a result", async () => {
+  const keys: string[] = [];
+  const undo = (_result: unknown, step: UndoContext) => void keys.push(step.stepIdempotencyKey);
+  const pay = failing(keys);
+  const book = defineTask({ name: "book", run: (_: number, ctx) => keys.push(ctx.idempotencyKey) });
+  const order = defineTask({
+    name: "order",
+    run: async (_: undefined, ctx) => {
+      await ctx.step("reserve", ({ id }) => keys.push(id), { undo });
+      await ctx.run(book, 1, { undo });
+      await ctx.run(pay, 5, { undo, undoIfUnsure: true });
+    },
+  });
+  await using world = await started([order, book, pay], withKeys(KEY_A));
+  await world.drive((await order.delay(undefined)).settle());
+  expect(pattern(keys)).toBe("abcccba");
 });
 
 test("keys: middleware sees the handler's, also when a definition is applied late", async () => {

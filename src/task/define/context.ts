@@ -15,6 +15,12 @@ export interface AttemptFacts {
   readonly calls: AgentCalls;
 }
 
+/** An additional field of the context, for HTTP tasks. */
+export interface MayBeKeyed {
+  /** Whether it is a step that no worker older than 0.5.0 runs; see `keyed` of its parent. */
+  readonly isKeyedStep?: boolean;
+}
+
 /** The status of an attempt's call to an agent that records its calls (`acceptances.ts`). */
 export type CallStatus =
   /** The call was sent. `seen` is the revision of its record before sending, or 0 if none. */

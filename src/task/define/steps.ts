@@ -33,7 +33,7 @@ export interface UndoOptions<Out = unknown> {
 export interface UndoIfUnsureOptions<Out = unknown> extends Pick<UndoOptions, "undoRetry"> {
   /** Also calls `undo` if the step has failed or was cut off. */
   readonly undoIfUnsure: true;
-  /** Gets `undefined` if the step has no result. Look up by `stepId` what it has done. */
+  /** Gets `undefined` if the step has no result. Look up by `stepIdempotencyKey` what it did. */
   readonly undo: (result: Out | undefined, step: UndoContext) => unknown;
 }
 
@@ -41,6 +41,8 @@ export interface UndoIfUnsureOptions<Out = unknown> extends Pick<UndoOptions, "u
 export interface UndoContext extends StepContext {
   /** The `id` that the step's function got, or the id of the step's task. */
   readonly stepId: string;
+  /** The `id` that the step's function got, or the `ctx.idempotencyKey` of the step's task. */
+  readonly stepIdempotencyKey: string;
 }
 
 /** Options of a function that runs as a step. */

@@ -204,6 +204,11 @@ export const PARENT = {
   stops: "number?",
   /** 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it. */
   atMostOnce: "number?",
+  /**
+   * 1: no worker older than 0.5.0 was live when the step got its input, so an HTTP request carries
+   * its idempotency key. Absent: the request carries its id, as those workers would send it.
+   */
+  keyed: "number?",
 } as const;
 
 /**

@@ -28,7 +28,7 @@ import {
 } from "./process-group.ts";
 
 type CommandContext = CommandReporter &
-  Pick<TaskContext, "id" | "attempt" | "fence" | "headers" | "signal">;
+  Pick<TaskContext, "id" | "idempotencyKey" | "attempt" | "fence" | "headers" | "signal">;
 
 /** A program that has run. */
 export interface FinishedCommand {
@@ -146,10 +146,12 @@ function stdinOf(stdin: unknown): Uint8Array | string | undefined {
 }
 
 /** Lets a program identify the attempt and continue its trace. */
-function ownVariables({ id, attempt, fence, headers }: CommandContext): Record<string, string> {
+function ownVariables(context: CommandContext): Record<string, string> {
+  const { id, idempotencyKey, attempt, fence, headers } = context;
   const { traceparent, tracestate } = headers;
   return {
     ETASK_TASK_ID: id,
+    ETASK_IDEMPOTENCY_KEY: idempotencyKey,
     ETASK_ATTEMPT: `${attempt}`,
     ETASK_FENCE: `${fence}`,
     ...(traceparent === undefined ? undefined : { TRACEPARENT: traceparent }),

@@ -4,15 +4,17 @@
  * One attempt: compute the request from the input → send it, following redirects → if the server
  * answers 202 with a `Location`, ask there until the work has ended → the answer is the result. No
  * state is kept outside of the store: if the worker dies at any step, the next attempt makes the
- * same request again. All attempts of a task send the same `Idempotency-Key`, the task's id, so the
- * server can recognize work that it has already done. They also send a fence that grows, so it can
- * refuse an attempt that was overtaken.
+ * same request again. All attempts of a task send the same `Idempotency-Key`, so the server can
+ * recognize work that it has already done: a step its `idempotencyKey`, unless an older worker may
+ * send the same request, and any other task its id. They also send a fence that grows, so the
+ * server can refuse an attempt that was overtaken.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";
 import { VERSION } from "../../base/version.ts";
+import type { MayBeKeyed } from "../../task/define/context.ts";
 import { type BaseTask, defineTask, type TaskContext } from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
 import { exchange } from "./exchange.ts";
@@ -106,13 +108,14 @@ function signerOf(header: string, secret: string, clock: Clock): HttpRequest["si
   return (body) => ({ [header]: signBody(secret, body, clock.now()) });
 }
 
-function ownHeaders({ id, attempt, fence, headers }: TaskContext): Record<string, string> {
+function ownHeaders(context: TaskContext & MayBeKeyed): Record<string, string> {
+  const { id, attempt, fence, headers } = context;
   const { traceparent, tracestate } = headers;
   return {
     accept: "application/json, text/*;q=0.9, */*;q=0.1",
     "accept-encoding": "identity",
     "user-agent": `etask/${VERSION}`,
-    "idempotency-key": id,
+    "idempotency-key": context.isKeyedStep ? context.idempotencyKey : id,
     "etask-attempt": `${attempt}`,
     "etask-fence": `${fence}`,
     ...(traceparent === undefined ? undefined : { traceparent }),

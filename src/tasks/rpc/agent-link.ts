@@ -113,6 +113,7 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
     protocol: PROTOCOL,
     incarnation: agent.record.incarnation,
     task: context.id,
+    idempotencyKey: context.idempotencyKey,
     attempt: context.attempt,
     fence: context.fence,
     method,

@@ -91,10 +91,11 @@ export async function encodedRequest(target: GrpcTarget, request: unknown): Prom
 /** The metadata of every request: the task and the trace context. */
 export function requestMetadata(
   given: Readonly<Record<string, string>>,
-  { id, attempt, fence, headers }: TaskContext<never>,
+  { id, idempotencyKey, attempt, fence, headers }: TaskContext<never>,
 ): Metadata {
   const metadata = traceMetadata(headers);
   metadata.set("etask-task", id);
+  metadata.set("etask-idempotency-key", idempotencyKey);
   metadata.set("etask-attempt", String(attempt));
   metadata.set("etask-fence", String(fence));
   for (const [name, value] of Object.entries(given)) metadata.set(name, value);

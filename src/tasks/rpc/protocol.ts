@@ -34,6 +34,7 @@ export interface CallRequest {
   readonly begun?: number;
   readonly expiresAt?: number;
   readonly hasCodec?: boolean;
+  readonly idempotencyKey?: string;
 }
 
 /** An error as it is transmitted. */

@@ -248,6 +248,7 @@ export class ServedCall {
     const call = this;
     return {
       task: this.request.task,
+      idempotencyKey: this.request.idempotencyKey || this.request.task,
       method: this.request.method,
       begun: this.request.begun || this.request.attempt,
       get attempt() {

@@ -14,7 +14,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
-import type { TaskContext } from "../../task/define/context.ts";
+import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -172,13 +172,13 @@ export class Isolation {
     runner: Runner,
     place: TaskPlace,
     { id, createdAt, sequence, round, newInputs, input }: KeySource,
-    context: TaskContext,
+    context: TaskContext & MayBeKeyed,
   ): Promise<unknown> {
-    const { queue, priority, headers, tags, attempt, fence, signal } = context;
+    const { queue, priority, headers, tags, attempt, fence, signal, isKeyedStep = false } = context;
     const { resultBytesMax } = this.#deps;
     const call = {
       ...({ id, createdAt, sequence, round, newInputs, input } as KeySource),
-      ...{ queue, priority, headers, tags, attempt, fence, resultBytesMax },
+      ...{ queue, priority, headers, tags, attempt, fence, isKeyedStep, resultBytesMax },
       ...place,
     };
     using _listening = this.#forwardAborts(runner, signal);

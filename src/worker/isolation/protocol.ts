@@ -37,6 +37,7 @@ export interface RunCall extends TaskPlace, KeySource {
   readonly tags: readonly string[];
   readonly attempt: number;
   readonly fence: number;
+  readonly isKeyedStep: boolean;
 }
 
 /** Messages from the worker to a runner. */

@@ -8,7 +8,7 @@
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempt-abort.ts";
-import type { TaskContext } from "../../task/define/context.ts";
+import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { idempotencyKeyOf } from "../../task/idempotency-key.ts";
@@ -69,8 +69,8 @@ export class RunnerContext {
   }
 
   /** The context for the handler. */
-  of(call: RunCall, abort: AttemptAbort): TaskContext {
-    const { id, name, queue, priority, headers, tags, attempt, fence } = call;
+  of(call: RunCall, abort: AttemptAbort): TaskContext & MayBeKeyed {
+    const { id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep } = call;
     const missing = (member: string, what: string): never => {
       throw new NotInRunnerError(
         `ctx.${member} is not available in an isolated runner. Open ${what} in the handler of ` +
@@ -78,7 +78,7 @@ export class RunnerContext {
       );
     };
     return {
-      ...{ id, name, queue, priority, headers, tags, attempt, fence },
+      ...{ id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep },
       get idempotencyKey() {
         return idempotencyKeyOf(call, { is: "task" });
       },

@@ -7,7 +7,10 @@ import { Roster } from "./roster.ts";
 
 const SHARDS = Array.from({ length: QUEUE_SHARDS }, (_, shard) => shard);
 
-function entryOf(worker: string, facts: { queues?: string[]; kinds?: string[] } = {}): Entry {
+function entryOf(
+  worker: string,
+  facts: { queues?: string[]; kinds?: string[]; version?: string } = {},
+): Entry {
   const value = encodeRecord({
     host: "h",
     pid: 1,
@@ -89,4 +92,16 @@ test("roster: a damaged record is of nobody", () => {
   const damaged = { ...entryOf("w2"), value: Buffer.from("{") };
   const { roster } = rosterOf("w1", [entryOf("w1"), damaged]);
   expect(roster.has("w2")).toBe(false);
+});
+
+test("roster: it knows whether a worker older than 0.5.0 may be live", () => {
+  const roster = new Roster("a", { changed: () => {}, vanished: () => {} });
+  expect(roster.hasOlder).toBe(true);
+  roster.reset([entryOf("a")]);
+  expect(roster.hasOlder).toBe(false);
+  const entry = entryOf("b", { version: "0.4.0" });
+  roster.apply({ revision: 2, events: [{ type: "put", key: entry.key, entry } as WatchEvent] });
+  expect(roster.hasOlder).toBe(true);
+  roster.apply({ revision: 3, events: [{ type: "delete", key: entry.key } as WatchEvent] });
+  expect(roster.hasOlder).toBe(false);
 });

@@ -10,6 +10,7 @@
 
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { isOlderVersion } from "../../base/version.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
@@ -44,6 +45,8 @@ export class Roster implements FollowerSink {
   /** This worker's shares by group of shards, cached until a worker changes. */
   readonly #shares = new Map<string, ReadonlyMap<number, Share>>();
   #known = false;
+  /** Cached like the shares. */
+  #hasOlder: boolean | undefined;
 
   constructor(self: string, events: RosterEvents) {
     this.#self = self;
@@ -69,6 +72,14 @@ export class Roster implements FollowerSink {
   /** Whether the worker is alive, as far as known. */
   has(worker: string): boolean {
     return this.#workers.has(worker);
+  }
+
+  /** Whether a worker older than 0.5.0 may be live. */
+  get hasOlder(): boolean {
+    this.#hasOlder ??= [...this.#workers.values()].some(({ record }) =>
+      isOlderVersion(record.version, "0.5.0"),
+    );
+    return this.#hasOlder || !this.#known;
   }
 
   /** Whether a live worker takes from the queue. */
@@ -191,6 +202,7 @@ export class Roster implements FollowerSink {
 
   #changed(): void {
     this.#shares.clear();
+    this.#hasOlder = undefined;
     this.#events.changed();
   }
 }

@@ -3,7 +3,12 @@ import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
 import { type Host, runFor } from "../../task/define/bindings.ts";
-import type { AgentCalls, AttemptFacts, TaskContext } from "../../task/define/context.ts";
+import type {
+  AgentCalls,
+  AttemptFacts,
+  MayBeKeyed,
+  TaskContext,
+} from "../../task/define/context.ts";
 import type { TaskHeaders } from "../../task/define/headers.ts";
 import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
@@ -28,7 +33,7 @@ interface ContextDeps {
  * The context that the handler of one attempt gets. Its members are created when they are first
  * used, and keep working when taken out of the context, as in `{ progress, signal }`.
  */
-export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
+export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, MayMeet {
   readonly id: string;
   readonly name: string;
   readonly queue: string;
@@ -103,6 +108,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayMeet {
 
   get idempotencyKey(): string {
     return idempotencyKeyOf(this.#run.spec as SpecRecord, { is: "task", prefix: this.#prefix });
+  }
+
+  get isKeyedStep(): boolean {
+    return this.#run.spec?.parent?.keyed === 1;
   }
 
   get app(): TaskContext["app"] {

@@ -83,7 +83,9 @@ import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from ".
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
-interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
+interface ExecutorDeps
+  extends OutcomeRecorderDeps,
+    Pick<StepsWorker, "rehearsal" | "leaseLost" | "hasOlderPeers"> {
   readonly registry: Pick<Registry, "find">;
   readonly host: Host;
   /** The app's middleware, called around every attempt. */

@@ -51,6 +51,8 @@ export interface StepsWorker extends StepsDeps {
   readonly news: StepNews;
   readonly settings: Pick<QueueSettings, "of">;
   readonly rehearsal: Rehearsal | undefined;
+  /** Whether a worker older than 0.5.0 may be live. */
+  hasOlderPeers(): boolean;
   /** Takes tasks that start here. */
   next(): Pick<NextTaker, "commit">;
 }

@@ -24,8 +24,11 @@ import type { StepsDeps, StepsHost } from "../engine/host.ts";
 
 /**
  * The parent as recorded in a step's task, with the permits that it and all tasks above it hold.
+ * A step that repeats its work passes the record that it has, whose `keyed` must stay.
  */
-export function parentRecord({ attempt, spec }: StepsHost): ParentRecord {
+export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRecord {
+  const { attempt, spec } = host;
+  const isKeyed = repeated ? repeated.keyed : !host.hasOlderPeers;
   const { parent, atMostOnce = parent?.atMostOnce } = spec;
   const { id, state } = attempt;
   const { generation = 1 } = state;
@@ -36,6 +39,7 @@ export function parentRecord({ attempt, spec }: StepsHost): ParentRecord {
     generation,
     ...(parent && { root: parent.root ?? parent.id }),
     ...(atMostOnce && { atMostOnce }),
+    ...(isKeyed && { keyed: 1 }),
     ...(Object.keys(held).length > 0 && { held }),
   };
 }

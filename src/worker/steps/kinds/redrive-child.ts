@@ -43,7 +43,12 @@ export function redriveChild(
     ...(isPlanned && choiceBelow(retried, stepKey)),
     ...(!continues && { input: { value: input, ...own } }),
   };
-  const parent = { ...parentRecord(host), ...(task.spec.parent?.stops && { stops: 1 }) };
+  const before = task.spec.parent;
+  const repeats = continues || digestOf([task.spec.input]) === digestOf([input]);
+  const parent = {
+    ...parentRecord(host, repeats ? before : undefined),
+    ...(before?.stops && { stops: 1 }),
+  };
   const redrive = async (): Promise<Revision> => {
     const { attempt } = host;
     const facts = { clock: runtime.clock, sequence: host.nextSequence(), expiresAt, askedAfter };

@@ -6,6 +6,7 @@
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import { copyJson } from "../../../base/values/json.ts";
+import { getSince } from "../../../store/read-since.ts";
 import { isDirective, snooze } from "../../../task/define/outcome.ts";
 import {
   type StepContext,
@@ -17,8 +18,11 @@ import { attachedKey } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
 import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { runAsUndo } from "../../../task/in-undo.ts";
+import { taskKey } from "../../../task/keys/keyspace.ts";
 import { hasSucceeded, keptIn } from "../../../task/manual-retry.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
 import { hasBegun } from "../../../task/records/current.ts";
+import { decodeSpec } from "../../../task/records/decode.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
 import { isUndoing, UNDO, type UndoResult, undosIn } from "../../../task/undo.ts";
@@ -237,9 +241,20 @@ export class Undos implements StepUndos {
     const stepId = isTask
       ? childId(spec.id, key)
       : idempotencyKeyOf(spec, { is: "function", step: key });
-    const undo = () => given.undo.run(copyJson(end.value), { ...context, stepId });
+    const stepIdempotencyKey = isTask ? await this.#keyOfTask(stepId) : stepId;
+    const undo = () =>
+      given.undo.run(copyJson(end.value), { ...context, stepId, stepIdempotencyKey });
     const returned = await runAsUndo(undo);
     return isDirective(returned) ? returned : "undone";
+  }
+
+  /** The idempotency key of a step's task; its id under `runHandler`, which creates no tasks. */
+  async #keyOfTask(id: string): Promise<string> {
+    const { host, journal } = this.#flow;
+    const read = () => getSince(host.store, taskKey(id, "spec"), journal.revision);
+    const entry = await journal.patiently(read);
+    const spec = entry && readOr(entry, decodeSpec);
+    return spec ? idempotencyKeyOf(spec, { is: "task" }) : id;
   }
 
   /** How a step has ended; `undefined` if it is still running. */

@@ -103,6 +103,10 @@ export const agentDescriptor: object = {
                     "hasCodec": {
                       "type": "bool",
                       "id": 19
+                    },
+                    "idempotencyKey": {
+                      "type": "string",
+                      "id": 20
                     }
                   }
                 },
