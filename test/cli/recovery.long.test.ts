@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
+import { defineSignal, defineTask } from "../../src/index.ts";
 import { defineFailingDeploy } from "../support/failed-deploy.ts";
 import { withinAt, withinTerminal } from "./within.ts";
 
@@ -51,4 +52,27 @@ test("resolve: the command shows the plan, and the tree shows the author", async
   expect(stderr).toMatch(/keeps: +vm, install, check/);
   expect(await failed()).toEqual(["a", "b", "c"]);
   expect((await withinAt(store, "tasks", "tree", "safe")).stdout).toContain("resolved by on-call");
+});
+
+test("retry: --rerun takes the wait that the warning names", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-recovery-"));
+  const [store, approved] = [`embedded:${folder}`, defineSignal("approved")];
+  const order = defineTask({
+    name: "order",
+    run: async (_: null, ctx) => {
+      await ctx.step("quote", () => 100, { undo: () => {} });
+      await ctx.waitFor(approved, { as: "the approval" });
+      await ctx.step("pay", () => Promise.reject(new Error("The bank is down.")));
+    },
+  });
+  const app = await createApp({ store, tasks: [order], logger: false });
+  onTestFinished(() => app.close().then(() => rm(folder, { recursive: true })));
+  await app.createWorker().start();
+  const task = await order.delay(null, { id: "o" });
+  await task.signal(approved);
+  await task.settle();
+  const plan = async (...flags: string[]) =>
+    (await withinAt(store, "tasks", "retry", "o", "--dry-run", ...flags)).stdout;
+  expect(await plan()).toContain("pass --rerun 'the approval'.");
+  expect(await plan("--rerun", "the approval")).toMatch(/runs again: quote, the approval, pay\s*$/);
 });

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { Right } from "../../src/base/security/rights.ts";
 import { createClient } from "../../src/client/index.ts";
+import { defineTask } from "../../src/index.ts";
 import { defineFailingDeploy } from "../support/failed-deploy.ts";
 import { failAll, serveDashboard } from "./support.ts";
 
@@ -37,4 +38,19 @@ test("retry: skipWarnings leaves out the selected tasks whose plans warn", async
   });
   expect(acted).toMatchObject({ ids: ["safe"], warned: ["risky"] });
   expect((await served.app.tasks.failed()).items).toMatchObject([{ id: "risky" }]);
+});
+
+test("retry: skipWarnings leaves out an interrupted task with atMostOnce", async () => {
+  const payout = defineTask({
+    name: "payout",
+    atMostOnce: true,
+    timeout: 20,
+    run: (_: null, { signal }) =>
+      new Promise((_resolve, reject) => signal.addEventListener("abort", reject)),
+  });
+  await using served = await serveDashboard([payout]);
+  await failAll(served.app, [await payout.delay(null, { id: "p" })]);
+  const act = { action: "retry", tasks: [{ id: "p" }], skipWarnings: true } as const;
+  const acted = await createClient({ url: served.url }).act(act);
+  expect(acted).toMatchObject({ ids: [], warned: ["p"] });
 });

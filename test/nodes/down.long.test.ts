@@ -216,7 +216,7 @@ test.concurrent.each(["runs", "has just returned", "is long over"])(
     if (when !== "runs") finish();
     if (when === "is long over") await until(isMoved);
     const plan = await fleet.app.tasks.retry("a", { dryRun: true });
-    expect(plan).toMatchObject({ lateResults: [{ task: "a/once" }] });
+    expect(plan).toMatchObject({ warnings: [], lateResults: [{ task: "a/once" }] });
     await fleet.app.tasks.retry("a");
     if (when === "runs") await until(async () => (await fleet.keys("call/a/")).length > 0);
     finish();
@@ -282,3 +282,13 @@ test.concurrent(
     expect((await tasks.get("a"))?.lateResult).toMatchObject({ result: "rebooted" });
   },
 );
+
+test.concurrent("resolving a task that has timed out warns while its call runs", SLOW, async () => {
+  await using fleet = await openFleet();
+  const input = { node: "a", deaf: true };
+  const task = await fleet.app.enqueue("once", input, { id: "a", timeout: "5s" });
+  await fleet.begun(1);
+  await task.settle(WAIT);
+  const { warnings } = await fleet.app.tasks.resolve("a", { result: null });
+  expect(warnings).toEqual([expect.stringContaining("The call of a still runs at node a")]);
+});

@@ -325,7 +325,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: {
       from: textField("step", "run this step again, and all later ones"),
-      rerun: textField("step", "rerun this step: a failure, or work that the plan warns of", {
+      rerun: textField("step", "rerun this step: a failure, a wait, or work the plan warns of", {
         list: true,
       }),
       ...PLAN,

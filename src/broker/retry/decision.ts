@@ -13,7 +13,6 @@ import { isRaceKey } from "../../task/keys/step-keys.ts";
 import { failedIn, keptIn, ManualRetry } from "../../task/manual-retry.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { raceIn } from "../../task/step-record.ts";
-import { undosIn } from "../../task/undo.ts";
 import {
   type EndedRun,
   endOfStep,
@@ -22,16 +21,18 @@ import {
   nameOfStep,
   requestedAfter,
   startedAfter,
+  undoneSteps,
   wasFatal,
 } from "./ended-run.ts";
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
 import { stepsFrom } from "./steps-from.ts";
+import { sendersOfOldToken, stepsOfWait, waitsOfRun, workAround } from "./waits.ts";
 
 /** What the caller of a retry says about steps, by their names. */
 export interface RetryChoice {
   /** The step from which the task runs again. */
   readonly from?: string;
-  /** Failed or stale steps that run again in any case. Those of a child are `child/step`. */
+  /** Failures, waits and stale steps that run again in any case. A child's are `child/step`. */
   readonly rerun?: readonly string[];
 }
 
@@ -77,7 +78,7 @@ interface Failure {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `from` or `rerun` names no suitable step. */
 export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
   const { spec, state } = run.task;
-  const generation = (state?.generation ?? 1) + 1;
+  const generation = (state.generation ?? 1) + 1;
   const runs = spec.chunk ? inputsOfChunk(run) : [run];
   const histories = runs.map((each) => decideSteps(each, choice, generation));
   const below = histories.flatMap((decision) => rerunBelow(decision, choice));
@@ -90,16 +91,18 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
     for (const key of forgets) forgot[ownKey(key)] = generation;
     for (const key of reruns) delete forgot[attachedKey(key, "undo")];
     // A success is final: the steps that stay lose their undos, and failed undos stay failed.
-    for (const key of state?.state === "succeeded" ? keeps : []) {
+    for (const key of state.state === "succeeded" ? keeps : []) {
       const undo = run.records.get(attachedKey(key, "undo"));
       if (undo && !undo.record.done) forgot[attachedKey(key, "undo")] = generation;
       if (undo?.record.error) failedUndos.push(attachedKey(key, "undo"));
     }
   }
+  const senders = histories.flatMap(oldSenders);
   const retried = {
     generation,
     keeps: [...histories.flatMap(({ keptFailures }) => keptFailures), ...failedUndos],
     stale: histories.flatMap(({ stale }) => stale),
+    ...(senders.length > 0 && { senders }),
     ...(below.length > 0 && { below }),
   };
   const forgets = spec.forgot !== undefined || Object.keys(forgot).length > 0;
@@ -124,6 +127,10 @@ export function nameInPlan(run: EndedRun, key: string): string {
   return run.task.spec.chunk ? name.replace(/^\d+\./, "") : name;
 }
 
+function oldSenders(decision: StepsDecision): string[] {
+  return decision.reruns.flatMap((key) => sendersOfOldToken(decision, key));
+}
+
 function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice) {
   return reruns.flatMap((key) => {
     const prefix = `${nameInPlan(run, key)}/`;
@@ -135,37 +142,48 @@ function rerunBelow({ run, reruns }: StepsDecision, { rerun = [] }: RetryChoice)
 /**
  * A stale or reversed step that `rerun` names is forgotten like an undone one, without the steps
  * after it. The responses go with a reversed step, so that another failure refunds the new charge.
+ * A wait can always be named, and with it the work that has asked for its answer or followed that.
  */
 function decideSteps(run: EndedRun, choice: RetryChoice, generation: number): StepsDecision {
-  const plain = decideForgetting(run, choice, generation, []);
+  const isNamed = (key: string) => choice.rerun?.includes(nameInPlan(run, key));
+  const waits = waitsOfRun(run);
+  const asked = waits.filter(isNamed);
+  const decide = (named: readonly string[]) =>
+    decideForgetting(run, { ...choice, asked }, generation, named);
+  const plain = decide([]);
   const responded = failureResponses(run, plain);
   const { reversible = [], responses = [] } = responded ?? {};
-  const isKept = (key: string) => plain.keeps.includes(key);
-  const isNamed = (key: string) => isKept(key) && choice.rerun?.includes(nameInPlan(run, key));
+  const around = asked.flatMap((key) => Object.values(workAround(run, key, plain.keeps)).flat());
+  around.push(...oldSenders(plain));
   const reversed = reversible.filter(isNamed);
-  const named = [...plain.stale.filter(isNamed), ...reversed];
-  if (reversed.length > 0) named.push(...responses.filter(isKept));
+  const named = [...plain.stale, ...around, ...reversed].filter(isNamed);
+  if (reversed.length > 0) named.push(...responses);
+  const kept = named.filter((key) => plain.keeps.includes(key));
   return {
-    ...(named.length > 0 ? decideForgetting(run, choice, generation, named) : plain),
+    ...(kept.length > 0 ? decide(kept) : plain),
     responded: reversed.length > 0 ? undefined : responded,
-    choices: [...new Set([...plain.choices, ...reversible])],
+    choices: [...new Set([...plain.choices, ...reversible, ...around, ...waits])],
   };
+}
+
+/** A choice with the keys of the waits that its `rerun` names. */
+interface OwnChoice extends RetryChoice {
+  readonly asked: readonly string[];
 }
 
 function decideForgetting(
   run: EndedRun,
-  choice: RetryChoice,
+  choice: OwnChoice,
   generation: number,
   named: readonly string[],
 ): StepsDecision {
-  const allUndone = [...undosIn(run.records)]
-    .filter(([, { record }]) => record.result === "undone")
-    .map(([key]) => key);
+  const allUndone = undoneSteps(run);
   const later = choice.from === undefined ? [] : stepsFrom(run, choice.from);
+  const chosenSteps = [...later, ...named, ...choice.asked.flatMap((key) => stepsOfWait(run, key))];
   const failures = failuresOf(run);
   const failed = new Set(failures.map(({ key }) => key));
   // A failure that was undone may stay like any other, so it is forgotten only if it runs again.
-  const forgets = new Set([...allUndone.filter((key) => !failed.has(key)), ...later, ...named]);
+  const forgets = new Set([...allUndone.filter((key) => !failed.has(key)), ...chosenSteps]);
   const records = new Map([...run.records].filter(([key]) => !forgets.has(stepOfRecord(key))));
   const chosen = chooseFailures({ ...run, records }, failures, choice, generation);
   const kept = chosen.keptFailures;
@@ -212,7 +230,7 @@ function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure
 function chooseFailures(
   run: EndedRun,
   failures: readonly Failure[],
-  { from, rerun }: RetryChoice,
+  { from, rerun, asked }: OwnChoice,
   generation: number,
 ): Pick<StepsDecision, "keptFailures" | "fallback"> {
   const { records, tasks, fatal, task } = run;
@@ -226,7 +244,7 @@ function chooseFailures(
   const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
   const keptFailures = kept.map(({ key }) => key);
   const continues = run.wasStopped || current.some(isFatal) || hasNewResult(run, ended);
-  if (continues || from !== undefined || failures.some(isNamed))
+  if (continues || from !== undefined || asked.length > 0 || failures.some(isNamed))
     return { keptFailures, fallback: undefined };
   const next = new ManualRetry(generation, records, tasks, fatal, keptFailures);
   // A task that was cancelled by the end of its workflow is not why that has ended.

@@ -8,21 +8,22 @@ import { attachedKey, takeForgotten } from "../../task/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/history-position.ts";
 import type { StepTask } from "../../task/manual-retry.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { isFinal } from "../../task/records/state.ts";
 import {
   CHUNK_STEP,
   type Position,
   readAllSteps,
   type StoredStep,
 } from "../../task/step-record.ts";
+import { UNDO, undosIn } from "../../task/undo.ts";
+import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
 /** All that decides about a retry. */
 export interface EndedRun {
-  readonly task: StoredTask;
+  readonly task: TaskAtEnd;
   /** The records of its steps, races and undos, without forgotten ones, the oldest first. */
   readonly records: ReadonlyMap<string, StoredStep>;
-  /** The tasks that are its steps, without those of maps. */
-  readonly tasks: ReadonlyMap<string, StoredTask & StepTask>;
+  /** The tasks that are its steps, without those of maps. Open ones are shown as they will end. */
+  readonly tasks: ReadonlyMap<string, TaskAtEnd & StepTask>;
   /** As in `PassedSteps`. */
   readonly fatal: Readonly<Record<string, number>>;
   readonly error: TaskFailure | undefined;
@@ -38,25 +39,50 @@ export interface StepEnd {
 }
 
 /** Reads the history of a task. A task without steps costs no read. */
-export async function readEndedRun(store: Store, task: StoredTask): Promise<EndedRun> {
+export async function readEndedRun(store: Store, stored: StoredTask): Promise<EndedRun> {
+  const task = asEnded(stored);
   const { id, spec, state, stateRevision } = task;
-  const hasThrown = state?.reason === "error" || state?.reason === "no-retry";
-  const tasks = new Map<string, StoredTask & StepTask>();
-  const wasStopped = state?.state !== "succeeded" && !hasThrown;
-  const run = { task, tasks, error: state?.error, wasStopped };
-  if (state?.steps !== 1) return { ...run, records: new Map(), fatal: {} };
+  const hasThrown = state.reason === "error" || state.reason === "no-retry";
+  const tasks = new Map<string, TaskAtEnd & StepTask>();
+  const wasStopped = state.state !== "succeeded" && !hasThrown;
+  const run = { task, tasks, error: state.error, wasStopped };
+  if (state.steps !== 1) return { ...run, records: new Map(), fatal: {} };
   const { records, passed } = await readAllSteps(store, id, stateRevision);
   takeForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
   await inLanes(sorted, async ([key, { record }]) => {
     if (record.kind !== "task" || record.error) return;
-    const { task: child, readRevision } = await readRecords(store, `${id}/${key}`);
-    requireSince(stateRevision, readRevision);
-    const end = child?.state?.state;
-    const hasFailed = end !== undefined && isFinal(end) && end !== "succeeded";
-    if (child) tasks.set(key, { ...child, failed: hasFailed ? child : undefined });
+    const read = await readRecords(store, `${id}/${key}`);
+    requireSince(stateRevision, read.readRevision);
+    const child = read.task && asEnded(read.task);
+    const failed = child?.state.state === "succeeded" ? undefined : child;
+    if (child) tasks.set(key, { ...child, failed });
   });
-  return { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
+  const whole = { ...run, records: new Map(sorted), fatal: passed.fatal ?? {} };
+  return task.open ? afterUndos(whole) : whole;
+}
+
+/** The history of an open child workflow, once it has undone its steps. */
+function afterUndos(run: EndedRun): EndedRun {
+  const records = new Map(run.records);
+  let { task } = run;
+  for (const [key, stored] of undosIn(run.records)) {
+    const { error, ...undo } = stored.record;
+    // A failed undo of an earlier generation is being retried.
+    if (error && undo.generation === task.state.generation) {
+      task = { ...task, state: { ...task.state, state: "failed", undo: UNDO.running } };
+    } else if (error || !undo.done) {
+      const result = resultOfUndo(undo, records.get(key)?.record, run.tasks.get(key));
+      records.set(attachedKey(key, "undo"), { ...stored, record: { ...undo, done: 1, result } });
+    }
+  }
+  return { ...run, task, records };
+}
+
+/** The steps whose undos have run. */
+export function undoneSteps({ records }: Pick<EndedRun, "records">): string[] {
+  const undos = [...undosIn(records)];
+  return undos.filter(([, { record }]) => record.result === "undone").map(([key]) => key);
 }
 
 /** In the record of a chunk: an input whose result is stored separately has succeeded. */
@@ -64,7 +90,7 @@ const STORED_SUCCESS = 1;
 
 /** Each input of a chunk has its own history. Returns those of the inputs that run again. */
 export function inputsOfChunk(run: EndedRun): EndedRun[] {
-  const { state, generation = 1 } = run.task.state ?? {};
+  const { state, generation = 1 } = run.task.state;
   const progress = run.records.get(CHUNK_STEP)?.record;
   const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
   const inputs = new Map<number, Map<string, StoredStep>>();
@@ -82,7 +108,7 @@ export function inputsOfChunk(run: EndedRun): EndedRun[] {
 }
 
 /** The name that the handler has given a step. */
-export function nameOfStep({ records }: EndedRun, key: string): string {
+export function nameOfStep({ records }: Pick<EndedRun, "records">, key: string): string {
   return (records.get(key) ?? records.get(attachedKey(key, "undo")))?.record.name ?? key;
 }
 
@@ -94,7 +120,7 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
     return { position, revision: stored.revision, hasSucceeded: !stored.record.error };
   }
   const { state, stateRevision: revision = 0 } = tasks.get(key) ?? {};
-  if (!state || !isFinal(state.state)) return undefined;
+  if (!state) return undefined;
   return { position: [revision, key, 0], revision, hasSucceeded: state.state === "succeeded" };
 }
 

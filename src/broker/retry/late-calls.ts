@@ -89,7 +89,8 @@ export async function lateCallsPart(
 }
 
 /** The state counts the calls, unless an attempt was ended by another process than its worker. */
-function mayHaveCalls({ accepted, agent, by, lost, spent, cancel, reason }: StateRecord): boolean {
+export function mayHaveCalls(state: StateRecord): boolean {
+  const { accepted, agent, by, lost, spent, cancel, reason } = state;
   const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
   return Boolean(accepted || agent || wasTakenAway);
 }

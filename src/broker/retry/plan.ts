@@ -16,16 +16,24 @@ import { isPaused } from "../../task/paused.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isFinal } from "../../task/records/state.ts";
 import { CHUNK_STEP } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
 import { type Edit, editedSpec } from "../moves/edit.ts";
-import { choiceBelow, decideRetry, type StepsDecision, stepsOfRun } from "./decision.ts";
-import { endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
-import { lateResultsOf } from "./late-calls.ts";
-import { beginsAnew } from "./retry.ts";
+import { aboutAtMostOnce, forgottenOnce } from "./at-most-once.ts";
 import {
-  aboutInterruptedTasks,
+  choiceBelow,
+  decideRetry,
+  type RetryDecision,
+  type StepsDecision,
+  stepsOfRun,
+} from "./decision.ts";
+import { type EndedRun, endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
+import { lateResultsOf } from "./late-calls.ts";
+import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
+import { beginsAnew } from "./retry.ts";
+import { isVisible } from "./waits.ts";
+import {
+  aboutKeptAnswers,
   aboutRetryFrom,
   NAMES_SHOWN,
   namesInPlan,
@@ -45,17 +53,54 @@ export interface PlanAndAdvice extends RetryPlan {
   readonly expiresAt?: number;
 }
 
-/** Reads what a retry of an ended task would do. `path`: the names of the steps above it. */
+/** Where a child workflow is in the plan of the topmost one. */
+interface Place {
+  /** The names of the steps above it. */
+  readonly path: readonly string[];
+  /** The names of the repeated steps after which it has started. */
+  readonly above: readonly string[];
+}
+
+/** The plan of one task or history. */
+interface Part extends PlanAndAdvice {
+  /** It repeats a step that has succeeded, at any depth. */
+  readonly repeats?: boolean;
+}
+
+/** Reads what a retry of an ended task would do. */
 export async function planRetry(
   store: Store,
   task: StoredTask,
   edit: Edit,
-  path: readonly string[] = [],
 ): Promise<PlanAndAdvice> {
   const run = await readEndedRun(store, task);
+  if (isPaused(task.state)) {
+    return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
+  }
+  const isSameCall =
+    edit.from === undefined &&
+    isDeepStrictEqual(editedSpec(task.spec, edit).input, task.spec.input);
+  const lateResults = isSameCall ? await lateResultsOf(store, [task]) : [];
+  // Whoever retries a task that has succeeded wants its work done again.
+  const isOnce = lateResults.length === 0 && run.task.state.state !== "succeeded";
+  const warnings = isOnce && !isUndoing(task.state) ? aboutAtMostOnce(run, [run.task], []) : [];
+  const steps = await planSteps(store, run, edit, { path: [], above: [] });
+  const { repeats: _forParents, ...plan } = mergedPlan([
+    { reruns: [], keeps: [], warnings, lateResults },
+    steps,
+  ]);
+  requireListed(task.id, edit, plan.reruns);
+  return plan;
+}
+
+async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place): Promise<Part> {
+  const { task } = run;
+  const { path } = place;
   const all = namesInPlan(run, stepsOfRun(run), path);
-  if (path.length === 0 && isPaused(task.state)) return { reruns: [], keeps: all, warnings: [] };
-  if (beginsAnew(task, edit)) return { reruns: all, keeps: [], warnings: [] };
+  if (beginsAnew(task, edit)) {
+    const repeated = await forgottenOnce(store, run, stepsOfRun(run));
+    return { reruns: all, keeps: [], warnings: aboutAtMostOnce(run, repeated, path) };
+  }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
     const names = namesInPlan(
@@ -68,42 +113,67 @@ export async function planRetry(
   if (task.spec.chunk && all.length > 0 && isEnvelope(run.records.get(CHUNK_STEP)?.record.result)) {
     return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
   }
-  const plans: PlanAndAdvice[] = [];
   const { histories, spec } = decideRetry(run, edit);
-  const isSameCall =
-    edit.from === undefined &&
-    isDeepStrictEqual(editedSpec(task.spec, edit).input, task.spec.input);
-  const own = isSameCall ? await lateResultsOf(store, [task]) : [];
-  for (const decision of histories) {
-    const retried = await childrenOf(store, decision);
-    const children = retried.filter((child) => child.task.state?.steps === 1);
-    const plain = retried.map((child) => child.task).filter(({ state }) => state?.steps !== 1);
-    const lateResults = await lateResultsOf(store, plain);
-    const repeated = plain.filter(({ id }) => !lateResults.some((late) => late.task === id));
-    plans.push({
-      reruns: namesInPlan(run, decision.reruns, path),
-      keeps: namesInPlan(run, decision.keeps, path),
-      warnings: [
-        ...aboutInterruptedTasks(decision, repeated),
-        ...retryWarnings(decision, path),
-        ...(edit.from === undefined ? [] : aboutRetryFrom(decision, path)),
-        ...(await forgottenNodeWarnings(store, plain)),
-      ],
-      lateResults,
-      needsFrom: neededFrom(decision, path),
-      expiresAt: earliestExpiry(
-        retried.map((child) => child.task.spec).filter(({ dated }) => dated),
-      ),
-    });
-    const plan = (child: Child) =>
-      planChild(store, decision, child, choiceBelow(spec.retried, child.key), path);
-    plans.push(...(await inLanes(children, plan)));
-  }
+  const plans: Part[] = [];
+  for (const decision of histories)
+    plans.push(await planHistory(store, decision, spec, edit, place));
+  return mergedPlan(plans);
+}
+
+async function planHistory(
+  store: Store,
+  decision: StepsDecision,
+  { retried }: RetryDecision["spec"],
+  { from }: Edit,
+  place: Place,
+): Promise<Part> {
+  const { run, reruns, keeps, forgets } = decision;
+  const { path, above } = place;
+  const children = await childrenOf(store, decision);
+  const tasks = children.map(({ task }) => task);
+  const plain = tasks.filter(({ state }) => state.steps !== 1);
+  // The call of a task that still runs is about to be stopped.
+  const lateResults = await lateResultsOf(
+    store,
+    plain.filter(({ open }) => open?.state !== "running"),
+  );
+  const late = new Set(lateResults.map(({ task }) => task));
+  const repeated = [
+    ...tasks.filter(({ id }) => !late.has(id)),
+    ...(await forgottenOnce(
+      store,
+      run,
+      reruns.filter((key) => forgets.has(key)),
+    )),
+  ];
+  const flows = children.filter(({ task }) => task.state.steps === 1);
+  const plans = await inLanes(flows, (child) =>
+    planChild(store, decision, child, choiceBelow(retried, child.key), place),
+  );
+  const within = flows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
+  const own: Part = {
+    reruns: namesInPlan(run, reruns, path),
+    keeps: namesInPlan(run, keeps, path),
+    warnings: [
+      ...aboutAtMostOnce(run, repeated, path),
+      ...retryWarnings(decision, path),
+      ...aboutKeptAnswers(decision, path, { above, within: [...new Set(within)] }),
+      ...(from === undefined ? [] : aboutRetryFrom(decision, path)),
+      ...(await forgottenNodeWarnings(store, plain)),
+    ],
+    lateResults,
+    needsFrom: neededFrom(decision, path),
+    expiresAt: earliestExpiry(tasks.map(({ spec }) => spec).filter(({ dated }) => dated)),
+    repeats: reruns.some((key) => forgets.has(key) && isVisible(run, key)),
+  };
+  return mergedPlan([own, ...plans]);
+}
+
+function mergedPlan(plans: readonly Part[]): Part {
   const merged = (list: "reruns" | "keeps" | "warnings") => [
     ...new Set(plans.flatMap((plan) => plan[list])),
   ];
-  if (path.length === 0) requireListed(task.id, edit, merged("reruns"));
-  const late = [...own, ...plans.flatMap(({ lateResults = [] }) => lateResults)];
+  const late = plans.flatMap(({ lateResults = [] }) => lateResults);
   return {
     reruns: merged("reruns"),
     keeps: merged("keeps"),
@@ -111,6 +181,7 @@ export async function planRetry(
     ...(late.length > 0 && { lateResults: late.slice(0, LATE_RESULTS_MAX) }),
     needsFrom: plans.find(({ needsFrom }) => needsFrom !== undefined)?.needsFrom,
     expiresAt: earliestExpiry(plans),
+    repeats: plans.some(({ repeats }) => repeats),
   };
 }
 
@@ -162,25 +233,22 @@ function requireListed(id: string, { rerun = [] }: Edit, reruns: readonly string
 /** A task that is retried with its parent, and the key of the step that has started it. */
 interface Child {
   readonly key: string;
-  readonly task: StoredTask;
+  readonly task: TaskAtEnd;
 }
 
 async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision): Promise<Child[]> {
   const { id, stateRevision: since } = run.task;
   const keys = reruns.filter((key) => !forgets.has(key));
   const children: Child[] = [];
-  const add = (key: string, task: StoredTask | undefined) => {
-    if (!task?.state) return;
-    // A child that is still undoing its steps has no plan yet.
-    if (isUndoing(task.state) && !isFinal(task.state.state)) return;
-    if (task.spec.chunk || task.state.state !== "succeeded") children.push({ key, task });
+  const add = (key: string, task: TaskAtEnd | undefined) => {
+    if (task && (task.spec.chunk || task.state.state !== "succeeded")) children.push({ key, task });
   };
   for (const key of keys) add(key, run.tasks.get(key));
   const maps = new Set(keys.filter((key) => run.records.get(key)?.record.kind === "tasks"));
   if (maps.size === 0) return children;
   for await (const { task } of tasksBelow(store, id, { since })) {
     const key = stepOfTask(task.id.slice(id.length + 1), run.records);
-    if (maps.has(key)) add(key, task);
+    if (maps.has(key)) add(key, asEnded(task));
   }
   return children;
 }
@@ -190,16 +258,22 @@ async function planChild(
   { run, reruns }: StepsDecision,
   { key, task }: Child,
   edit: Edit,
-  path: readonly string[],
-): Promise<PlanAndAdvice> {
+  { path, above }: Place,
+): Promise<Part> {
   const own = [...path, ...namesInPlan(run, [key], [])];
-  const plan = await planRetry(store, task, edit, own);
-  const hasLooped = (task.spec.round ?? 1) > 1;
-  if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(task.state)) return plan;
   const earlier = reruns.filter((other) => {
     const end = endOfStep(run, other);
     return other !== key && end !== undefined && startedAfter(run, key, end);
   });
+  const seen = namesInPlan(
+    run,
+    earlier.filter((other) => isVisible(run, other)),
+    path,
+  );
+  const child = await readEndedRun(store, task);
+  const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...seen] });
+  const hasLooped = (task.spec.round ?? 1) > 1;
+  if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;
   if (earlier.length === 0) return plan;
   const warning =
     `The child workflow ${shown(own.join("/"))} ran after ${quotedNames(namesInPlan(run, earlier, path))}` +

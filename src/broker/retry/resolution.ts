@@ -4,6 +4,7 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { isUnderWay, listAcceptances } from "../../task/acceptances.ts";
 import { taskAsRead } from "../../task/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { attachedKey, isUndoKey, takeForgotten } from "../../task/forgotten-steps.ts";
@@ -15,10 +16,11 @@ import { WITH_STEPS } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ResolvedRecord } from "../../task/records/records.ts";
 import { raceIn, readAllSteps, type StepRecord } from "../../task/step-record.ts";
-import { isUndoing, undosIn } from "../../task/undo.ts";
+import { isUndoing } from "../../task/undo.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
+import { nameOfStep, undoneSteps } from "./ended-run.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
 import { lastAttempt, runAgain } from "./retry.ts";
 
@@ -59,7 +61,10 @@ export async function taskResolution(
   return {
     guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards],
     writes: [...moveWrites(spec, ended, state), ...lastAttempt(task, ended), ...run.writes],
-    warnings: ended.undo ? await undoneWarnings(store, task) : [],
+    warnings: [
+      ...(await runningCallWarnings(store, task)),
+      ...(ended.undo ? await undoneWarnings(store, task) : []),
+    ],
   };
 }
 
@@ -133,12 +138,25 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
     });
 }
 
+/** A method may continue after its task has failed, and then fail or return another result. */
+async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
+  const isOwn = (id: string) =>
+    id === task.id || (task.state?.steps === 1 && id.startsWith(`${task.id}/`));
+  const calls = await listAcceptances(store, { since: task.stateRevision });
+  return calls
+    .filter((call) => isOwn(call.id) && isUnderWay(call))
+    .slice(0, 5)
+    .map(
+      ({ id, agent }) =>
+        `The call of ${id} still runs at node ${agent}, so its outcome is not known yet. Wait ` +
+        "until it has ended, or retry instead, which takes its result.",
+    );
+}
+
 async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const { records } = await readAllSteps(store, task.id, task.stateRevision);
   takeForgotten(task.spec, records);
-  const undone = [...undosIn(records)]
-    .filter(([, { record }]) => record.result === "undone")
-    .map(([key, { record }]) => record.name ?? key);
+  const undone = undoneSteps({ records }).map((key) => nameOfStep({ records }, key));
   if (undone.length === 0) return [];
   return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];
 }

@@ -24,21 +24,27 @@ export function stepsFrom(run: EndedRun, from: string): string[] {
     if (stepOfRecord(key) !== key && records.has(stepOfRecord(key))) return false;
     return startedAfter(run, key, end);
   });
-  const reopened = new Map(later);
+  const keys = later.map(([key]) => stepOfRecord(key));
+  return [first, ...keys, ...restartedLosers(run, new Map(later))];
+}
+
+/** The steps that start over because the races among these records are run again. */
+export function restartedLosers(run: EndedRun, reopened: EndedRun["records"]): string[] {
+  const { records } = run;
   const losers = racesIn(reopened).flatMap(({ lost, spared = [] }) => [...lost, ...spared]);
   const stopped = losers.filter((key) => records.has(key) && !endOfStep(run, key)?.hasSucceeded);
-  const maps = later.flatMap(([key, stored]) => cancelledMaps(run, key, stored));
+  const maps = [...reopened].flatMap(([key, stored]) => cancelledMaps(run, key, stored));
   // What has lost an earlier, inner race stays lost (rule 6).
   const earlier = new Map([...records].filter(([key]) => !reopened.has(key)));
   const stillLost = new Set(racesIn(earlier).flatMap(({ lost }) => lost));
   const restarted = [...stopped, ...maps].filter((key) => !stillLost.has(key));
-  return [first, ...later.map(([key]) => stepOfRecord(key)), ...restarted];
+  return restarted.flatMap((key) => [beginningOf(run, key), key]);
 }
 
 /** A callback begins with its token, so the steps that have passed that on run again too. */
-function beginningOf({ task, records }: EndedRun, key: string): string {
-  const { record } = records.get(key) as StoredStep;
-  return isCallbackWait(key, record) ? seedKeyOf(task.spec, key) : key;
+export function beginningOf({ task, records }: EndedRun, key: string): string {
+  const record = records.get(key)?.record;
+  return record && isCallbackWait(key, record) ? seedKeyOf(task.spec, key) : key;
 }
 
 /** The maps that a race has cancelled. With `"collect"`, their records look like a success. */

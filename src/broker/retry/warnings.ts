@@ -1,12 +1,14 @@
 /** What a person must check before a manual retry, because the history cannot tell. */
 import { firstFew } from "../../base/text/first-few.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
-import type { StoredTask } from "../../task/read/task-reader.ts";
 import { racesIn } from "../../task/step-record.ts";
 import { undosIn } from "../../task/undo.ts";
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";
+import { beginningOf } from "./steps-from.ts";
+import { cameAfter, isAnswered, isVisible, sendersOfOldToken, workAround } from "./waits.ts";
 
 /** The most names that one warning lists. */
 export const NAMES_SHOWN = 5;
@@ -30,28 +32,69 @@ export function quotedNames(names: readonly string[]): string {
 
 /** All warnings about the history of one workflow. */
 export function retryWarnings(decision: StepsDecision, path: readonly string[]): string[] {
-  const kinds = [aboutStaleSteps, aboutResponses, aboutHandledFailures, aboutRepeatedWork];
+  const kinds = [
+    aboutStaleSteps,
+    aboutResponses,
+    aboutHandledFailures,
+    aboutRepeatedWork,
+    aboutNewAnswers,
+  ];
   return kinds.flatMap((warn) => warn(decision, path));
 }
 
 /**
- * The warning about tasks with `atMostOnce` that run again although they may have done their work:
- * those that were cancelled while they ran, and those of a map whose outcome is unknown.
+ * The warnings about signals and callbacks that stay although they came after a repeated step.
+ * `above`: the names of such steps in the workflows above. `within`: the children that have some.
  */
-export function aboutInterruptedTasks(
-  { run }: StepsDecision,
-  repeated: readonly StoredTask[],
+export function aboutKeptAnswers(
+  { run, reruns, keeps, forgets }: StepsDecision,
+  path: readonly string[],
+  { above, within }: Record<"above" | "within", readonly string[]>,
 ): string[] {
-  // A step with an unknown outcome has its own warning, because it can be resolved.
-  const steps = new Set(Array.from(run.tasks.values(), ({ id }) => id));
-  const ids = repeated
-    .filter((task) => wasCancelledMidway(task) || (hasUnknownOutcome(task) && !steps.has(task.id)))
-    .map(({ id }) => id);
-  if (ids.length === 0) return [];
-  return [
-    `The retry reruns ${firstFew(ids, NAMES_SHOWN)}, which has atMostOnce and was interrupted, ` +
-      "so its outcome is unknown. Check whether the work was done, and reverse it first if it was.",
-  ];
+  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
+  const hasParts = (key: string) =>
+    within.includes(key) || (forgets.has(key) && isMap(run, key) && hasDoneWork(run, key));
+  const repeated = reruns.filter((key) => isVisible(run, key));
+  return keeps
+    .filter((key) => isAnswered(run, key))
+    .flatMap((wait) => {
+      const seen = repeated.filter((key) => cameAfter(run, wait, key, hasParts(key)));
+      if (above.length + seen.length === 0) return [];
+      const [name = ""] = namesInPlan(run, [wait], path);
+      const { askers } = workAround(run, wait, keeps);
+      const does = beginningOf(run, wait) === wait ? "asks for it" : "sends its token";
+      const also = `, and --rerun STEP for the step that ${does}, among ${list(askers)}`;
+      return [
+        `The retry keeps the answer to ${shown(name)}, which came after ` +
+          `${quotedNames([...above, ...namesInPlan(run, seen, path)])}. That runs again, so the ` +
+          `answer may no longer apply. To wait for a new one, pass --rerun ${shellWord(name)}` +
+          `${askers.length > 0 ? also : ""}.`,
+      ];
+    });
+}
+
+/** The warnings about work that stays although its wait starts over. */
+function aboutNewAnswers(decision: StepsDecision, path: readonly string[]): string[] {
+  const { run, reruns, keeps, stale } = decision;
+  const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
+  const warnings = [];
+  for (const wait of reruns.filter((key) => run.records.get(key)?.record.kind === "signal")) {
+    const senders = sendersOfOldToken(decision, wait);
+    if (senders.length > 0) {
+      warnings.push(
+        `The callback ${list([wait])} has a new token, but the retry keeps ${list(senders)}. If ` +
+          "such a step has sent the old token, pass --rerun STEP for it, or nobody can answer.",
+      );
+    }
+    const built = workAround(run, wait, keeps).followers.filter((key) => !stale.includes(key));
+    if (built.length > 0 && isAnswered(run, wait)) {
+      warnings.push(
+        `The retry keeps the work of ${list(built)}, which ran after the old answer to ` +
+          `${list([wait])}. Pass --rerun STEP for each step that must now be done a second time.`,
+      );
+    }
+  }
+  return warnings;
 }
 
 /**
@@ -74,16 +117,6 @@ export function aboutRetryFrom(decision: StepsDecision, path: readonly string[])
     `${again} It keeps ${list(kept)}: if such a step has led to the error, or was reversed later, ` +
       "as a refund reverses a charge, retry from that step instead.",
   ];
-}
-
-function hasUnknownOutcome(task: StoredTask | undefined): boolean {
-  return task?.state?.error?.code === "OUTCOME_UNKNOWN";
-}
-
-function wasCancelledMidway({ spec, state }: StoredTask): boolean {
-  if (!spec.atMostOnce || state?.state !== "cancelled") return false;
-  const { attempt, spent = 0, unbegun = 0, accepted = 0 } = state;
-  return attempt > spent + unbegun && (spec.agent === undefined || accepted > 0);
 }
 
 function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): string[] {
@@ -147,33 +180,15 @@ function aboutHandledFailures(decision: StepsDecision, path: readonly string[]):
 }
 
 function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): string[] {
-  const { run, reruns, forgets, undone } = decision;
+  const { run, reruns, forgets } = decision;
   const list = (keys: readonly string[]) => quotedNames(namesInPlan(run, keys, path));
   const warnings = [];
-  const unknown = reruns.filter(
-    (key) => hasUnknownOutcome(run.tasks.get(key)) && !undone.includes(key),
-  );
-  if (unknown.length > 0) {
-    warnings.push(
-      `The retry reruns ${list(unknown)}, whose outcome is unknown. Check whether the work was ` +
-        "done, and resolve the step if it was.",
-    );
-  }
   const undos = undosIn(run.records);
   const cutOff = reruns.filter((key) => undos.get(key)?.record.result === "cut-off");
   if (cutOff.length > 0) {
     warnings.push(
       `The retry reruns ${list(cutOff)}, which was interrupted and not undone. If it took effect ` +
         "and is not idempotent, reverse it manually first.",
-    );
-  }
-  const once = reruns.filter((key) => {
-    const { spec, state } = run.tasks.get(key) ?? {};
-    return spec?.atMostOnce && state?.state === "succeeded" && !undone.includes(key);
-  });
-  if (once.length > 0) {
-    warnings.push(
-      `The retry repeats ${list(once)}, which has atMostOnce, has succeeded and was not undone.`,
     );
   }
   // A plan lists an unfinished map under `reruns` whether it continues or starts over.

@@ -59,8 +59,7 @@ async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: 
     const sentences = ["A retry needs a valid input, unless the task's schema has changed"];
     return { sentences, remedy: `${retry} --input JSON` };
   }
-  if (state?.steps !== 1) return undefined;
-  if (state.state === "cancelled" && spec.ending) {
+  if (state?.state === "cancelled" && spec.ending) {
     const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
     return { sentences, remedy: `${retry} --dry-run` };
   }

@@ -16,6 +16,7 @@ import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/c
 import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readTask } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
@@ -133,7 +134,8 @@ async function withoutWarned<T extends SeenTask>(
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
   const warns = await inLanes(tasks, async ({ id }) => {
     const task = await readTask(store, id);
-    return task?.state?.steps === 1 && (await planRetry(store, task, edit)).warnings.length > 0;
+    const hasEnded = task?.state && isFinal(task.state.state);
+    return hasEnded && (await planRetry(store, task, edit)).warnings.length > 0;
   });
   return {
     tasks: tasks.filter((_, index) => !warns[index]),

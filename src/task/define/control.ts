@@ -61,8 +61,8 @@ export interface ManualRetryOptions extends EditOptions {
   /** The name of a step. It runs again, and so does every step that started after it had ended. */
   readonly from?: string;
   /**
-   * Steps that run again although the plan would keep them: failures, and work that followed an
-   * undone step. Name them as the plan does.
+   * Steps that run again although the plan would keep them: failures, waits, and work of which
+   * the plan warns. Name them as the plan does.
    */
   readonly rerun?: readonly string[];
 }

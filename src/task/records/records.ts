@@ -183,6 +183,8 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
     readonly keeps: readonly string[];
     /** The keys of the steps that stay although they ran after an undone step. */
     readonly stale: readonly string[];
+    /** The keys of the steps that stay although they may have sent a token that was replaced. */
+    readonly senders?: readonly string[];
     /** The `rerun` of child workflows: pairs of the key of a step and a name within its tasks. */
     readonly below?: readonly (readonly [key: string, name: string])[];
   };

@@ -1,0 +1,44 @@
+/**
+ * How a step that is still open will end. The end of its workflow cancels it, and a retry runs no
+ * step before that is done. So the retry decides as it would an hour later.
+ */
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, hasBegun } from "../../task/records/current.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import type { StepRecord } from "../../task/step-record.ts";
+import { UNDO, type UndoResult } from "../../task/undo.ts";
+
+/** A task as it has ended, or as it will. */
+export interface TaskAtEnd extends StoredTask {
+  readonly state: StateRecord;
+  /** Its real state, if it has not ended yet. */
+  readonly open?: StateRecord;
+}
+
+/** An open task ends as cancelled, unless it is undoing its steps after a failure. */
+export function asEnded(task: StoredTask): TaskAtEnd {
+  const open = currentState(task.spec, task.state);
+  if (isFinal(open.state)) return { ...task, state: open };
+  const { error, reason } = task.spec.ending ?? {};
+  const { error: _ofLastAttempt, ...rest } = open;
+  const state: StateRecord = {
+    ...rest,
+    ...(error && reason ? { state: "failed", error, reason } : { state: "cancelled" }),
+    ...(open.undo && { undo: UNDO.done }),
+  };
+  return { ...task, state, stateRevision: task.readRevision, open };
+}
+
+/** How an open undo will end (rule 11), given the record of its step and the task of that. */
+export function resultOfUndo(
+  undo: StepRecord,
+  step: StepRecord | undefined,
+  { state }: Partial<TaskAtEnd> = {},
+): UndoResult {
+  if (state ? state.state === "succeeded" : step?.done && !step.error) return "undone";
+  if (step?.kind === "task" && !hasBegun(state ?? {})) return "needless";
+  if (undo.unsure) return "undone";
+  const wasStopped = state ? state.state === "cancelled" && state.undo !== UNDO.done : !step?.error;
+  return wasStopped ? "cut-off" : "needless";
+}
