@@ -1,3 +1,4 @@
+import { onAbort } from "../base/async/aborted.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
@@ -10,6 +11,7 @@ import { idempotencyKeyOf } from "../task/idempotency-key.ts";
 import { reportIn } from "../task/progress.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
+import type { RunningTry } from "../worker/steps/engine/scope.ts";
 import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
 import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
@@ -96,7 +98,7 @@ export async function runHandler(
         return attempt + (workflow.call?.attempt ?? 1) - 1;
       },
       get signal() {
-        return workflow.call ? AbortSignal.any([signal, workflow.call.signal]) : signal;
+        return workflow.call ? signalOf(workflow.call, signal) : signal;
       },
     };
     const result = await runTask(task, own, context).catch(async (error) => {
@@ -110,4 +112,18 @@ export async function runHandler(
     await streams.close("succeeded");
     return arrived(result instanceof GivenResults ? await result.toArray() : result);
   });
+}
+
+const signals = new WeakMap<RunningTry, AbortSignal>();
+
+/** The signal of a try, which also follows `given`. Its listeners run in the try's context. */
+function signalOf(call: RunningTry, given: AbortSignal): AbortSignal {
+  const known = signals.get(call);
+  if (known) return known;
+  const both = new AbortController();
+  signals.set(call, both.signal);
+  for (const each of [given, call.signal]) {
+    onAbort(each, (reason) => call.within(() => both.abort(reason)));
+  }
+  return both.signal;
 }

@@ -24,6 +24,8 @@ export interface RunningTry {
   readonly isOver: boolean;
   /** It has returned, or the workflow has stopped waiting for it. */
   readonly hasEnded: boolean;
+  /** Calls `action` in the async context of this try, as abort listeners need it. */
+  within(action: () => void): void;
 }
 
 /** The workflow, one input of a chunk, or a branch of a race. */

@@ -1,5 +1,6 @@
 /** What functions and the sources of maps share: tries, with a retry policy and time limits. */
 
+import { AsyncResource } from "node:async_hooks";
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
@@ -16,7 +17,7 @@ import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.t
 import type { FailedTry, StepRecord } from "../../../task/step-record.ts";
 import { failedTriesIn, withFailedTry } from "../../../task/step-tries.ts";
 import type { StepFacts } from "../engine/journal.ts";
-import { type RunningTry, runIn, useContexts } from "../engine/scope.ts";
+import { type RunningTry, runIn, type Scope, useContexts } from "../engine/scope.ts";
 import type { Step } from "../engine/step.ts";
 import type { StepState } from "../engine/step-state.ts";
 
@@ -33,10 +34,11 @@ class Try implements RunningTry {
   readonly isUndo: boolean;
   isOver = false;
   hasEnded = false;
-  readonly abort = new AttemptAbort();
   /** Rejects when the workflow stops waiting for the call. */
   readonly cutOff = createDeferred<never>();
   readonly timers: CancelTimer[] = [];
+  readonly #abort = new AttemptAbort();
+  #context: AsyncResource | undefined;
 
   constructor({ name, key, kind, facts }: Step, attempt: number) {
     this.step = name;
@@ -48,7 +50,30 @@ class Try implements RunningTry {
   }
 
   get signal(): AbortSignal {
-    return this.abort.signal;
+    return this.#abort.signal;
+  }
+
+  /** Why it was told to stop. */
+  get aborted(): AbortReason | undefined {
+    return this.#abort.reason;
+  }
+
+  /** Calls `work` in the context of this try. */
+  run<Out>(scope: Scope, work: (call: RunningTry) => Out): Out {
+    return runIn({ scope, call: this }, () => {
+      this.#context = new AsyncResource("etask.try");
+      return work(this);
+    });
+  }
+
+  within(action: () => void): void {
+    if (this.#context) this.#context.runInAsyncScope(action);
+    else action();
+  }
+
+  /** Listeners run in the context of whoever aborts, and `ctx.signal` depends on the context. */
+  abort(reason: AbortReason): void {
+    this.within(() => this.#abort.abort(reason));
   }
 }
 
@@ -73,14 +98,14 @@ export class Tries {
   /** Tells the running try to stop. A cancel stops an undo only by ending the attempt (rule 11). */
   abort(reason: AbortReason): void {
     if (this.#try?.isUndo && reason === "cancelled" && !this.#step.engine.isClosed) return;
-    this.#try?.abort.abort(reason);
+    this.#try?.abort(reason);
   }
 
   /** The same, and stops waiting for it after a grace. */
   stop(): void {
     const call = this.#try;
     const cutOff = () => {
-      call?.abort.abort("cancelled");
+      call?.abort("cancelled");
       call?.cutOff.reject(call);
     };
     this.abort("cancelled");
@@ -126,7 +151,7 @@ export class Tries {
     } catch (error) {
       thrown = isSnooze(error) ? new Error(thrownDirectiveText(error)) : error;
     }
-    const why = call.abort.reason;
+    const why = call.aborted;
     if (this.#step.engine.isClosed || (why !== undefined && why !== "timeout")) {
       this.#step.state = { is: "deferred" };
       return undefined;
@@ -174,7 +199,7 @@ export class Tries {
     const { softMs, hardMs } = this.timeout ?? host.policy.timeout ?? {};
     const limit = (ms: number | undefined, isHard: boolean) => {
       const exceed = () => {
-        call.abort.abort("timeout");
+        call.abort("timeout");
         if (!this.timeout) host.policy.timedOut();
         if (isHard) call.cutOff.reject(call);
       };
@@ -184,7 +209,7 @@ export class Tries {
     limit(hardMs, true);
     this.#try = call;
     const release = useContexts();
-    const running = runIn({ scope: this.#step.scope, call }, () => work(call)).finally(() => {
+    const running = call.run(this.#step.scope, work).finally(() => {
       call.isOver = true;
       release();
     });
