@@ -71,3 +71,16 @@ test.each(Object.entries(CORRECT))("determinism: a test passes with %s", async (
   await using t = await testApp({ tasks: [flow, echo], logger: false });
   expect(await t.run(flow, undefined)).toBe("done");
 });
+
+test.each([1, 3])("determinism: %i steps with random names do not run on and on", async (count) => {
+  let calls = 0;
+  let names = 0;
+  const flow = flowOf(async (ctx) => {
+    for (let n = 0; n < count; n += 1) await ctx.step(`charge ${++names}`, () => ++calls);
+    await step(ctx, "close");
+  });
+  await using t = await testApp({ tasks: [flow], logger: false });
+  await expect(t.run(flow, undefined)).rejects.toThrow("no longer requested the step charge 1.");
+  await t.clock.advance("1s");
+  expect(calls).toBe(count + 1);
+});

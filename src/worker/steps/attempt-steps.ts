@@ -40,6 +40,7 @@ export class AttemptSteps implements StepsHost {
   readonly #deps: StepsWorker;
   /** In tests: what each call of the handler has requested. */
   #traces: WeakMap<object, CallTrace> | undefined;
+  #hasDiffered = false;
   #replayed: { readonly revision: Revision; readonly steps: number };
 
   constructor(worker: StepsWorker, run: StepsRun, options: StepsOptions) {
@@ -172,6 +173,8 @@ export class AttemptSteps implements StepsHost {
     if (!this.#deps.rehearsal?.replays(steps, this.#replayed.steps)) return false;
     this.#replayed = { revision, steps };
     this.#checkReplay();
+    // The test has failed. Each further replay would run the steps that differ once more.
+    if (this.#hasDiffered) return false;
     rehearsed.again();
     return true;
   }
@@ -191,7 +194,9 @@ export class AttemptSteps implements StepsHost {
     if (!trace) return;
     rehearsal.traces.set(this.attempt.id, trace);
     const error = earlier && trace.differenceFrom(earlier);
-    if (error) rehearsal.fail(error);
+    if (!error) return;
+    this.#hasDiffered = true;
+    rehearsal.fail(error);
   }
 
   leave(outcome: Outcome): void {
