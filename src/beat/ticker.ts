@@ -46,7 +46,7 @@ import {
 } from "../schedule/next-step.ts";
 import { isScheduleName } from "../schedule/resolve-schedule.ts";
 import { advancePart, callOf, joinPart, runPart } from "../schedule/run-part.ts";
-import { type RunNow, readRuns } from "../schedule/runs.ts";
+import { type RunNow, readRunsToChange } from "../schedule/runs.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
 import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
@@ -192,7 +192,7 @@ class Ticker implements ActingSink {
     const { clock } = this.#deps;
     const { name, record } = stored;
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
-    const runs = await readRuns(this.#store, record.runs);
+    const runs = await readRunsToChange(this.#store, stored);
     const step = nextStep(name, record, runs, clock.now());
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);

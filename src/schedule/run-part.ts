@@ -14,6 +14,7 @@ import {
   claimOfRuns,
   type DefinitionRecord,
   encodeSchedule,
+  OPEN_RUNS_MAX,
   RUNS_KEPT,
   type RunRecord,
   type ScheduleRecord,
@@ -105,14 +106,25 @@ export function joinPart(
   return debouncePart(task, { input, limits, priority, tagged: definition, how: debounce }, now);
 }
 
-/** Adds a run to the record. If there are too many, those that have ended are dropped first. */
+/**
+ * Adds a run to the record, whose runs must have the ends that were just read. If there are too
+ * many, those that have ended are dropped. The others hold back later runs, so they stay up to a
+ * higher bound, at which the oldest triggered one goes.
+ */
 export function withRun(record: ScheduleRecord, run: RunRecord): ScheduleRecord {
   const runs = [...record.runs, run];
+  const mayOverlap = record.definition.overlap === "allow";
   while (runs.length > RUNS_KEPT) {
     const ended = runs.findIndex(({ end }) => end !== undefined);
-    runs.splice(Math.max(ended, 0), 1);
+    if (ended >= 0 || mayOverlap) runs.splice(Math.max(ended, 0), 1);
+    else if (runs.length <= OPEN_RUNS_MAX) break;
+    else runs.splice(Math.max(runs.slice(0, -1).findIndex(isTriggered), 0), 1);
   }
   return { ...record, fired: record.fired + 1, runs };
+}
+
+function isTriggered({ triggered }: RunRecord): boolean {
+  return triggered === true;
 }
 
 function requestOf(schedule: string, definition: DefinitionRecord, run: RunRecord, at: number) {

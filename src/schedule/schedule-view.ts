@@ -50,7 +50,7 @@ export interface ScheduleView extends SettingsView {
   readonly nextRun: Date | undefined;
   /** The instant of its last run that was not triggered by hand. */
   readonly lastRun: Date | undefined;
-  /** The last 10 runs, in order. */
+  /** The last 10 runs, in order; more while more have not ended. */
   readonly runs: readonly RunView[];
   /** Number of instants that created a task, and of those that did not. */
   readonly fired: number;

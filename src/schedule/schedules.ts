@@ -42,7 +42,7 @@ import {
 } from "./resolve-schedule.ts";
 import { nextTick, nextTicks, type RhythmRecord } from "./rhythm.ts";
 import { callOf, joinPart, runPart, withRun } from "./run-part.ts";
-import { type RunNow, readRuns } from "./runs.ts";
+import { type RunNow, readRuns, readRunsToChange, runRecord } from "./runs.ts";
 import {
   InvalidScheduleError,
   ScheduleConflictError,
@@ -276,7 +276,9 @@ export class Schedules {
       if (stored.record.runs.some(({ id }) => id === run.id)) {
         return this.#app.handle({ id: run.id, revision: stored.revision, created: true });
       }
-      const part = runPart(stored, withRun(stored.record, run), run, { sequence, now }, added);
+      const runs = (await readRunsToChange(this.#store, stored)).map(runRecord);
+      const next = withRun({ ...stored.record, runs }, run);
+      const part = runPart(stored, next, run, { sequence, now }, added);
       const [result] = await this.#store.commit([part]);
       const changed = result?.reads[1]?.modRevision !== stored.revision;
       if (!result || (!result.applied && changed && !result.reads[0])) return AGAIN;

@@ -206,3 +206,53 @@ test("overlap: a run that was retried by hand is the run under way", async () =>
   await world.clock.advance(7_000);
   expect(s.ticked("s")).toEqual([10, 20, 40]);
 });
+
+type Setup = Awaited<ReturnType<typeof setup>>;
+
+/** Triggers runs one after the other. Returns their ids. */
+async function trigger(s: Setup, count: number, ends: boolean): Promise<string[]> {
+  const ids: string[] = [];
+  while (ids.length < count) {
+    const { id } = await s.world.drive(s.app.schedules.trigger("s"));
+    await s.world.until(() => s.started().includes(id));
+    if (ends) s.held.calls.at(-1)?.end.resolve("done");
+    await s.world.clock.advance(10);
+    ids.push(id);
+  }
+  return ids;
+}
+
+test.each([
+  ["skip", true],
+  ["skip", false],
+  ["bufferOne", true],
+  ["bufferAll", false],
+  ["cancelOther", true],
+] as const)(
+  "overlap: %s: no triggers hide a run (each ends at once: %s)",
+  async (overlap, ends) => {
+    await using s = await setup(overlap);
+    await s.world.clock.advance(11_000);
+    await trigger(s, 12, ends);
+    await s.end(...steps(12));
+    await s.world.clock.advance(10_000);
+    expect(s.ticked("s")).toEqual([10]);
+    expect(s.held.calls[0]?.ctx.signal.aborted).toBe(overlap === "cancelOther");
+    await s.end(0);
+    await s.world.clock.advance(8_000);
+    expect(s.ticked("s").length).toBeGreaterThan(1);
+    expect((await s.view()).runs).toHaveLength(10);
+  },
+);
+
+test.each([
+  ["skip", 100],
+  ["allow", 10],
+] as const)("overlap: %s: a schedule remembers at most %i runs", async (overlap, most) => {
+  await using s = await setup(overlap);
+  await s.world.clock.advance(11_000);
+  for (const _ of steps(most + 1)) await s.app.schedules.trigger("s");
+  const ids = (await s.view()).runs.map(({ id }) => id);
+  expect(ids).toHaveLength(most);
+  expect(ids.includes(s.idAt("s", 10))).toBe(overlap === "skip");
+});
