@@ -41,7 +41,6 @@ import {
 import type { TaskWhy } from "../broker/why/reason.ts";
 import { whyOf } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { removeTask } from "../task/change.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -86,6 +85,8 @@ import { inputOf } from "../task/read/task-payloads.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
+import { isBeingRemoved } from "../task/remove-steps.ts";
+import { removeTask } from "../task/remove-task.ts";
 import type { App } from "./app.ts";
 import type { TaskServices } from "./task-services.ts";
 
@@ -223,7 +224,7 @@ export class Tasks {
       });
       task = await readTask(store, found);
     }
-    return task && viewOf(task);
+    return task && !isBeingRemoved(task) ? viewOf(task) : undefined;
   }
 
   /**

@@ -34,6 +34,7 @@ import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import { isBeingRemoved } from "../task/remove-steps.ts";
 import { type JoiningCall, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
@@ -162,7 +163,7 @@ export class BackendHandle implements TaskHandle {
     requireNoOptions("state", extra);
     const read = ({ store }: HandleParts) => readTask(store, this.id);
     const task = await this.#use(read, (undecided) => undecided);
-    if (!task) throw new TaskNotFoundError(this.id);
+    if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
 

@@ -6,12 +6,14 @@
  * consists of many tasks, only some are shown, the most interesting ones first. Inputs and results
  * of the others are dropped, because there may be a thousand large ones.
  */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { isCallbackSeed } from "../task/callback-token.ts";
+import { isDiscarded } from "../task/discarded-signals.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { shownFailure } from "../task/failure.ts";
 import { stepOfTask, takeForgotten } from "../task/forgotten-steps.ts";
@@ -22,10 +24,10 @@ import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
-import type { StateRecord } from "../task/records/records.ts";
+import type { SpecRecord, StateRecord } from "../task/records/records.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
 import {
-  CHUNK_STEP,
+  chunkKey,
   type PassedSteps,
   racesIn,
   readJournal,
@@ -134,7 +136,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
     const { id } = node.stored;
     const [{ steps, passed }, unread, raced] = await Promise.all([
       readJournal(store, id, revision),
-      unreadOf(store, id, revision),
+      unreadOf(store, node.stored.spec, revision),
       readRaces(store, id, revision),
     ]);
     const [own, marked] = [new Map(steps), new Map(raced.steps)];
@@ -166,9 +168,14 @@ export async function readStepResult(
   return undefined;
 }
 
-async function unreadOf(store: Store, id: string, revision: Revision): Promise<readonly string[]> {
+async function unreadOf(
+  store: Store,
+  { id, signalsAfter }: SpecRecord,
+  revision: Revision,
+): Promise<readonly string[]> {
   const { entries } = await store.range(signalsRange(id), { limit: UNREAD_MAX, revision });
-  return inOrder(entries).map(({ key }) => signalInKey(key));
+  const kept = entries.filter((entry) => !isDiscarded(entry, signalsAfter));
+  return inOrder(kept).map(({ key }) => signalInKey(key));
 }
 
 function withoutPayloads({ spec, state, ...task }: StoredTask): StoredTask {
@@ -219,7 +226,7 @@ function treeOf(node: Node): TaskTree {
   }
   const names = [...new Set([...steps.keys(), ...byName.keys()])].filter(
     // The progress of a chunk is an internal detail.
-    (name) => !(stored.spec.chunk && name === CHUNK_STEP),
+    (name) => !(stored.spec.chunk && name === chunkKey(stored.spec)),
   );
   const firstOf = (name: string) => byName.get(name)?.[0]?.stored;
   const revisionOf = (name: string) =>

@@ -162,7 +162,7 @@ export class Beat implements AsyncDisposable {
     let id = "";
     const value = () => {
       id = random.hex(8);
-      const knows = { ...KNOWLEDGE, calls: true };
+      const knows = { ...KNOWLEDGE, calls: true, defers: true };
       return encodeRecord({ id, host: hostname(), pid: process.pid, at: clock.now(), ...knows });
     };
     const election = { key: LEADER_KEY, value, ttlMs: this.#options.leaseTtlMs };

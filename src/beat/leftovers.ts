@@ -6,23 +6,37 @@
  * commit each, so a small one does not wait for a large one. Steps that were told to stop are
  * checked every {@link POLL_MS}; when none is active any more, the key is removed.
  *
+ * The key also stands for two other intents. A deferred run starts in the commit that removes it
+ * (`broker/retry/deferral.ts`). And the removal of a workflow is finished here if its caller has
+ * not done so in time (`task/remove-steps.ts`).
+ *
  * If the process dies, the next leader starts with all existing keys. Every write is guarded by the
  * state of the ended task, so any number of these loops is harmless.
  */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
+import { startDeferred } from "../broker/retry/deferral.ts";
 import { keyUnchanged } from "../store/part.ts";
-import type { Entry, WatchBatch } from "../store/store.ts";
+import type { Entry, Revision, WatchBatch } from "../store/store.ts";
 import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
 import { decodeOver, overDeletes } from "../task/over.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
 import { mustKeepEntries, readOr } from "../task/read/task-reader.ts";
+import { isDeferred } from "../task/records/current.ts";
+import { isBeingRemoved, removalOf, removingSteps } from "../task/remove-steps.ts";
+import { removePart } from "../task/remove-task.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const POLL_MS = 1_000;
+/** A deferred run waits for its steps, so they are checked sooner at first. */
+const DEFERRED_POLL_MS = 20;
+/** How long a removal is left to its caller. */
+const REMOVAL_MS = 2_000;
 /** Most trees that have a turn at once. */
 const TREES_AT_ONCE = 8;
 /** Pause after each turn, so that other work gets its share of the store. */
@@ -36,10 +50,15 @@ export function runLeftovers(beat: BeatDeps, signal: AbortSignal): Promise<void>
 /** What is known of the steps of an ended task. */
 interface Tree {
   readonly entry: Entry;
+  /** The revision of the state by which the commits of `course` are guarded. */
+  stateRevision?: Revision;
   /** Cancels them, one commit per step of the generator. */
-  course?: AsyncGenerator<void, readonly string[]>;
+  course?: AsyncGenerator<void, readonly string[]> | undefined;
   /** Steps that were told to stop. */
-  left?: readonly string[];
+  left?: readonly string[] | undefined;
+  pollMs?: number;
+  /** Removes them in the same way. */
+  removal?: AsyncGenerator<void, boolean>;
   /** Time of its next turn, on the monotonic clock. */
   dueAt: number;
 }
@@ -94,6 +113,15 @@ class Leftovers implements ActingSink {
     if (this.#trees.delete(key)) this.#trees.set(key, tree);
     const ended = await endedBy(store, entry);
     if (!ended || mustKeepEntries(ended)) return this.#forget(tree);
+    const { task } = ended;
+    if (task && isBeingRemoved(task)) return this.#remove(tree, task);
+    if (tree.stateRevision !== ended.stateRevision) {
+      Object.assign(tree, {
+        stateRevision: ended.stateRevision,
+        course: undefined,
+        left: undefined,
+      });
+    }
     if (tree.left) tree.left = await cancelBelow(store, this.#beat, ended, tree.left);
     else {
       tree.course ??= cancelSteps(store, this.#beat, ended);
@@ -101,6 +129,7 @@ class Leftovers implements ActingSink {
       if (!done) return;
       tree.left = value;
     }
+    if (task && isDeferred(task.state)) return this.#start(tree, task);
     if (tree.left.length > 0) {
       tree.dueAt = clock.monotonic() + POLL_MS;
       return;
@@ -109,6 +138,27 @@ class Leftovers implements ActingSink {
     const guards = [keyUnchanged(key, entry.modRevision)];
     await store.commit([{ guards, writes: overDeletes(idOfOverKey(key), record) }]);
     this.#forget(tree);
+  }
+
+  async #start(tree: Tree, task: StoredTask): Promise<void> {
+    const { store, clock } = this.#beat;
+    const open = tree.left?.length ? tree.left : await startDeferred(store, clock, task);
+    if (open === "started") return this.#forget(tree);
+    tree.left = open;
+    tree.pollMs = tree.pollMs ? Math.min(2 * tree.pollMs, POLL_MS) : DEFERRED_POLL_MS;
+    tree.dueAt = clock.monotonic() + tree.pollMs;
+  }
+
+  async #remove(tree: Tree, task: StoredTask): Promise<void> {
+    const { store, clock } = this.#beat;
+    if (!tree.removal) {
+      tree.removal = removingSteps(store, removalOf(task));
+      tree.dueAt = clock.monotonic() + REMOVAL_MS;
+      return;
+    }
+    const { done, value: isEmpty } = await tree.removal.next();
+    if (done && isEmpty) await store.commit([removePart(task)]);
+    if (done) this.#forget(tree);
   }
 
   /** Keeps a newer entry, in case the task was retried and has ended again. */

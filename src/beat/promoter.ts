@@ -8,7 +8,7 @@
  * entries that contradict their task are dropped. A task that comes due after its latest start
  * expires. A task whose spec is damaged fails. A task with a damaged state, or with records of a
  * newer etask, keeps its entry. A task that sleeps between two steps without a time of its own is
- * only checked (`broker/moves/forgotten.ts`).
+ * only checked (`broker/moves/forgotten.ts`), and so is a deferred run.
  *
  * If the process dies, another promoter continues; without any, entries wait.
  */
@@ -16,6 +16,7 @@
 import { sleepOnPart } from "../broker/moves/forgotten.ts";
 import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
+import { stayDeferredPart } from "../broker/retry/deferral.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
@@ -23,7 +24,7 @@ import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { dueRange, dueTime, idOfDueKey } from "../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, isId } from "../task/keys/names.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
-import { currentState } from "../task/records/current.ts";
+import { currentState, isDeferred } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
 import type { SpecRecord, StateRecord } from "../task/records/records.ts";
 import type { BeatDeps } from "./leadership.ts";
@@ -98,6 +99,7 @@ async function partOf(store: Store, due: Entry, now: number): Promise<Part | boo
   if (task) {
     const overdue = overdueState(task, now);
     if (overdue) return endOverdue(store, task, overdue, now);
+    if (isDeferred(task.state)) return stayDeferredPart(store, task, now);
     return (await sleepOnPart(store, due, task, now)) ?? promotePart(due, task, now);
   }
   const { failedMs } = DEFAULT_RETENTION;

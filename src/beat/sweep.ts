@@ -9,11 +9,11 @@ import { readBelongings } from "../task/belongings.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { startKey } from "../task/keys/signal-keys.ts";
-import { readOr, readRecords } from "../task/read/task-reader.ts";
+import { readOr, readRecords, readTask } from "../task/read/task-reader.ts";
 import { readStartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { decodeState } from "../task/records/decode.ts";
 import { isFinal } from "../task/records/state.ts";
-import { DELETIONS_MAX, removeSteps } from "../task/remove-steps.ts";
+import { DELETIONS_MAX, hidingWrites, isBeingRemoved, removeSteps } from "../task/remove-steps.ts";
 
 /**
  * Most deletions in one commit, as many writes as other large commits have. Other writers wait for
@@ -118,7 +118,10 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   }
   if (state?.state === "succeeded" && (await awaitsRestart(store, id, modRevision))) return null;
   guards.push(keyUnchanged(stateKey, found?.modRevision ?? 0));
-  if (!(await removeSteps(store, { id, since: modRevision, guards }))) return null;
+  // The entry is the intent: the next sweep finishes the removal.
+  const task = await readTask(store, id);
+  const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
+  if (!(await removeSteps(store, { id, since: modRevision, guards, intent }))) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
@@ -127,7 +130,7 @@ async function awaitsRestart(store: Store, id: string, since: Revision): Promise
   const signals = await readStartSignals(store, id, since);
   if (signals.unread === 0) return false;
   const { task, unreadable } = await readRecords(store, id);
-  return task ? startsAgain(task.spec, signals) : unreadable !== undefined;
+  return task ? !isBeingRemoved(task) && startsAgain(task.spec, signals) : unreadable !== undefined;
 }
 
 /**

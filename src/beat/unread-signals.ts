@@ -2,13 +2,14 @@
  * Checks a task for as long as it has unread signals from `signalOrStart`. One that has succeeded
  * over them without seeing them is started again. Any other end is recorded for diagnosis.
  */
+
 import { createIdSource } from "../base/time/ids.ts";
-import { restartPart } from "../broker/moves/restart.ts";
-import { nextRoundSpec } from "../broker/moves/wait-again.ts";
+import { restartFor } from "../broker/enqueue/signal-or-start.ts";
+import { beginRun } from "../broker/retry/begin-run.ts";
 import { del, keyUnchanged, put } from "../store/part.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Entry } from "../store/store.ts";
-import { TaskNotUniqueError } from "../task/failure.ts";
+import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { readStartSignals, type StartSignals, startsAgain } from "../task/read/unread-signals.ts";
@@ -49,15 +50,14 @@ export async function checkSignals(beat: BeatDeps, entry: Entry, id: string): Pr
 async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals): Promise<boolean> {
   if (!startsAgain(task.spec, signals)) return false;
   const { store, clock, random } = beat;
-  const again = { input: signals.input, signalsRead: signals.read };
-  const { dueAt: _past, ...spec } = nextRoundSpec(task.spec, again, clock.now());
-  const sequence = createIdSource(clock, random)();
+  const facts = { clock, sequence: createIdSource(clock, random)() };
   try {
-    const part = await restartPart(store, beat, task, { ...spec, sequence });
-    return part !== undefined && (await store.commit([part]))[0]?.applied === true;
+    const part = await beginRun(store, task, await restartFor(store, task.spec, signals), facts);
+    return (await store.commit([part]))[0]?.applied === true;
   } catch (error) {
-    // A later check starts it, when the other task has released the key.
-    if (error instanceof TaskNotUniqueError) return false;
+    // A later check starts it when its key is free and its steps have stopped, unless it is gone.
+    const obstacles = [TaskNotUniqueError, TaskNotEndedError, TaskNotFoundError];
+    if (obstacles.some((obstacle) => error instanceof obstacle)) return false;
     throw error;
   }
 }

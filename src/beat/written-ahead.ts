@@ -58,7 +58,7 @@ function fromAhead({ id, spec, state }: StoredTask, now: number): TaskFromAhead 
   if (current.state !== "scheduled" || dueAt === undefined || !isFromAhead(at, now)) return;
   // A date means the same on every clock, and so does the instant of a schedule.
   if (state ? state.dated : (spec.dated ?? spec.schedule)) return;
-  if (asleep && asleep.until === undefined) return;
+  if (current.deferred || (asleep && asleep.until === undefined)) return;
   return { id, aheadMs: at - now, delayMs: asleep ? undefined : Math.max(0, dueAt - at) };
 }
 

@@ -25,20 +25,12 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
-import {
-  type Edit,
-  editPart,
-  editText,
-  resolveEdit,
-  resolveManualRetry,
-  resolveReschedule,
-} from "./moves/edit.ts";
+import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
-import { olderWorkersWarning, planRetry } from "./retry/plan.ts";
-import { replayPausedPart } from "./retry/replay-paused.ts";
-import { redrivePart } from "./retry/retry.ts";
+import { readEndedRun } from "./retry/ended-run.ts";
+import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
 
 /** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
@@ -133,12 +125,11 @@ export class TaskEditor implements TaskControl {
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       const edit = await this.#withNewInput(task, given);
-      const part = isPaused(task.state)
-        ? replayPausedPart(task, edit, clock.now())
-        : await redrivePart(this.#store, task, edit, { clock, sequence });
-      const plan = await planRetry(this.#store, task, edit);
-      plan.warnings.push(...(await olderWorkersWarning(this.#store, task)));
-      return { ...(!edit.dryRun && { part }), answer: { task, plan } };
+      const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, {
+        clock,
+        sequence,
+      });
+      return { ...part, answer: { task, plan } };
     };
     const { answer, revision } = await this.#act("retry", id, given, decide);
     const { reruns, keeps, warnings, lateResults } = answer.plan;
@@ -154,7 +145,9 @@ export class TaskEditor implements TaskControl {
     const edit = this.#taken(given);
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
-      const part = editPart(task, await this.#withNewInput(task, edit), this.#runtime.clock.now());
+      const hasSteps = edit.input !== undefined && (await hasRunSteps(this.#store, task));
+      const changed = await this.#withNewInput(task, edit);
+      const part = editPart(task, changed, this.#runtime.clock.now(), hasSteps);
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };
     const { revision } = await this.#act("edit", id, edit, decide);
@@ -189,4 +182,12 @@ export class TaskEditor implements TaskControl {
     const input = await resolveNewInput(this.#store, spec, definition, edit.input.value);
     return { ...edit, input };
   }
+}
+
+/** Whether a task has run steps since a retry last gave it another input. */
+async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
+  const { spec, state } = task;
+  if (state?.steps !== 1) return false;
+  if (spec.firstRound === undefined || spec.firstRound !== spec.round) return true;
+  return (await readEndedRun(store, task)).records.size > 0;
 }

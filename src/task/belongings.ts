@@ -51,7 +51,9 @@ export async function readBelongings(
   const keys = [
     ...tasks.flatMap(keysOf),
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
-    ...[...owners].flatMap((owner) => [bellKey(owner), overKey(owner)]),
+    ...[...owners].map(bellKey),
+    // Its own goes with the task, because it may stand for the intent to remove it.
+    ...[...owners].slice(1).map(overKey),
   ];
   if (keys.length > most) return undefined;
   return { ended: tasks.every(stepEnded), keys };

@@ -1,8 +1,10 @@
 /** A request never joins a task that is being cancelled or undone: nothing would serve it. */
+
 import { isDeepStrictEqual } from "node:util";
 import { EtaskError } from "../base/errors.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { readOr, readTask, type StoredTask } from "./read/task-reader.ts";
+import { loopRound } from "./records/current.ts";
 import { decodeSpec } from "./records/decode.ts";
 import type { SpecRecord } from "./records/records.ts";
 import { isFinal } from "./records/state.ts";
@@ -37,7 +39,7 @@ export function isOtherRequest(spec: SpecRecord, there: Entry | undefined): bool
   const stored = there && readOr(there, decodeSpec);
   if (!stored || stored.name !== spec.name || stored.sequence === spec.sequence) return false;
   // A loop no longer has the input with which it was enqueued.
-  return (stored.round ?? 1) === 1 && !isDeepStrictEqual(stored.input, spec.input);
+  return loopRound(stored) === 1 && !isDeepStrictEqual(stored.input, spec.input);
 }
 
 /** Checks a request whose id belongs to the spec `there`. @throws TaskCancellingError */

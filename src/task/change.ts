@@ -2,30 +2,17 @@
  * Changes to a task from outside its attempts: read it, decide, and commit if it is still as read.
  */
 
-import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
-import { del, type Guard, keyUnchanged, type Part } from "../store/part.ts";
+import { type Guard, keyUnchanged, type Part } from "../store/part.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { cleanUpTrees } from "./cleanup.ts";
-import { deadlineDeletes } from "./deadline-entries.ts";
-import {
-  TaskEndedError,
-  TaskHasParentError,
-  TaskNotFoundError,
-  TaskRunningError,
-} from "./failure.ts";
+import { TaskEndedError, TaskNotFoundError, TaskRunningError } from "./failure.ts";
 import { type IfRevision, requireUnchanged } from "./if-revision.ts";
-import { attemptKeys, taskKey } from "./keys/keyspace.ts";
-import { logKeys } from "./keys/log-keys.ts";
-import { removingKey } from "./keys/step-keys.ts";
-import { dismissFindings, mayHaveFinding } from "./lasting-findings.ts";
+import { taskKey } from "./keys/keyspace.ts";
 import { LoopHold } from "./loop-hold.ts";
 import { readTask, type StoredTask, type TaskRecords } from "./read/task-reader.ts";
 import { currentState } from "./records/current.ts";
-import { entriesOf } from "./records/index-entries.ts";
 import type { StateRecord } from "./records/records.ts";
 import { isFinal } from "./records/state.ts";
-import { removeSteps } from "./remove-steps.ts";
 
 /** Holds while the task's state is as it was read. */
 export function stateAsRead({
@@ -106,70 +93,4 @@ export function requireWaiting({ spec, state }: StoredTask): StateRecord {
     `Task ${spec.id} has already ended (${current.state}); only a waiting task can be edited. ` +
       "Nothing was changed.",
   );
-}
-
-/**
- * Removes a task that waits or has ended, with all its records and steps. Returns whether the task
- * existed.
- *
- * @throws TaskRunningError (`TASK_RUNNING`) while it runs, or sleeps between two of its steps.
- * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step of another one.
- */
-export async function removeTask(
-  store: Store,
-  id: string,
-  options: IfRevision = {},
-  findings: "dismiss" | "keep" = "dismiss",
-): Promise<boolean> {
-  requireKnownKeys("remove", options, ["ifRevision"]);
-  const decide = async (task: StoredTask) => {
-    const { parent } = task.spec;
-    if (parent) throw new TaskHasParentError(id, parent.id);
-    const { state, steps } = currentState(task.spec, task.state);
-    if (state === "running") {
-      throw new TaskRunningError(`Task ${id} is running; a running task cannot be removed.`);
-    }
-    const ended = { id, since: task.stateRevision, guards: taskAsRead(task) };
-    const done = steps !== 1 || (isFinal(state) && (await removeSteps(store, ended)));
-    if (done) return { part: removePart(task), answer: task };
-    throw new TaskRunningError(
-      `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
-    );
-  };
-  try {
-    const { answer: task, revision } = await changeTask(store, id, decide, options);
-    const state = currentState(task.spec, task.state);
-    const mayLeaveKeys = task.spec.tags ?? state.steps ?? state.logged;
-    // The task is gone in any case, and after a failure the Beat cleans up.
-    if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, revision]])).catch(() => {});
-    if (findings === "keep") return true;
-    // After a failure a finding stays, and says how to dismiss it.
-    if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id).catch(() => {});
-    if (state.steps) await dismissFindings(store, id, "steps").catch(() => {});
-    return true;
-  } catch (error) {
-    if (error instanceof TaskNotFoundError) return false;
-    throw error;
-  }
-}
-
-/** Removes a task that waits or has ended, with all its keys, if it is still as it was read. */
-export function removePart(task: StoredTask): Part {
-  const { spec } = task;
-  const { id } = spec;
-  const state = currentState(spec, task.state);
-  return {
-    guards: taskAsRead(task),
-    writes: [
-      del(taskKey(id, "spec")),
-      del(taskKey(id, "state")),
-      del(taskKey(id, "progress")),
-      del(taskKey(id, "cancel")),
-      ...attemptKeys(id, state.attempt).map(del),
-      ...(state.logged ? logKeys(id).map(del) : []),
-      ...entriesOf(spec, state).map(({ key }) => del(key)),
-      ...deadlineDeletes(task),
-      ...(state.steps === 1 ? [del(removingKey(id))] : []),
-    ],
-  };
 }

@@ -5,7 +5,7 @@
  */
 import type { SpecRecord } from "./records/records.ts";
 
-type Forgetting = Pick<SpecRecord, "round" | "forgot">;
+type Forgetting = Pick<SpecRecord, "round" | "forgot" | "chunk">;
 
 /** The key of a step now, given the one that follows from its name; that never starts with `_`. */
 export function currentKey({ round = 1, forgot }: Forgetting, own: string): string {
@@ -36,7 +36,8 @@ export function stepOfRecord(key: string): string {
 /** Whether a record belongs to a forgotten step, or is the undo of a step that is final. */
 export function isForgotten(spec: Forgetting, key: string): boolean {
   if (isUndoKey(key) && spec.forgot?.[key] !== undefined) return true;
-  const step = stepOfRecord(key);
+  // The steps of a chunk begin with the index of their input.
+  const step = stepOfRecord(spec.chunk ? key.replace(/^\d+\./, "") : key);
   return currentKey(spec, ownKey(step)) !== step;
 }
 

@@ -8,6 +8,14 @@ import type { StoredTask } from "./read/task-reader.ts";
 import type { SpecRecord, StateRecord } from "./records/records.ts";
 import { type PassedSteps, raceIn, type StoredStep } from "./step-record.ts";
 
+/** What the caller of a retry says about steps, by their names. */
+export interface RetryChoice {
+  /** The step from which the task runs again. */
+  readonly from?: string;
+  /** Failures, waits and stale steps that run again in any case. A child's are `child/step`. */
+  readonly rerun?: readonly string[];
+}
+
 /** The task of a step. */
 export interface StepTask {
   readonly state?: StateRecord | undefined;

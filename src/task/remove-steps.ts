@@ -7,6 +7,9 @@
  * the same commit deletes everything. Otherwise children are deleted before their parents, so that
  * if the process dies half way, the next one finds the rest. The commit that removes the task
  * itself, last of all, deletes `removing/{id}` as well.
+ *
+ * For a top-level task, the first commit is a recorded intent ({@link removalOf}): readers no
+ * longer show the task, and the Beat finishes the removal if its caller dies.
  */
 
 import { PART_OPS_MAX } from "../store/limits.ts";
@@ -16,9 +19,15 @@ import { pagesOf } from "../store/range.ts";
 import { readingSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { keysOf, readBelongings, stepEnded } from "./belongings.ts";
+import { taskAsRead } from "./change.ts";
 import { bellKey, mailRange, overKey, removingKey, stepRange } from "./keys/step-keys.ts";
+import { overWrite } from "./over.ts";
+import { progressWrite } from "./progress.ts";
 import { tasksBelow } from "./read/steps-of.ts";
+import type { StoredTask } from "./read/task-reader.ts";
+import { currentState } from "./records/current.ts";
 import { WITH_STEPS } from "./records/form.ts";
+import { failedEntry } from "./records/index-entries.ts";
 
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;
@@ -33,44 +42,88 @@ export interface EndedTask {
   readonly since: Revision;
   /** Guards that hold while the task is as it was read. */
   readonly guards: readonly Guard[];
+  /** Further writes of the first commit. */
+  readonly intent?: readonly Write[];
+}
+
+/** Whether the removal of a task has begun. Such a task counts as gone for its users. */
+export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean {
+  return progress?.removing === stateRevision;
+}
+
+/**
+ * The writes that hide a task. The mark is in its progress, which every reader of the task gets,
+ * and every release removes with it.
+ */
+export function hidingWrites(task: StoredTask): Write[] {
+  if (isBeingRemoved(task)) return [];
+  const state = currentState(task.spec, task.state);
+  const { attempt, at } = state;
+  const mark = progressWrite(task.id, {
+    percent: 0,
+    silent: 1,
+    attempt,
+    at,
+    removing: task.stateRevision,
+  });
+  return state.state === "failed" ? [mark, del(failedEntry(task.spec, state).key)] : [mark];
+}
+
+/** The removal of an ended top-level workflow that a caller asks for. */
+export function removalOf(task: StoredTask): EndedTask {
+  const { id, stateRevision: since } = task;
+  const hiding = hidingWrites(task);
+  const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
+  return { id, since, guards: taskAsRead(task), intent };
 }
 
 /** Removes everything that belongs to an ended task. Returns whether all of it is gone. */
 export async function removeSteps(store: Store, task: EndedTask): Promise<boolean> {
-  const { id, since, guards } = task;
-  const note = put(removingKey(id), WITH_STEPS.encode({}));
-  const few = await readBelongings(store, id, since, DELETIONS_MAX);
-  if (few) return few.ended && commitAll(store, guards, [note, ...few.keys.map(del)]);
-  for await (const below of tasksBelow(store, id, { since })) if (!stepEnded(below)) return false;
-  return (await commitAll(store, guards, [note])) && removeMany(store, task);
+  for (const removal = removingSteps(store, task); ; ) {
+    const { done, value } = await removal.next();
+    if (done) return value;
+  }
 }
 
-/** Removes, in several commits, what belongs to a task whose `removing/{id}` is written. */
-async function removeMany(store: Store, { id, since }: EndedTask): Promise<boolean> {
-  const guards = [keyPresent(removingKey(id))];
-  const source = readingSince(new PageReader(store), since);
+/** Like {@link removeSteps}, and yields after each commit. */
+export async function* removingSteps(store: Store, task: EndedTask): AsyncGenerator<void, boolean> {
+  const { id, since, guards, intent = [] } = task;
+  const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
+  const few = await readBelongings(store, id, since, DELETIONS_MAX);
+  if (few) return few.ended && commitAll(store, guards, [...first, ...few.keys.map(del)]);
+  for await (const below of tasksBelow(store, id, { since })) if (!stepEnded(below)) return false;
+  if (!(await commitAll(store, guards, first))) return false;
+  const begun = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
-  const remove = async (keys: readonly string[]) => {
-    const full = deletes.length + keys.length > DELETIONS_MAX;
-    const held = !full || (await commitAll(store, guards, deletes));
-    if (full) deletes = [];
-    for (const key of keys) deletes.push(del(key));
-    return held;
-  };
-  const forget = async (owner: string) => {
-    for await (const keys of storedSteps(source, owner)) if (!(await remove(keys))) return false;
-    return remove([bellKey(owner), overKey(owner)]);
-  };
+  for await (const keys of keysInOrder(store, task)) {
+    if (deletes.length + keys.length > DELETIONS_MAX) {
+      if (!(await commitAll(store, begun, deletes))) return false;
+      deletes = [];
+      yield;
+    }
+    deletes.push(...keys.map(del));
+  }
+  return commitAll(store, begun, deletes);
+}
+
+/** The keys of all that belongs to a task, children first, in groups that go in one commit. */
+async function* keysInOrder(
+  store: Store,
+  { id, since }: EndedTask,
+): AsyncGenerator<readonly string[], void> {
+  const source = readingSince(new PageReader(store), since);
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
     const keys = keysOf(below);
     if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
-    else if (!(await remove(keys))) return false;
+    else yield keys;
   }
   for (const parent of parents.reverse()) {
-    if (!(await forget(parent.id)) || !(await remove(parent.keys))) return false;
+    yield* storedSteps(source, parent.id);
+    yield [bellKey(parent.id), overKey(parent.id), ...parent.keys];
   }
-  return (await forget(id)) && commitAll(store, guards, deletes);
+  yield* storedSteps(source, id);
+  yield [bellKey(id)];
 }
 
 /** The keys of a task's step records and mail, page by page. */

@@ -1,8 +1,10 @@
 /** The records of a task's steps, under `step/`. */
+
 import { decodeJson } from "../base/values/json.ts";
 import { afterKey, type KeyRange, pagesOf } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { currentKey } from "./forgotten-steps.ts";
 import { isRaceKey, racesRange, stepKey, stepRange } from "./keys/step-keys.ts";
 import { readOr } from "./read/task-reader.ts";
 import {
@@ -14,13 +16,15 @@ import {
   type Kinds,
   type RecordOf,
 } from "./records/record-members.ts";
-import type { ResolvedRecord } from "./records/records.ts";
+import type { ResolvedRecord, SpecRecord } from "./records/records.ts";
 
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
-/** The step under which a task with several inputs records how far it is. */
-export const CHUNK_STEP = "chunk";
+/** The key of the step under which a task with several inputs records how far it is. */
+export function chunkKey(spec: SpecRecord): string {
+  return currentKey(spec, "chunk");
+}
 
 /** Most steps of one task. */
 export const STEPS_MAX = 1_000;

@@ -1,5 +1,7 @@
 /** What a task stores about the undo of its steps (rule 11). */
+
 import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
+import { isDeferred } from "./records/current.ts";
 import type { Counts, StateRecord } from "./records/records.ts";
 import { isFinal } from "./records/state.ts";
 import type { StoredStep } from "./step-record.ts";
@@ -21,6 +23,11 @@ export function isUndoing({ undo }: Partial<Counts> = {}): boolean {
 /** Whether no step of a task may start any more. */
 export function hasClosed(state: StateRecord): boolean {
   return isFinal(state.state) || isUndoing(state);
+}
+
+/** Whether the tasks below this one that have not ended must be cancelled. */
+export function cancelsSteps(state: StateRecord): boolean {
+  return hasClosed(state) || isDeferred(state);
 }
 
 /** The records of undos among these, by the keys of their steps. */

@@ -36,6 +36,7 @@ import { noteRelease } from "../task/releases.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import type { Isolation } from "./isolation/isolation.ts";
+import { DeferredRuns } from "./peers/deferred-runs.ts";
 import { Inbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
 import { Presence } from "./peers/presence.ts";
@@ -118,6 +119,7 @@ export class Incarnation {
   readonly #permits: PermitView;
   readonly #following: Followers;
   readonly #endedTrees: EndedTrees;
+  readonly #deferredRuns: DeferredRuns;
   readonly #facts: WorkerFacts;
   /** The running idle tasks that can be preempted. */
   readonly #preemptible = new IdleWork();
@@ -148,13 +150,11 @@ export class Incarnation {
     this.#permits = new PermitView(worker, this.#budgetDeps(giveUp), callsAgent);
     const own = { worker, session, record, permits: this.#permits };
     this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
-    this.#inbox = new Inbox(store, deps.runtime, worker, {
-      cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
-      runs: (id) => this.#executor.runs(id),
-      listed: () => this.#unattended.wake(),
-    });
+    this.#inbox = this.#createInbox();
     this.#retries = this.#createRetryHandoff();
+    this.#deferredRuns = new DeferredRuns(store, deps.runtime);
     this.#executor = new Executor({
+      deferredRuns: this.#deferredRuns,
       store,
       coder: deps.coder,
       runtime: deps.runtime,
@@ -189,8 +189,7 @@ export class Incarnation {
       unlisted: () => void session.checkLease(),
     });
     this.#following = this.#followQueues();
-    const rescan = () => this.#following.rescan();
-    this.#endedTrees = new EndedTrees({ store, runtime: deps.runtime, rescan });
+    this.#endedTrees = this.#createEndedTrees();
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
     this.#unattended = this.#createUnattended(takenBatches);
     this.#rescuer = this.#createRescuer();
@@ -202,6 +201,20 @@ export class Incarnation {
     const giveUp = AbortSignal.any([ends, this.#session.lost]);
     setMaxListeners(0, giveUp);
     return { store: this.#deps.store, runtime: this.#deps.runtime, giveUp };
+  }
+
+  #createEndedTrees(): EndedTrees {
+    const { store, runtime } = this.#deps;
+    const rescan = () => this.#following.rescan();
+    return new EndedTrees({ store, runtime, rescan, deferredRuns: this.#deferredRuns });
+  }
+
+  #createInbox(): Inbox {
+    return new Inbox(this.#deps.store, this.#deps.runtime, this.worker, {
+      cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
+      runs: (id) => this.#executor.runs(id),
+      listed: () => this.#unattended.wake(),
+    });
   }
 
   #createRecentOutcomes(): RecentOutcomes {
@@ -383,6 +396,7 @@ export class Incarnation {
       }),
       runLoop("left queues", runtime, takingEnds, (signal) => this.#watchLeftQueues(signal)),
       runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
+      runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
     const forgetStrays = witnessStrays((source, ms) => this.#blame(source, ms));
     this.wake();

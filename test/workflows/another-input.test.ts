@@ -44,7 +44,9 @@ test("another input: a workflow that is retried with one begins anew", async () 
   expect(await world.drive(again.result())).toEqual(["new1", "new2"]);
   expect(ran).toEqual(["new1", "new", "new2"]);
   expect(await app.tasks.get("w")).toMatchObject({ generation: 3, input: "new" });
-  expect(await app.tasks.get("w/one")).toMatchObject({ generation: 1, result: "new1" });
+  expect(await app.tasks.get("w/_2_one")).toMatchObject({ generation: 1, result: "new1" });
+  expect(await app.tasks.get("w/one")).toBeUndefined();
+  expect((await app.tasks.get("w"))?.round).toBeUndefined();
 });
 
 test("another input: a canvas keeps its plan, whoever changes its input", async () => {
@@ -97,7 +99,7 @@ test("another input: a step that had failed gets what the handler gives it now",
   expect(ran).toEqual(["High Street?", "High Street?"]);
 });
 
-test("another input: it waits for steps that go on with the old one, but not for ever", async () => {
+test("another input: the run waits for steps that go on with the old one, also without a Beat", async () => {
   await using world = createWorld();
   const { promise, resolve } = createDeferred<void>();
   const began = createDeferred<void>();
@@ -120,17 +122,19 @@ test("another input: it waits for steps that go on with the old one, but not for
       return left;
     },
   });
-  // Nobody ends what is left of a workflow.
   const app = await world.app([whole, slow], { beat: false });
   await app.createWorker({ concurrency: 2 }).start();
   const handle = await whole.delay(1, { id: "w" });
   await world.until(async () => (await app.tasks.get("w"))?.state === "failed");
-  const early = handle.retry({ input: 2 });
-  await expect(world.drive(early)).rejects.toMatchObject({ code: "TASK_NOT_ENDED" });
-  expect(await app.tasks.get("w")).toMatchObject({ state: "failed", input: 1 });
-  const late = handle.retry({ input: 2 });
+  const again = await handle.retry({ input: 2 });
+  await world.clock.advance(5_000);
+  expect(await app.tasks.get("w")).toMatchObject({
+    state: "scheduled",
+    input: 2,
+    dueAt: undefined,
+  });
   resolve();
-  expect(await world.drive((await world.drive(late)).result())).toBe("two");
+  expect(await world.drive(again.result())).toBe("two");
   expect(await app.tasks.get("w/slow")).toBeUndefined();
 });
 

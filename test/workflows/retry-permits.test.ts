@@ -99,10 +99,9 @@ test("a retry waits for a nested workflow whose steps could still start", async 
   await handle.cancel();
   await world.drive(handle.settle());
   expect((await app.tasks.get("a/nested"))?.state).toBe("running");
-  await expect(world.drive(handle.retry())).rejects.toMatchObject({ code: "TASK_NOT_ENDED" });
+  await world.drive(handle.retry({ in: "20s" }));
   slow.away = false;
   app.createBeat().start();
-  await world.drive(handle.retry({ in: "20s" }));
   await app.createWorker({ queues: ["nodes"] }).start();
   await world.clock.advance(10_000);
   expect(reboots).toEqual([]);

@@ -6,7 +6,7 @@ import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { type Acceptance, isUnderWay } from "../../task/acceptances.ts";
-import { removePart, taskAsRead } from "../../task/change.ts";
+import { taskAsRead } from "../../task/change.ts";
 import { claimOf } from "../../task/claim.ts";
 import { deadlineDeletes } from "../../task/deadline-entries.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
@@ -19,7 +19,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { removeSteps } from "../../task/remove-steps.ts";
+import { removePart, removeWorkflow } from "../../task/remove-task.ts";
 import { readRaces } from "../../task/step-record.ts";
 import { ownTags } from "../../task/tags.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
@@ -79,10 +79,9 @@ export async function eraseTask(
     if (writes.length > 0) parts.push({ guards, writes });
   }
   if (parts.length > 0) await commitEach(store, parts);
-  const ended = { id: root.id, since: root.stateRevision, guards };
-  if (root.state?.steps === 1 && !(await removeSteps(store, ended))) return [];
-  const [result] = await store.commit([removePart(root)]);
-  return result?.applied ? tagged.map((id) => [id, result.revision]) : [];
+  const [result] = root.state?.steps === 1 ? [] : await store.commit([removePart(root)]);
+  const goneAt = result ? result.applied && result.revision : await removeWorkflow(store, root);
+  return goneAt ? tagged.map((id) => [id, goneAt]) : [];
 }
 
 async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTask, void> {

@@ -15,28 +15,37 @@ import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
-import { requireNotCancelling } from "../../task/cancelling.ts";
-import { removePart, taskAsRead } from "../../task/change.ts";
+import { requireNotCancelling, TaskCancellingError } from "../../task/cancelling.ts";
+import { taskAsRead } from "../../task/change.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { TaskEndedError, TaskHasParentError } from "../../task/failure.ts";
+import {
+  TaskEndedError,
+  TaskHasParentError,
+  TaskNotEndedError,
+  TaskNotFoundError,
+} from "../../task/failure.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
 import { LoopHold } from "../../task/loop-hold.ts";
 import { readRecords, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
+import type { StartSignals } from "../../task/read/unread-signals.ts";
 import { readStartSignals } from "../../task/read/unread-signals.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { removeSteps } from "../../task/remove-steps.ts";
+import { isBeingRemoved } from "../../task/remove-steps.ts";
+import { removeWorkflow } from "../../task/remove-task.ts";
 import { idTakenError } from "../../task/same-name.ts";
-import { requireSameTags, tagsAfter } from "../../task/tags.ts";
+import { requireSameTags } from "../../task/tags.ts";
+import { withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
-import { restartPart } from "../moves/restart.ts";
-import { keyOfSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
+import { inputByName } from "../moves/new-input.ts";
+import { keyOfSent, readSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
+import { beginRun } from "../retry/begin-run.ts";
+import type { Way } from "../retry/next-run.ts";
 import { type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 
 const FIRST_CHECK_MS = 1_000;
@@ -81,10 +90,10 @@ export async function signalOrStart(
   await using hold = new LoopHold(store, id);
   const send = async () => {
     const read = await readRecords(store, id);
-    const { task, readRevision } = read;
+    const { task } = read;
     if (task) requireAddressee(spec, task);
-    const before = await getSince(store, sent, readRevision);
-    if (task && before && before.modRevision >= task.createRevision) {
+    const before = await readSent(store, sent, task ?? read);
+    if (task && before && before.modRevision >= task.createRevision && !isBeingRemoved(task)) {
       return { id, revision: before.modRevision, created: false };
     }
     if (task) requireNotCancelling(task, "Send the signal again when it has ended.");
@@ -138,13 +147,7 @@ async function startPart(
   }
   if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
   const signals = await readStartSignals(store, id, readRevision);
-  if (task) {
-    const next = { ...given, ...tagsAfter(task.spec, given), signalsRead: signals.read };
-    const part = await restartPart(store, deps, task, next);
-    // The removal has taken some of its signals and their ids already, so it must be completed.
-    if (!part) await finishRemoval(store, task);
-    return part;
-  }
+  if (task) return restartPart(store, deps, task, given, signals.read);
   // No signal that a removed task has left is unread for the new one.
   const spec = { ...given, signalsRead: signals.read + signals.unread };
   const free = await requireFree(store, spec, deps.clock.now());
@@ -155,9 +158,34 @@ async function startPart(
   };
 }
 
-async function finishRemoval(store: Store, task: StoredTask): Promise<void> {
-  const ended = { id: task.id, since: task.stateRevision, guards: taskAsRead(task) };
-  if (await removeSteps(store, ended)) await store.commit([removePart(task)]);
+async function restartPart(
+  store: Store,
+  { clock }: Deps,
+  task: StoredTask,
+  call: SpecRecord,
+  signalsRead: number,
+): Promise<Part | undefined> {
+  const way = { is: "restart", input: { value: call.input }, signalsRead, call } as const;
+  try {
+    return await beginRun(store, task, way, { clock, sequence: call.sequence as string });
+  } catch (error) {
+    if (error instanceof TaskNotEndedError) throw new TaskCancellingError(task.id, error.message);
+    if (!(error instanceof TaskNotFoundError)) throw error;
+    // The removal has taken some of its signals and their ids already, so it must be completed.
+    await removeWorkflow(store, task);
+    return undefined;
+  }
+}
+
+/** The restart for the unread signals of a task, by a process other than their sender. */
+export async function restartFor(
+  store: Store,
+  spec: SpecRecord,
+  { input, read: signalsRead }: StartSignals,
+): Promise<Way> {
+  const isLimited = withOwnLimits(spec).limits !== undefined;
+  const changed = isLimited ? await inputByName(store, spec, input) : { value: input };
+  return { is: "restart", input: changed, signalsRead };
 }
 
 function requireFits(id: string, part: Part): void {

@@ -1,30 +1,27 @@
 /**
- * Cancels the remaining steps of an ended task.
+ * Cancels the remaining steps of a task that has ended, or whose next run is deferred.
  *
  * None of them can start any more (`task/over.ts`), so there is no hurry, except for those that
  * run: they are told to stop first. They are found under `hand/`, without reading a large tree.
  * Waiting steps are ended many per commit. The steps of a step are found in the same way once it
  * has ended.
  *
- * Each part is guarded by the state of the ended task, so nothing is cancelled after that task was
- * retried.
+ * Each part is guarded by the state of the ended task, so nothing is cancelled once that task runs
+ * again.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBetween } from "../../task/above.ts";
 import { handRange } from "../../task/keys/keyspace.ts";
-import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { isUndoing } from "../../task/undo.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";
@@ -95,31 +92,6 @@ export async function cancelBelow(
     });
   }
   return ids.filter((id) => !ended.has(id));
-}
-
-/**
- * Cancels the steps that the Beat has not cancelled yet, before their task runs again. Returns a
- * step that could still start then, because its nested workflow has not stopped yet.
- */
-export async function cancelRemainingSteps(
-  store: Store,
-  runtime: Pick<Runtime, "clock">,
-  ended: Pick<OverTask, "id" | "stateRevision">,
-): Promise<string | undefined> {
-  const since = ended.stateRevision;
-  if (!(await getSince(store, overKey(ended.id), since))) return undefined;
-  const open: string[] = [];
-  const running = new Set<string | undefined>();
-  const mayStart = new Set<string>();
-  for await (const { task } of tasksBelow(store, ended.id, { since })) {
-    const current = currentState(task.spec, task.state);
-    if (isFinal(current.state) || isUndoing(current)) continue;
-    open.push(task.id);
-    if (current.state === "running") running.add(task.id);
-    else if (running.has(task.spec.parent?.id)) mayStart.add(task.id);
-  }
-  const left = await cancelBelow(store, runtime, ended, open);
-  return left.find((step) => mayStart.has(step));
 }
 
 /** Tells all running tasks below an ended one to stop. */

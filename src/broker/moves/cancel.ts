@@ -38,7 +38,7 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { hasClosed, isUndoing } from "../../task/undo.ts";
+import { cancelsSteps, isUndoing } from "../../task/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
@@ -114,7 +114,7 @@ export async function cancelOrphan(
     if (!parent || task.cancel || isUndoing(current)) return { answer: false };
     const isRunning = current.state === "running";
     // The parent may have been retried, and then goes on with its steps.
-    const goesOn = parent.state && !hasClosed(parent.state);
+    const goesOn = parent.state && !cancelsSteps(parent.state);
     const cancelRequest = taskKey(parent.id, "cancel");
     const ends = !goesOn || (isRunning && (await store.get(cancelRequest)) !== undefined);
     if (!ends) return { answer: false };

@@ -8,7 +8,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { type Tagged, tagsAfter } from "../../task/tags.ts";
-import { specWith } from "./edit.ts";
+import { specWith } from "./change-spec.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 

@@ -3,24 +3,24 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
-import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/change.ts";
+import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
-import type { EditOptions, Reschedule, RetryPlanOptions } from "../../task/define/control.ts";
+import type { EditOptions, Reschedule } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import type { IfRevision } from "../../task/if-revision.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { RetryChoice } from "../../task/manual-retry.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { storedInput } from "../../task/records/canvas-input.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, deadlineOf, ownDueAt } from "../../task/records/current.ts";
+import { formOf } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
-import { type Tagged, tagsAfter } from "../../task/tags.ts";
-import type { RetryChoice } from "../retry/decision.ts";
 import { whoAndWhy } from "./cancel.ts";
-import { withInputSince, withOwnLimits } from "./inherit-permits.ts";
+import type { NewInput } from "./change-spec.ts";
+import { changedSpec } from "./change-spec.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 
@@ -28,19 +28,6 @@ import { waitingState } from "./next-state.ts";
 export interface MoveOptions {
   readonly queue?: string;
   readonly priority?: number;
-}
-
-/** The new input of a task, and what depends on it. */
-export interface NewInput {
-  readonly value: unknown;
-  /** All limits of the task. Default: they stay. */
-  readonly limits?: readonly LimitRecord[] | undefined;
-  /** Tags to add. */
-  readonly tagged?: Tagged | undefined;
-  /** Default: unknown until a worker computes it. */
-  readonly agent?: string | undefined;
-  /** As in the spec: a worker has to complete the limits. */
-  readonly byName?: readonly string[];
 }
 
 /** Changes to a waiting task. */
@@ -51,11 +38,21 @@ export interface Edit extends MoveOptions, IfRevision, RetryChoice {
   readonly dueAt?: number;
   /** Whether that was given as a date, not as a delay. */
   readonly dated?: boolean;
-  /** For a retry: its part will not be committed, so nothing is removed for it. */
+  /** For a retry: only its plan is wanted. */
   readonly dryRun?: boolean;
 }
 
-const OPTIONS = ["input", "queue", "priority", "in", "at", "ifRevision", "by", "reason"];
+/** The options of an edit. */
+export const EDIT_OPTIONS: readonly string[] = [
+  "input",
+  "queue",
+  "priority",
+  "in",
+  "at",
+  "ifRevision",
+  "by",
+  "reason",
+];
 
 /**
  * Validates the changes to a task.
@@ -63,7 +60,7 @@ const OPTIONS = ["input", "queue", "priority", "in", "at", "ifRevision", "by", "
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export function resolveEdit(what: string, given: EditOptions, now: number): Edit {
-  requireKnownKeys(what, given, OPTIONS);
+  requireKnownKeys(what, given, EDIT_OPTIONS);
   const { input, queue, priority, in: delay, at, ifRevision } = given;
   const timed = delay !== undefined || at !== undefined;
   return {
@@ -89,49 +86,29 @@ export function editText({ input, queue, priority, dueAt, from, rerun }: Edit): 
   return shortened(changes.filter(Boolean).join(", "), 300) || undefined;
 }
 
-/** Validates the options of a manual retry. */
-export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
-  requireKnownKeys("retry", given, [...OPTIONS, "from", "rerun", "dryRun"]);
-  const { from, rerun = [], dryRun = false, ...changes } = given;
-  const edit = resolveEdit("retry", changes, now);
-  requireBoolean("dryRun", dryRun);
-  if (!Array.isArray(rerun)) {
-    throw new InvalidOptionsError(`rerun must be a list of step names; got ${shown(rerun)}.`);
-  }
-  if (edit.input && (from !== undefined || rerun.length > 0)) {
-    const option = from === undefined ? "rerun" : "from";
-    throw new InvalidOptionsError(
-      `A retry with another input starts at the first step. Pass either ${option} or input.`,
-    );
-  }
-  return {
-    ...edit,
-    dryRun,
-    ...(from !== undefined && { from: requireText("from", from, 1_000) }),
-    ...(rerun.length > 0 && { rerun: rerun.map((name) => requireText("rerun", name, 1_000)) }),
-  };
-}
-
 /**
  * Edits a pending or scheduled task, if it is unchanged since it was read.
  *
  * The task keeps its sequence, so among tasks of the new priority the older one still goes first.
- * It gets a state if it had none, so that commits based on earlier reads are refused. Its start and
- * end deadlines stay.
+ * It gets a state if it had none, so that commits based on earlier reads are refused. Its expiry
+ * stays. So does its total timeout, unless the task has never been ready. `hasSteps`: its present
+ * run has recorded steps.
  *
  * @throws TaskRunningError, TaskEndedError when it does not wait, or has done some steps with its
  *   present input.
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it would become ready only after a deadline.
  */
-export function editPart(task: StoredTask, edit: Edit, at: number): Part {
+export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = false): Part {
   const current = requireWaiting(task);
-  if (edit.input !== undefined && current.steps === 1) {
+  if (edit.input !== undefined && hasSteps) {
     throw new TaskRunningError(
       `Task ${task.id} has already run steps with its current input, so the input cannot be ` +
         "changed. Cancel it and enqueue a new task; nothing was changed.",
     );
   }
-  const spec = withInputSince(task, editedSpec(task.spec, edit));
+  const moves = edit.dueAt !== undefined && wasNeverReady(task.spec, current);
+  const readyAt = moves ? Math.max(edit.dueAt, at) : undefined;
+  const spec = changedSpec(task, { input: edit.input, readyAt });
   const place = { ...positionOf(spec, task.state), ...movedTo(edit) };
   const { calls, kept, ...counts } = current;
   // Permits that the task has kept may belong to another key now, or to the node of its old input.
@@ -143,9 +120,18 @@ export function editPart(task: StoredTask, edit: Edit, at: number): Part {
   }
   // Another input may need another agent.
   const waits: StateRecord = calls ? { ...rest, state: "pending" } : rest;
-  const dueAt = requireInTime(task.spec, dueAfter(waits, edit.dueAt, at), current.attempt);
+  const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
-  return move(task, waitingState({ ...waits, ...place }, dueAt, at, dated), { spec });
+  const state = waitingState({ ...waits, ...place }, dueAt, at, dated);
+  const before = deadlineWrites(task.spec, formOf(task.spec, current));
+  const isSame = !moves && spec.round === task.spec.round;
+  const also = isSame ? [] : deadlinesMoved(before, deadlineWrites(spec, formOf(spec, state)));
+  return move(task, state, { spec, also });
+}
+
+/** Whether the total timeout of a task counts from the due time for which it still waits. */
+function wasNeverReady({ deadlineAt, totalMs }: SpecRecord, state: StateRecord): boolean {
+  return totalMs !== undefined && deadlineAt === (ownDueAt(state) ?? Number.NaN) + totalMs;
 }
 
 /**
@@ -158,28 +144,6 @@ export function raisedPart(task: StoredTask, priority: number, at: number): Part
   if (!waits || priority <= positionOf(task.spec, task.state).priority) return undefined;
   const dated = current.state === "scheduled" && { dated: 1 };
   return move(task, { ...current, priority, at, ...dated });
-}
-
-/** The spec with the input of an edit. */
-export function editedSpec(spec: SpecRecord, { input }: Edit): SpecRecord {
-  if (input === undefined) return spec;
-  const { limits: before = [], requestRevision: _outdated, ...unlimited } = withOwnLimits(spec);
-  const { value, limits = before, agent, byName } = input;
-  return {
-    ...specWith(unlimited, storedInput(spec, value)),
-    ...(limits.length > 0 && { limits }),
-    ...(agent !== undefined && { agent }),
-    ...(byName && { byName }),
-    ...(input.tagged && tagsAfter(spec, input.tagged)),
-  };
-}
-
-/** The spec with another input, its fields in their usual order. */
-export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
-  if (spec.agent !== undefined && isDeepStrictEqual(input, spec.input)) return spec;
-  // Another input may need another agent.
-  const { id, name, queue, priority, input: _before, agent: _unknown, ...rest } = spec;
-  return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
 }
 
 /** The fields that are defined. */
@@ -221,22 +185,20 @@ export function resolveReschedule(
   );
 }
 
-function dueAfter(
-  { state, dueAt }: StateRecord,
-  wanted: number | undefined,
-  now: number,
-): number | undefined {
-  if (wanted === undefined) return state === "scheduled" ? dueAt : undefined;
+function dueAfter(waits: StateRecord, wanted: number | undefined, now: number): number | undefined {
+  if (wanted === undefined)
+    return waits.state === "scheduled" ? (waits.deferred ?? waits).dueAt : undefined;
   return wanted > now ? wanted : undefined;
 }
 
 /** Checks that a task becomes ready before its deadlines; otherwise it could never run. */
 function requireInTime(
-  { id, expiresAt, deadlineAt }: SpecRecord,
+  spec: SpecRecord,
+  state: StateRecord,
   dueAt: number | undefined,
-  attempts: number,
 ): number | undefined {
-  const limits = [attempts === 0 ? expiresAt : undefined, deadlineAt];
+  const { id, expiresAt } = spec;
+  const limits = [state.attempt === 0 ? expiresAt : undefined, deadlineOf(spec, state)];
   const limit = Math.min(...limits.filter((time) => time !== undefined));
   if (dueAt === undefined || dueAt < limit) return dueAt;
   throw new InvalidOptionsError(

@@ -14,12 +14,14 @@ import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
 import { uniqueDeletes } from "../../task/claim.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
+import type { TakenInput } from "../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import { expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily } from "../../task/records/current.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
+import type { StateRecord } from "../../task/records/records.ts";
 import {
   type AttemptOutcome,
   type CancelFacts,
@@ -41,15 +43,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import {
-  type NextRound,
-  nextRound,
-  redefined,
-  released,
-  retried,
-  sleeps,
-  snoozed,
-} from "./wait-again.ts";
+import { redefined, released, retried, sleeps, snoozed, startsOver } from "./wait-again.ts";
 
 /** Set in the end of a workflow that has undone all of its steps. */
 type Undone = { readonly undone?: true };
@@ -77,7 +71,7 @@ export type Outcome =
       /** The error of a replay that pauses its workflow. */
       readonly pausedBy?: TaskFailure;
       /** It starts over with this input. */
-      readonly again?: NextRound;
+      readonly again?: TakenInput;
       /** It waits for an agent, and resumes earlier if one has room. */
       readonly calls?: AgentWait;
       /** Its agent has stopped. */
@@ -113,6 +107,15 @@ export interface FinishFacts {
   readonly stepsEnded?: boolean;
   /** Its handler still runs, so its permits stay taken. */
   readonly leavesPermits?: boolean;
+  /** The next run, for a snooze that starts the task over. */
+  readonly startOver?: StartOver;
+}
+
+/** The records of a task's next run, and the further writes of its commit. */
+export interface StartOver {
+  readonly spec: SpecRecord;
+  readonly state: StateRecord;
+  readonly writes: readonly Write[];
 }
 
 /** The result of ending an attempt. */
@@ -234,8 +237,8 @@ export function finishPart(
     case "retry":
       return retried(attempt, outcome, facts);
     case "snoozed":
-      return outcome.again
-        ? nextRound(attempt, outcome.again, facts)
+      return facts.startOver
+        ? startsOver(attempt, facts.startOver, facts)
         : snoozed(attempt, outcome, facts);
     case "released":
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);

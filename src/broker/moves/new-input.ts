@@ -1,4 +1,5 @@
 /** What follows from the new input of an edit or a retry: the keys of limits, and the agent. */
+
 import { isDeepStrictEqual } from "node:util";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
@@ -13,8 +14,8 @@ import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts"
 import { isBudget } from "../limits/budget-book.ts";
 import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
-import type { NewInput } from "./edit.ts";
-import { withOwnLimits } from "./inherit-permits.ts";
+import type { NewInput } from "./change-spec.ts";
+import { withOwnLimits } from "./change-spec.ts";
 
 /**
  * Checks a new input, and computes what depends on it. Limits that were given with the call stay.
@@ -35,17 +36,32 @@ export async function resolveNewInput(
   // A canvas leaves the limits to the tasks that it starts.
   if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
   const agent = definition?.agentOf?.(checked as never);
-  if (spec.limitsGiven || spec.byName?.includes("limit")) return { value, agent };
-  if (!definition) {
-    // The worker adds the missing limits, as for a task that was enqueued by name.
-    const byName = spec.byName ?? LATE.filter((option) => option !== "limit");
-    return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
-  }
+  if (!definition || keepsLimits(spec))
+    return { ...(await inputByName(store, spec, value)), agent };
   const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);
   const others = limits.filter((limit) => !declared.includes(limit.name));
   const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
   if (computed.some(isBudget)) await new BudgetCheck().require(store, computed);
   return { value, agent, limits: [...others, ...computed] };
+}
+
+/**
+ * A new input for a process that lacks the task's definition. The limits that depend on the input
+ * are dropped, and the worker adds them again, as for a task that was enqueued by name.
+ */
+export async function inputByName(
+  store: Store,
+  spec: SpecRecord,
+  value: unknown,
+): Promise<NewInput> {
+  const { name, limits = [] } = withOwnLimits(spec);
+  if (keepsLimits(spec) || kindOf(name) !== name) return { value };
+  const byName = spec.byName ?? LATE.filter((option) => option !== "limit");
+  return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
+}
+
+function keepsLimits({ limitsGiven, byName }: SpecRecord): boolean {
+  return Boolean(limitsGiven || byName?.includes("limit"));
 }
 
 function requireTagsStay(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {

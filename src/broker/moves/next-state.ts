@@ -2,9 +2,12 @@
 import type { StateRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 
+/** Delay of the Beat's first check of a deferred run. An older Beat starts the run then. */
+export const DEFERRED_CHECK_MS = 10_000;
+
 /**
  * A waiting state: scheduled if the task has a due time, else pending. `dated`: the due time does
- * not count from `at`.
+ * not count from `at`. A deferred run stays deferred, and only notes that time.
  */
 export function waitingState(
   { dueAt: _before, dated: _then, asleep, calls, ...state }: StateRecord,
@@ -12,6 +15,11 @@ export function waitingState(
   at: number,
   dated = false,
 ): StateRecord {
+  if (state.deferred) {
+    const deferred = { ...(state.deferred.loop && { loop: 1 }), ...(dueAt && { dueAt }) };
+    const checkAt = Math.max(dueAt ?? 0, at + DEFERRED_CHECK_MS);
+    return { ...state, state: "scheduled", at, dueAt: checkAt, deferred };
+  }
   if (dueAt === undefined) return { ...state, state: "pending", at };
   const until = { ...(dated && { dated: 1 }), ...(asleep && { asleep }), ...(calls && { calls }) };
   return { ...state, state: "scheduled", at, dueAt, ...until };
@@ -39,7 +47,14 @@ export function finalState(
   const final: FinalRecord = Object.assign({}, state, outcome, end);
   if (state.permits !== undefined || state.kept !== undefined) Object.assign(final, NO_PERMITS);
   if (state.dueAt === undefined) return final;
-  const { dueAt: _past, dated: _then, asleep: _awake, calls: _for, ...rest } = final;
+  const {
+    dueAt: _past,
+    dated: _then,
+    asleep: _awake,
+    calls: _for,
+    deferred: _run,
+    ...rest
+  } = final;
   return rest;
 }
 

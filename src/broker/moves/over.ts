@@ -2,9 +2,10 @@
  * Checks the key that refused the take of a step, because a task above it has ended
  * (`task/over.ts`).
  *
- * A version that does not know such keys may have retried the task above, or removed and recreated
- * it, and left the key behind. Then the key is obsolete, and is deleted here.
+ * An older release may have retried the task above, started its deferred run, or removed and
+ * recreated it, and left the key behind. Then the key is obsolete, and is deleted here.
  */
+
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
@@ -14,11 +15,11 @@ import { TaskRunningError } from "../../task/failure.ts";
 import { idOfOverKey } from "../../task/keys/step-keys.ts";
 import { readRecords, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { hasClosed } from "../../task/undo.ts";
+import { cancelsSteps } from "../../task/undo.ts";
 
 /**
- * Returns the task to which a key belongs, if that has ended or is being undone; `undefined` if the
- * key was obsolete, and is deleted now.
+ * Returns the task to which a key belongs, if that has ended, is being undone or is deferred;
+ * `undefined` if the key was obsolete, and is deleted now.
  */
 export function endedBy(
   store: Store,
@@ -30,7 +31,7 @@ export function endedBy(
     // The state and the key were written at the same revision, so an older read proves nothing.
     requireSince(modRevision, read.readRevision);
     const { task } = read;
-    if (!task || hasClosed(currentState(task.spec, task.state))) return read;
+    if (!task || cancelsSteps(currentState(task.spec, task.state))) return read;
     const guards = [keyUnchanged(key, modRevision), ...taskAsRead(read)];
     const [result] = await store.commit([{ guards, writes: [del(key)], otherwise: [key] }]);
     const isGone = result?.applied || result?.reads[0]?.modRevision !== modRevision;

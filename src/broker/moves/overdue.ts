@@ -7,13 +7,14 @@
  * not done so within {@link FORCE_MS} is the task taken from it: the attempt loses its fence, and
  * all its further writes are refused.
  */
+
 import { publish } from "../../base/events/events.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/change.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, hasBegun } from "../../task/records/current.ts";
+import { currentState, deadlineOf, hasBegun } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
@@ -47,7 +48,7 @@ export function overdueState(task: StoredTask, now: number): Overdue | undefined
       if (!hasBegun(current) && passed(spec.expiresAt)) {
         return { to: "expired", why: "it was not started in time", facts: {} };
       }
-      return passed(spec.deadlineAt) ? tooLong(task) : undefined;
+      return passed(deadlineOf(spec, current)) ? tooLong(task) : undefined;
     case "running":
       if (cancel && passed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };

@@ -1,4 +1,5 @@
 /** Ends the calls of a node that is forgotten, and frees its permits. */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyAbsent } from "../../store/part.ts";
@@ -20,7 +21,7 @@ import { readTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { releaseHolds } from "../limits/held-permits.ts";
-import { withOwnLimits } from "./inherit-permits.ts";
+import { withOwnLimits } from "./change-spec.ts";
 import { move } from "./move.ts";
 
 /** Its code fails a running task without another attempt, also on a worker of 0.3.0. */

@@ -20,7 +20,7 @@ import { deleteRange } from "../../store/delete-range.ts";
 import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { actOnTask } from "../../task/actions.ts";
 import { isCallbackSignal } from "../../task/callback-token.ts";
 import { type Decision, taskAsRead } from "../../task/change.ts";
@@ -28,6 +28,7 @@ import { requireKey } from "../../task/codec/codec.ts";
 import { deadlineWrite } from "../../task/deadline-entries.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
 import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
+import { deleteDiscarded } from "../../task/discarded-signals.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { startKey } from "../../task/keys/signal-keys.ts";
@@ -37,7 +38,7 @@ import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { NEWEST, WITH_STEPS } from "../../task/records/form.ts";
 import type { MailRecord } from "../../task/records/mail.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireSignalName } from "../../task/step-names.ts";
 import { whoAndWhy } from "./cancel.ts";
@@ -118,7 +119,7 @@ export async function sendSignal(
   const sequence = nextSequence();
   const sent = signalId === undefined ? undefined : keyOfSent(id, signal);
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
-    const before = sent === undefined ? undefined : await getSince(store, sent, task.readRevision);
+    const before = sent === undefined ? undefined : await readSent(store, sent, task);
     // An earlier task with the same id may have left the record.
     if (before && before.modRevision >= task.createRevision) return { answer: before.modRevision };
     const state = currentState(task.spec, task.state);
@@ -137,6 +138,17 @@ export async function sendSignal(
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide);
   return answer ?? revision;
+}
+
+/** The record that a signal with an id has left, unless that signal was discarded. */
+export async function readSent(
+  store: Store,
+  key: string,
+  { spec, readRevision }: { readonly spec?: SpecRecord; readonly readRevision: Revision },
+): Promise<Entry | undefined> {
+  const sent = await getSince(store, key, readRevision);
+  if (!spec || !sent || sent.modRevision > (spec.signalsAfter ?? 0)) return sent;
+  return getSince(store, key, await deleteDiscarded(store, spec, readRevision));
 }
 
 /** The writes that store a signal for a task in this state, and the key of the signal. */

@@ -10,7 +10,7 @@ import {
 } from "../../task/keys/keyspace.ts";
 import { logKeys } from "../../task/keys/log-keys.ts";
 import { isId } from "../../task/keys/names.ts";
-import { removingKey } from "../../task/keys/step-keys.ts";
+import { overKey, removingKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeExpire } from "../../task/records/decode.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
@@ -46,7 +46,7 @@ export function sweepParts(entry: Entry): Part[] {
     if (!isId(id)) return [];
     const own = readExpire(value);
     if (!own && isNewerRecord(value)) return [];
-    const note = mayHaveSteps(key) ? [del(removingKey(id))] : [];
+    const note = mayHaveSteps(key) ? [del(removingKey(id)), del(overKey(id))] : [];
     return [{ guards, writes: [del(key), ...note, ...taskDeletes(id, own)] }];
   }
   // Only this entry lists its tasks, so a damaged one is left for an operator.

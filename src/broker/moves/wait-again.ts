@@ -5,7 +5,6 @@
  */
 
 import { RecordMalformedError } from "../../base/errors.ts";
-import { digestOf } from "../../base/values/digest.ts";
 import {
   type Guard,
   keyAbsent,
@@ -29,14 +28,12 @@ import { formOf } from "../../task/records/form.ts";
 import {
   type AttemptOutcome,
   type AttemptRecord,
-  countsOf,
   encodeRecord,
   type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
-import { specWith } from "./edit.ts";
-import type { FinishFacts, FinishPart, Outcome } from "./finish.ts";
+import type { FinishFacts, FinishPart, Outcome, StartOver } from "./finish.ts";
 import { movePart } from "./move.ts";
 import { firstStartOf, startsOf, waitingState } from "./next-state.ts";
 import { permitsMoved } from "./permits.ts";
@@ -66,7 +63,7 @@ export function attemptWrite(
 }
 
 /** Places the task behind all waiting ones; a step keeps the age of its parent. */
-function placeAgain({ ready, position }: Attempt, own: string): string {
+export function placeAgain({ ready, position }: Attempt, own: string): string {
   return ready.parent ? sequenceWithin(position.sequence, own) : own;
 }
 
@@ -110,50 +107,18 @@ export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts
   return waitsWith(attempt, spec, waits, facts);
 }
 
-/**
- * The input of a round, and the limits that follow from it, of which only the costs are used. With
- * `signalsRead`, the round is a new run for unread signals.
- */
-export type NextRound = Pick<SpecRecord, "input" | "signalsRead" | "limits">;
-
-/** The spec of the next round. A new run has its whole `totalTimeout`, from `at`. */
-export function nextRoundSpec(
-  before: SpecRecord,
-  { input, signalsRead, limits }: NextRound,
-  at: number,
-): SpecRecord {
-  const { forgot: _steps, expiresAt: _start, ...last } = before;
-  const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
-  const spec = {
-    ...specWith(withCostsOf(limits, last), input),
-    ...origin,
-    round: (last.round ?? 1) + 1,
-  };
-  if (signalsRead === undefined) return spec;
-  const { totalMs } = spec;
-  return { ...spec, signalsRead, ...(totalMs !== undefined && { deadlineAt: at + totalMs }) };
-}
-
-function withCostsOf(computed: SpecRecord["limits"], spec: SpecRecord): SpecRecord {
-  if (!computed || !spec.limits || spec.limitsGiven) return spec;
-  const limits = spec.limits.map((limit) => {
-    const { cost } = computed.find(({ name }) => name === limit.name) ?? {};
-    return cost === undefined || limit.kind !== "starts" ? limit : { ...limit, cost };
-  });
-  return { ...spec, limits };
-}
-
-/** The task starts over with an input, behind all waiting ones (rule 12). */
-export function nextRound(attempt: Attempt, again: NextRound, facts: FinishFacts): FinishPart {
-  const spec = nextRoundSpec(requireSpec(attempt, facts), again, facts.at);
-  // A round uses up no attempt, and none of its failures counts against the next one.
-  const spent = attempt.state.attempt - 1;
-  const fresh = { spent, lost: 0, accused: 0, stopped: 0, snoozed: 1, undo: 0, told: 0, toldAt: 0 };
-  const { paid: _lastRound, ...before } = attempt.state;
-  const times = { ...firstStartOf(before), attemptAt: 0, slept: 1 };
-  const counts = countsOf({ ...before, ...fresh, ...times, attempt: spent, pausedAt: 0 });
-  const place = { ...attempt.position, sequence: placeAgain(attempt, facts.nextSequence()) };
-  return waitsWith(attempt, spec, { ...counts, state: "pending", at: facts.at, ...place }, facts);
+/** The task starts over, as `retry/next-run.ts` has decided. */
+export function startsOver(attempt: Attempt, next: StartOver, facts: FinishFacts): FinishPart {
+  const { spec, state, writes } = next;
+  const form = formOf(spec, state);
+  const also = [
+    ...writes,
+    ...(form === formOf(requireSpec(attempt, facts), attempt.state)
+      ? []
+      : permitsMoved(attempt, state, form)),
+    ...facts.also.filter(({ key }) => !writes.some((write) => write.key === key)),
+  ];
+  return waitsAgain(attempt, state, { ...facts, also, next: spec });
 }
 
 function waitsWith(attempt: Attempt, next: SpecRecord, state: StateRecord, facts: FinishFacts) {

@@ -18,7 +18,7 @@ import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
-import { changeTask, removePart } from "../../task/change.ts";
+import { changeTask } from "../../task/change.ts";
 import { uniqueDeletes } from "../../task/claim.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
@@ -31,6 +31,7 @@ import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { removePart } from "../../task/remove-task.ts";
 
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;

@@ -4,12 +4,14 @@
  * A plan shows the decision, and the retry stores it in the task's spec, where the engine reads it.
  * It is not made again in a replay, because the steps that run again change the history.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/forgotten-steps.ts";
 import { compare, END, eventPosition, latest, START } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
+import type { RetryChoice } from "../../task/manual-retry.ts";
 import { failedIn, keptIn, ManualRetry } from "../../task/manual-retry.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { raceIn } from "../../task/step-record.ts";
@@ -27,14 +29,6 @@ import {
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
 import { stepsFrom } from "./steps-from.ts";
 import { sendersOfOldToken, stepsOfWait, waitsOfRun, workAround } from "./waits.ts";
-
-/** What the caller of a retry says about steps, by their names. */
-export interface RetryChoice {
-  /** The step from which the task runs again. */
-  readonly from?: string;
-  /** Failures, waits and stale steps that run again in any case. A child's are `child/step`. */
-  readonly rerun?: readonly string[];
-}
 
 /** The decision about one history. All lists have the keys of steps. */
 export interface StepsDecision {

@@ -1,4 +1,5 @@
 /** The history of a task that has ended, as a manual retry reads it. */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -8,12 +9,7 @@ import { attachedKey, takeForgotten } from "../../task/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/history-position.ts";
 import type { StepTask } from "../../task/manual-retry.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import {
-  CHUNK_STEP,
-  type Position,
-  readAllSteps,
-  type StoredStep,
-} from "../../task/step-record.ts";
+import { chunkKey, type Position, readAllSteps, type StoredStep } from "../../task/step-record.ts";
 import { UNDO, undosIn } from "../../task/undo.ts";
 import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
@@ -91,7 +87,7 @@ const STORED_SUCCESS = 1;
 /** Each input of a chunk has its own history. Returns those of the inputs that run again. */
 export function inputsOfChunk(run: EndedRun): EndedRun[] {
   const { state, generation = 1 } = run.task.state;
-  const progress = run.records.get(CHUNK_STEP)?.record;
+  const progress = run.records.get(chunkKey(run.task.spec))?.record;
   const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
   const inputs = new Map<number, Map<string, StoredStep>>();
   for (const [key, stored] of run.records) {

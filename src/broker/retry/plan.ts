@@ -2,7 +2,7 @@
  * The plan of a manual retry: its decision (`broker/retry/decision.ts`) in names and sentences,
  * together with those for the child workflows that it retries.
  */
-import { isDeepStrictEqual } from "node:util";
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -16,9 +16,11 @@ import { isPaused } from "../../task/paused.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { CHUNK_STEP } from "../../task/step-record.ts";
+import { loopRound } from "../../task/records/current.ts";
+import { chunkKey } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
-import { type Edit, editedSpec } from "../moves/edit.ts";
+import { isOtherInput } from "../moves/change-spec.ts";
+import type { Edit } from "../moves/edit.ts";
 import { aboutAtMostOnce, forgottenOnce } from "./at-most-once.ts";
 import {
   choiceBelow,
@@ -29,8 +31,8 @@ import {
 } from "./decision.ts";
 import { type EndedRun, endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
 import { lateResultsOf } from "./late-calls.ts";
+import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
-import { beginsAnew } from "./retry.ts";
 import { isVisible } from "./waits.ts";
 import {
   aboutKeptAnswers,
@@ -77,9 +79,7 @@ export async function planRetry(
   if (isPaused(task.state)) {
     return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
   }
-  const isSameCall =
-    edit.from === undefined &&
-    isDeepStrictEqual(editedSpec(task.spec, edit).input, task.spec.input);
+  const isSameCall = edit.from === undefined && !isOtherInput(task.spec, edit.input);
   const lateResults = isSameCall ? await lateResultsOf(store, [task]) : [];
   // Whoever retries a task that has succeeded wants its work done again.
   const isOnce = lateResults.length === 0 && run.task.state.state !== "succeeded";
@@ -110,7 +110,11 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
     );
     return { reruns: names.map((name) => `undo of ${name}`), keeps: all, warnings: [] };
   }
-  if (task.spec.chunk && all.length > 0 && isEnvelope(run.records.get(CHUNK_STEP)?.record.result)) {
+  if (
+    task.spec.chunk &&
+    all.length > 0 &&
+    isEnvelope(run.records.get(chunkKey(task.spec))?.record.result)
+  ) {
     return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
   }
   const { histories, spec } = decideRetry(run, edit);
@@ -272,7 +276,7 @@ async function planChild(
   );
   const child = await readEndedRun(store, task);
   const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...seen] });
-  const hasLooped = (task.spec.round ?? 1) > 1;
+  const hasLooped = loopRound(task.spec) > 1;
   if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;
   if (earlier.length === 0) return plan;
   const warning =

@@ -1,4 +1,5 @@
 /** The writes that turn the failure of a task or a step into a success. */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -20,9 +21,10 @@ import { isUndoing } from "../../task/undo.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
+import { lastAttempt } from "./begin-run.ts";
 import { nameOfStep, undoneSteps } from "./ended-run.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
-import { lastAttempt, runAgain } from "./retry.ts";
+import { runAgain } from "./scheduled-run.ts";
 
 /** The result that a person has given, with its author. */
 export interface GivenResult {

@@ -5,6 +5,7 @@
  * the topmost workflow, which in turn retries the failed workflows below it. The retry is planned
  * on the history in which the step has succeeded already.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
@@ -25,9 +26,9 @@ import { currentState } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
-import { type Edit, resolveManualRetry } from "../moves/edit.ts";
+import type { Edit } from "../moves/edit.ts";
+import type { BeginFacts } from "./begin-run.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
-import { olderWorkersWarning, planRetry } from "./plan.ts";
 import { PreviewStore } from "./preview-store.ts";
 import {
   type GivenResult,
@@ -36,7 +37,7 @@ import {
   stepResolution,
   taskResolution,
 } from "./resolution.ts";
-import { cancelStepsIfRetryWaits, type RedriveFacts, redrivePart } from "./retry.ts";
+import { planAndRetry, resolveManualRetry } from "./retry.ts";
 
 /** The options of `app.tasks.resolve`. */
 export interface ResolveOptions extends IfRevision {
@@ -63,19 +64,19 @@ export interface ResolveReceipt extends RetryPlan {
 }
 
 /** The facts of the retry by which a workflow resumes. */
-interface ResumeFacts extends RedriveFacts {
+interface ResumeFacts extends BeginFacts {
   readonly edit: Edit;
 }
 
 interface Planned {
-  readonly part: Part;
+  readonly part?: Part;
   readonly plan: Omit<ResolveReceipt, "id" | "revision">;
 }
 
 /** See `app.tasks.resolve`. */
 export async function resolveTask(
   store: Store,
-  facts: RedriveFacts & { readonly bytesMax: number },
+  facts: BeginFacts & { readonly bytesMax: number },
   id: string,
   options: ResolveOptions,
 ): Promise<ResolveReceipt> {
@@ -114,7 +115,7 @@ export async function resolveTask(
           "returns nothing; nothing was changed.",
       );
     }
-    return { ...(!dryRun && { part }), answer: { plan, name: task.spec.name } };
+    return { ...(!dryRun && part && { part }), answer: { plan, name: task.spec.name } };
   };
   const action = { action: "resolve", ...given.resolved, detail: step } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide, options);
@@ -166,19 +167,14 @@ async function resume(
       warnings: [...warnings, ...siblingWarnings(step, task)],
     });
   }
-  await cancelStepsIfRetryWaits(store, facts.clock, task, facts.edit);
-  const preview = new PreviewStore(store, writes, task.readRevision + 1);
-  // Nothing may be written on the basis of a preview.
-  const retry = await redrivePart(preview, task, { ...facts.edit, dryRun: true }, facts);
-  const {
-    needsFrom: _from,
-    expiresAt: _date,
-    ...plan
-  } = await planRetry(preview, task, facts.edit);
-  const all = [...warnings, ...plan.warnings, ...(await olderWorkersWarning(store, task))];
+  const history = new PreviewStore(store, writes, task.readRevision + 1);
+  const { part, answer } = await planAndRetry(store, task, facts.edit, { ...facts, history });
+  const { needsFrom: _from, expiresAt: _date, ...plan } = answer;
   return {
-    part: { ...retry, guards: [...retry.guards, ...guards], writes: [...retry.writes, ...writes] },
-    plan: { ...plan, warnings: all, resumed: task.id },
+    ...(part && {
+      part: { ...part, guards: [...part.guards, ...guards], writes: [...part.writes, ...writes] },
+    }),
+    plan: { ...plan, warnings: [...warnings, ...plan.warnings], resumed: task.id },
   };
 }
 

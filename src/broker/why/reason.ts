@@ -30,6 +30,7 @@ export type WhyCode =
   | "agent-drained"
   | "agent-unreachable"
   | "steps"
+  | "earlier-steps"
   | "debounced"
   | "due"
   | "no-beat"

@@ -184,6 +184,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   // An undo that waits for a retry, or has failed, is reported like any other work.
   undo: undefined,
   "parent-ended": undefined,
+  "earlier-steps": undefined,
   "due-later": undefined,
   "put-off": OWN_TIME["put-off"],
   debounced: undefined,

@@ -1,4 +1,5 @@
 /** Decides whether one task has taken too long, by its `warnAfter` or by the times of its type. */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
@@ -11,6 +12,7 @@ import {
   type UsualTime,
   usualTime,
 } from "../../task/read/usual-times.ts";
+import { loopRound } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stalled, type WhyReason } from "./reason.ts";
 import { OWN_TIME, STALL_MS } from "./rules.ts";
@@ -58,7 +60,7 @@ function learnedOf(task: StoredTask, types: TimesByType): Allowance | undefined 
     return learned("running", lastProgressAt(task), ran, spec.timeout?.hardMs);
   }
   // A loop is meant to go on, and a call is judged by its agent.
-  if ((spec.round ?? 1) > 1 || state.calls !== undefined) return undefined;
+  if (loopRound(spec) > 1 || state.calls !== undefined) return undefined;
   const lasted = usualTime(types, spec.name, "lasted");
   const { asleep, snoozed = 0, slept = 0 } = state;
   if (asleep) {

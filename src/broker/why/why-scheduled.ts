@@ -1,3 +1,4 @@
+import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { isCallbackSignal } from "../../task/callback-token.ts";
@@ -6,11 +7,13 @@ import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { isPaused } from "../../task/paused.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, isDeferred } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
 import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { openSteps } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyCalled } from "./why-called.ts";
 
@@ -37,6 +40,7 @@ export async function whyScheduled(
       ...(asleep.until === undefined ? [] : untimed),
     ];
   }
+  if (isDeferred(task.state)) return [await whyDeferred(store, task, whyStep), ...untimed];
   if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
   const leftMs = dueAt - now;
   if (isPaused(task.state)) return [whyPaused(seen, now), ...untimed];
@@ -75,6 +79,32 @@ function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): rea
   return [because("beat-outdated", text, "etask beat")];
 }
 
+/** Which tasks of an earlier run a new one waits for. */
+async function whyDeferred(store: Store, task: StoredTask, whyStep: WhyStep): Promise<WhyReason> {
+  const open = await openSteps(store, task.id, task.stateRevision, OPEN_STEPS_READ);
+  const step = open.find(({ state }) => state?.state === "running" || isUndoing(state)) ?? open[0];
+  if (!step)
+    return because(
+      "earlier-steps",
+      "The steps of its earlier run have ended, and the Beat has not queued it yet",
+    );
+  const names = firstFew(
+    [...new Set([step, ...open])].map(({ id }) => id),
+    5,
+  );
+  const doing = isUndoing(step.state) ? "is undoing its steps" : "is being cancelled";
+  const text = `It starts when these tasks of its earlier run have ended: ${names}. ${step.id} ${doing}`;
+  const why = isUndoing(step.state) ? await whyStep(step) : undefined;
+  if (!why) return because("earlier-steps", text, `etask tasks why ${step.id}`);
+  return because(
+    "earlier-steps",
+    `${text}. ${why.text}`,
+    why.remedy ?? `etask tasks why ${step.id}`,
+    why.limit,
+  );
+}
+
+const OPEN_STEPS_READ = 100;
 const IN_PROGRESS = "It is in progress and ";
 
 /** What a workflow waits for between two of its steps. */

@@ -14,6 +14,7 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
+import { isBeingRemoved } from "../../task/remove-steps.ts";
 import { readPassed } from "../../task/step-record.ts";
 import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -41,6 +42,10 @@ export async function whyOf(
 ): Promise<TaskWhy> {
   for (let look = 1; ; look += 1) {
     const task = await readTask(store, id);
+    if (task && isBeingRemoved(task)) {
+      const reason = because("removed", "It is being removed, so it cannot be retried");
+      return { id, state: undefined, reasons: [reason], revision: 0 };
+    }
     const now = clock.now();
     const reasons = task
       ? [
@@ -94,7 +99,7 @@ async function whyOver(store: Store, { spec, state }: StoredTask): Promise<WhyRe
   const ends = await Promise.all(above.map((id) => store.get(overKey(id))));
   const ended = above.find((_, index) => ends[index] !== undefined);
   if (ended === undefined) return [];
-  const text = `Task ${ended}, of which it is a step, has ended, so the Beat will cancel it`;
+  const text = `Task ${ended}, of which it is a step, has ended or starts over, so the Beat will cancel it`;
   return [because("parent-ended", text, `etask tasks why ${ended}`)];
 }
 

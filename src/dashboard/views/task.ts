@@ -6,6 +6,7 @@ import { requireId } from "../../task/keys/names.ts";
 import { readLog } from "../../task/log.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
+import { isBeingRemoved } from "../../task/remove-steps.ts";
 import { requireUnredacted } from "../redaction.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
@@ -21,7 +22,7 @@ export const TASK: View = {
     const id = requireId(deps.query.get("id") ?? "");
     const stored = await readTask(deps.store, id);
     const why = await whyOf(deps.store, deps.clock, id, deps.redact);
-    if (!stored) throw new NotFound(why.reasons[0].text);
+    if (!stored || isBeingRemoved(stored)) throw new NotFound(why.reasons[0].text);
     const answer = taskAnswer(stored, why, deps);
     const log = await readActions(deps.store, stored, deps.redact);
     return log.actions.length > 0 ? { ...answer, actionLog: log } : answer;

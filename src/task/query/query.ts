@@ -3,6 +3,7 @@
  * ends when it is full or has cost enough. So a page with few matches may be short or even empty,
  * although its cursor says that there is more.
  */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import type { Revision } from "../../store/store.ts";
@@ -10,6 +11,7 @@ import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
+import { isBeingRemoved } from "../remove-steps.ts";
 import { byId } from "./by-id.ts";
 import { byTag } from "./by-tag.ts";
 import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
@@ -64,8 +66,9 @@ export async function matchOf(
 ): Promise<TaskView | undefined> {
   const task = listed.task ?? (await readTask(store, listed.id));
   if (task && task.createRevision > (listed.existedAt ?? task.createRevision)) return undefined;
-  const view = task && viewOf(task);
-  return view && fits(task, view) ? view : undefined;
+  if (!task || isBeingRemoved(task)) return undefined;
+  const view = viewOf(task);
+  return fits(task, view) ? view : undefined;
 }
 
 /** The index of a tag replaces the general orders. That of a state only filters by the tag. */

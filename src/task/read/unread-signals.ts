@@ -1,4 +1,5 @@
 /** Reads the signals that a task has not received. */
+
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
 import { getSince, readingSince } from "../../store/read-since.ts";
@@ -7,6 +8,7 @@ import { isCallbackSignal } from "../callback-token.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
 import { signalInKey, signalsRange } from "../keys/step-keys.ts";
+import { decodeSpec } from "../records/decode.ts";
 import { decodeMail } from "../records/mail.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
@@ -21,24 +23,29 @@ export interface UnreadSignal {
   readonly starts: boolean;
 }
 
-/** The unread signals of a task as of `since` or later, without those of an earlier namesake. */
+/** The unread signals of a task as of `since` or later, without a namesake's or discarded ones. */
 export async function readUnread(
   store: Store,
   id: string,
   since: Revision,
 ): Promise<UnreadSignal[]> {
   const source = readingSince(new PageReader(store), since);
-  const unread: UnreadSignal[] = [];
+  const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
     for (const entry of entries) {
       if (isCallbackSignal(signalInKey(entry.key))) continue;
-      const starts = readOr(entry, decodeMail)?.starts === 1;
-      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, starts });
+      const { starts, ask } = readOr(entry, decodeMail) ?? {};
+      const facts = { starts: starts === 1, asks: ask !== undefined };
+      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...facts });
     }
   }
   if (unread.length === 0) return unread;
   const spec = await getSince(store, taskKey(id, "spec"), since);
-  return unread.filter(({ revision }) => revision >= (spec?.createRevision ?? 0));
+  const { signalsAfter = 0 } = (spec && readOr(spec, decodeSpec)) ?? {};
+  return unread.filter(
+    ({ revision, asks }) =>
+      revision >= (spec?.createRevision ?? 0) && (asks || revision > signalsAfter),
+  );
 }
 
 /** What `signalOrStart` has sent to a task. */

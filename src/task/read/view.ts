@@ -3,7 +3,7 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
-import { currentState } from "../records/current.ts";
+import { currentState, deadlineOf, loopRound, ownDueAt } from "../records/current.ts";
 import type { LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
@@ -195,7 +195,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     ...settingsView(spec),
     attempt: current.attempt,
     generation: current.generation ?? 1,
-    ...(spec.round !== undefined && spec.round > 1 && { round: spec.round }),
+    ...(loopRound(spec) > 1 && { round: loopRound(spec) }),
     ...(isUndoing(current) && !isFinal(current.state) && { undoing: true as const }),
     snoozed: (current.snoozed ?? 0) - (current.slept ?? 0),
     waitsFor: current.state === "scheduled" ? current.waitsFor : undefined,
@@ -220,12 +220,9 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     startedAt: current.refused && current.attempt === 0 ? undefined : dateOf(current.takenAt),
     ...(firstAt < (current.takenAt ?? Infinity) && { firstStartedAt: new Date(firstAt) }),
     finishedAt: isFinal(current.state) ? dateOf(current.at) : undefined,
-    // While a task waits for a step or an agent, the stored `dueAt` is when the Beat checks on it.
-    dueAt: current.calls
-      ? undefined
-      : dateOf(current.asleep ? current.asleep.until : current.dueAt),
+    dueAt: dateOf(ownDueAt(current)),
     expiresAt: dateOf(spec.expiresAt),
-    deadlineAt: dateOf(spec.deadlineAt),
+    deadlineAt: dateOf(deadlineOf(spec, current)),
     revision: rest.revision,
   };
 }

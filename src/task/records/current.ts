@@ -49,3 +49,25 @@ export function isUnstarted(state: StateRecord | undefined): boolean {
   if (state.takenAt === undefined) return true;
   return Boolean(state.refused) && outcomesOf(state) === 0 && !state.steps;
 }
+
+/** Whether a new run waits until the tasks of earlier ones have ended. */
+export function isDeferred(state: StateRecord | undefined): boolean {
+  return state?.state === "scheduled" && state.deferred !== undefined;
+}
+
+/** The time for which a task waits, unless its `dueAt` only says when the Beat checks it. */
+export function ownDueAt(state: StateRecord): number | undefined {
+  if (state.state !== "scheduled" || state.calls) return undefined;
+  return state.asleep ? state.asleep.until : (state.deferred ?? state).dueAt;
+}
+
+/** The round of a loop as people count it: from 1, since it was last given an input. */
+export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
+  // A release before 0.5.0 may have reset `round`.
+  return round >= firstRound ? round - firstRound + 1 : round;
+}
+
+/** When a task fails if it has not ended. The total timeout of a deferred run has not begun. */
+export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undefined {
+  return isDeferred(state) && !state.deferred?.loop ? undefined : spec.deadlineAt;
+}

@@ -2,6 +2,7 @@
  * Decodes the records of `task/records/records.ts`, and checks them: other programs may write to
  * the store.
  */
+
 import { decodeJson } from "../../base/values/json.ts";
 import { isPaid } from "../budget-record.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
@@ -21,6 +22,7 @@ import {
 import {
   ASLEEP,
   COUNTED,
+  DEFERRED,
   type DueRecord,
   ENDING,
   type MetaRecord,
@@ -71,6 +73,7 @@ const GUARDS: Guards<TaskKinds> = {
   ending: fitting(COMMON, ENDING),
   task: fitting(COMMON, { id: "id", name: "text", queue: "queue", priority: "priority" }),
   asleep: (value) => isAsleep(value),
+  deferred: fitting(COMMON, DEFERRED),
   nextSteps: (value) => isListOf(value, isNextStep),
   spec: (value) => isObject(value) && asSpec(value) !== undefined,
 };

@@ -117,6 +117,8 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly late?: LateResult;
   /** The call that returned it, which a manual retry restores. */
   readonly lateCall?: Omit<AcceptanceRecord, "end">;
+  /** The removal of the task has begun, in the state of this revision. */
+  readonly removing?: number;
 }
 
 /** Reads a progress report. */

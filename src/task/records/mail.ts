@@ -17,6 +17,8 @@ export interface MailRecord {
 /** `mail/{id}#/~sent/{digest}` */
 export interface SentRecord {
   readonly at: number;
+  /** The key of the signal, until it is answered. */
+  readonly key?: string;
   readonly answer?: { readonly value?: unknown; readonly error?: TaskFailure };
 }
 
@@ -34,3 +36,8 @@ export function decodeMail(bytes: Uint8Array): MailRecord {
 export function inOrder(entries: readonly Entry[]): Entry[] {
   return entries.toSorted((a, b) => a.createRevision - b.createRevision);
 }
+
+/** The answer to a signal that a workflow has received in a run which it has given up. */
+export const STARTED_OVER: NonNullable<SentRecord["answer"]> = {
+  error: { name: "Error", message: "The workflow started over without answering." },
+};

@@ -162,6 +162,8 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 export interface LeaderRecord extends Knowledge {
   /** It resumes tasks that wait for an agent. */
   readonly calls?: true;
+  /** It starts deferred runs. */
+  readonly defers?: true;
 }
 
 /** The fields of {@link AwayRecord}. */

@@ -46,6 +46,7 @@ export interface TaskKinds extends Kinds {
   readonly cancel: CancelFacts;
   readonly ending: EndingRecord;
   readonly asleep: AsleepRecord;
+  readonly deferred: DeferredRecord;
   readonly nextSteps: readonly NextStep[];
   readonly spec: SpecRecord;
   readonly task: BriefTask;
@@ -134,6 +135,10 @@ export const SPEC = {
   requestRevision: "number?",
   /** 1, plus the number of times that it has started over. Set once it forgets or undoes steps. */
   round: "whole?",
+  /** The round in which a person last gave it another input. Earlier rounds are not its loop's. */
+  firstRound: "whole?",
+  /** The signals that were unread at this revision were for another input, and are discarded. */
+  signalsAfter: "number?",
   /** Set if this run was started for a signal: how many from `signalOrStart` were read before. */
   signalsRead: "number?",
   /** Set when its steps are undone: how it ends after that. */
@@ -142,7 +147,7 @@ export const SPEC = {
   inherited: "limits?",
   /** Permits from before this revision were taken for another input, and are not inherited. */
   inputSince: "number?",
-  /** How often it was retried with another input, which gives its transactions new rows. */
+  /** How often it got another input after it had begun, which gives its transactions new rows. */
   newInputs: "whole?",
 } as const;
 
@@ -391,6 +396,8 @@ export const STATE = {
   dated: "number?",
   /** Asleep between two of its steps: what wakes it. */
   asleep: "asleep?",
+  /** Scheduled: a new run that waits until the tasks of earlier ones have ended. */
+  deferred: "deferred?",
   /** Ended: when its retention is over; its entry under `expire/` has the same time. */
   expireAt: "number?",
 } as const;
@@ -423,6 +430,17 @@ export interface ResolvedRecord {
   readonly by?: string;
   readonly reason?: string;
 }
+
+/** The fields of {@link DeferredRecord}. */
+export const DEFERRED = {
+  /** The run's own due time. That of its state only says when the Beat checks it. */
+  dueAt: "number?",
+  /** 1: it is the next round of a loop, so its total timeout keeps counting. */
+  loop: "number?",
+} as const;
+
+/** How a deferred run continues; see `broker/retry/deferral.ts`. */
+export interface DeferredRecord extends RecordOf<typeof DEFERRED> {}
 
 /** The fields of {@link AsleepRecord}. */
 export const ASLEEP = {

@@ -1,22 +1,23 @@
 /** Ends a run that may have unread signals; see `broker/enqueue/signal-or-start.ts`. */
+
 import { hasListeners, publish } from "../../base/events/events.ts";
+import { restartFor } from "../../broker/enqueue/signal-or-start.ts";
 import {
   type Ended,
   type EndingCommit,
   endAttempt,
-  type FinishFacts,
   type Outcome,
 } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
-import type { Revision } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
 import { startKey, unreadKey } from "../../task/keys/signal-keys.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { readStartSignals, readUnread, startsAgain } from "../../task/read/unread-signals.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { EndingAttempt, StartOverDeps } from "./start-over.ts";
+import { endWithNextRun } from "./start-over.ts";
 
 const ENDS: readonly Outcome["kind"][] = ["succeeded", "failed", "cancelled"];
 
@@ -29,13 +30,14 @@ export function endsWithSignals({ spec, workflow }: AttemptRun, { kind }: Outcom
 
 /** Like `endAttempt`, but a success over a signal from `signalOrStart` starts the task again. */
 export async function endWithSignals(
-  { store, runtime, giveUp }: AttemptRunDeps,
+  deps: StartOverDeps,
   commit: EndingCommit,
-  { attempt, outcome, facts }: { attempt: Attempt; outcome: Outcome; facts: FinishFacts },
-  since: Revision,
+  { run, attempt, facts }: EndingAttempt,
+  outcome: Outcome,
 ): Promise<Ended | undefined> {
+  const { store, runtime, giveUp } = deps;
   const { id } = attempt;
-  let knownAt = since;
+  let knownAt = run.workflow?.journal.revision ?? attempt.fence;
   const read = () => untilAnswered(() => readStartSignals(store, id, knownAt), runtime, giveUp);
   let signals = await read();
   while (signals.unread === 0) {
@@ -52,11 +54,11 @@ export async function endWithSignals(
     if (signals.revision === revision) return undefined;
   }
   if (outcome.kind === "succeeded" && startsAgain(facts.spec as SpecRecord, signals)) {
-    const again = { input: signals.input, signalsRead: signals.read };
+    const readWay = () => restartFor(store, facts.spec as SpecRecord, signals);
+    const way = await untilAnswered(readWay, runtime, giveUp);
     // A cancel refuses this part, but comes too late for a run that has succeeded (rule 8).
     const hidingCancel: EndingCommit = async (ending) => ({ ...(await commit(ending)), reads: [] });
-    const restart: Outcome = { kind: "snoozed", delayMs: 0, again };
-    const restarted = await endAttempt(hidingCancel, attempt, restart, facts);
+    const restarted = await endWithNextRun(deps, hidingCancel, { run, attempt, facts }, way);
     if (restarted) return restarted;
   }
   // The signals are removed with the task, so it stays for as long as a failure would.

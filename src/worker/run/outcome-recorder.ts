@@ -34,6 +34,7 @@ import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-o
 import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
+import { isDeferred } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
@@ -52,10 +53,12 @@ import { readSpec } from "./attempt-spec.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
+import type { StartOverDeps } from "./start-over.ts";
+import { endWithNextRun } from "./start-over.ts";
 import { StepsEnded } from "./steps-ended.ts";
 
 /** Dependencies of an {@link OutcomeRecorder}. */
-export interface OutcomeRecorderDeps extends AttemptRunDeps {
+export interface OutcomeRecorderDeps extends StartOverDeps {
   readonly worker: string;
   readonly takenBatches: TakenBatches;
   readonly settings: QueueSettingsView;
@@ -136,8 +139,11 @@ export class OutcomeRecorder {
   #end(run: AttemptRun, attempt: Attempt, outcome: Outcome, facts: FinishFacts) {
     const commit = this.#commitOf(run, outcome);
     if (endsWithSignals(run, outcome)) {
-      const since = run.workflow?.journal.revision ?? attempt.fence;
-      return endWithSignals(this.#deps, commit, { attempt, outcome, facts }, since);
+      return endWithSignals(this.#deps, commit, { run, attempt, facts }, outcome);
+    }
+    if (outcome.kind === "snoozed" && outcome.again) {
+      const way = { is: "again", input: outcome.again } as const;
+      return endWithNextRun(this.#deps, commit, { run, attempt, facts }, way);
     }
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
@@ -179,6 +185,7 @@ export class OutcomeRecorder {
   /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
   #noteParent({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
     this.#stepsEnded.note(id, parent);
+    if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
     this.#deps.news.wrote(taskKey(id, "state"));
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.news.wrote(bellKey(parent.id));
   }

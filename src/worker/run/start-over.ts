@@ -1,9 +1,17 @@
 import { nextTurn } from "../../base/time/clock.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Ended, EndingCommit, FinishFacts, Outcome } from "../../broker/moves/finish.ts";
+import { endAttempt } from "../../broker/moves/finish.ts";
+import { placeAgain } from "../../broker/moves/wait-again.ts";
+import { openSteps } from "../../broker/retry/deferral.ts";
+import type { Way } from "../../broker/retry/next-run.ts";
+import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import type { Attempt } from "../../task/attempt.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { untilReleased } from "../../task/loop-hold.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 /** A loop looks for callers that hold it in every n-th round: well within their 200 tries. */
@@ -27,4 +35,46 @@ export async function startOver(
     await untilReleased(store, runtime.clock, run.attempt.id, run.signal).catch(() => {});
   }
   return { kind: "snoozed", delayMs: 0, again };
+}
+
+/** What a worker needs to begin a new run. */
+export interface StartOverDeps extends AttemptRunDeps {
+  readonly deferredRuns: { note(id: string): void };
+}
+
+/** An attempt that is about to record its outcome. */
+export interface EndingAttempt {
+  readonly run: AttemptRun;
+  readonly attempt: Attempt;
+  readonly facts: FinishFacts;
+}
+
+/** Ends an attempt with the next run of its task. Returns and throws like `endAttempt`. */
+export async function endWithNextRun(
+  { store, runtime, giveUp, deferredRuns }: StartOverDeps,
+  commit: EndingCommit,
+  { run, attempt, facts }: EndingAttempt,
+  way: Way,
+): Promise<Ended | undefined> {
+  const { id, state, heldAt, fence } = attempt;
+  const since = run.journal?.revision ?? fence;
+  // The journal knows the direct children, also those whose start is still in flight.
+  const readDeeper = async () => (await openSteps(store, id, since, 1)).length > 0;
+  const hasOpenSteps =
+    state.steps === 1 &&
+    (!facts.stepsEnded ||
+      (run.journal?.mayHaveGrandchildren === true &&
+        (await untilAnswered(readDeeper, runtime, giveUp))));
+  const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
+  const sequence = placeAgain(attempt, facts.nextSequence());
+  const next = nextRun(last, way, { at: facts.at, sequence, hasOpenSteps });
+  const startOver = { ...next, writes: nextRunWrites(last, way, next) };
+  const ended = await endAttempt(
+    commit,
+    attempt,
+    { kind: "snoozed", delayMs: 0 },
+    { ...facts, startOver },
+  );
+  if (ended && hasOpenSteps) deferredRuns.note(id);
+  return ended;
 }

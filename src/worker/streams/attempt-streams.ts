@@ -6,6 +6,7 @@
  * resets the part if it passes the place without writing. Until a handler requests a step it counts
  * as a plain task, whose part no later call continues.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
@@ -15,6 +16,7 @@ import { AttemptStaleError } from "../../task/failure.ts";
 import { isForgotten, isUndoKey } from "../../task/forgotten-steps.ts";
 import { compare, START } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { loopRound } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { racesIn, type StoredStep } from "../../task/step-record.ts";
 import {
@@ -104,9 +106,13 @@ export class AttemptStreams implements HostStreams {
     const [log, round] = [this.#log, this.#round];
     if (!(await log.load())) return false;
     const { steps, generation = 1 } = this.#run.attempt.state;
+    const firstRound = round - loopRound(this.#spec) + 1;
     // A manual retry that keeps neither steps nor rounds begins at the start.
-    if (generation > 1 && !steps && !this.#spec.round) {
-      for (const part of log.parts) if (part.record.generation < generation) log.reset(part);
+    const keepsNothing = generation > 1 && !steps && round === firstRound;
+    const isVoid = ({ record }: { readonly record: { round: number; generation: number } }) =>
+      record.round < firstRound || (keepsNothing && record.generation < generation);
+    if (keepsNothing || [...log.parts].some(isVoid)) {
+      for (const part of log.parts) if (isVoid(part)) log.reset(part);
       await log.flush();
       log.head = { ...log.head, firstRound: 1 };
     }

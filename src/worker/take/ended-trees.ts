@@ -3,9 +3,10 @@
  *
  * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
  * ahead of the next task, so after one refusal this worker skips all steps of the same tree. Every
- * {@link POLL_MS} it checks whether the tree is still over: if the task above was retried, its
- * steps continue.
+ * {@link POLL_MS} it checks whether the tree is still over: if the task above runs again, its
+ * new steps can start.
  */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -14,6 +15,7 @@ import type { HeldBack } from "../../broker/moves/take.ts";
 import type { Store } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
 import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
+import { isDeferred } from "../../task/records/current.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 
 const POLL_MS = 250;
@@ -24,6 +26,7 @@ interface EndedTreesDeps {
   readonly runtime: Runtime;
   /** Called when skipped steps may start again: everything that waits must be read afresh. */
   rescan(): void;
+  readonly deferredRuns: { note(id: string): void };
 }
 
 /** The ended trees that this worker knows. */
@@ -66,6 +69,8 @@ export class EndedTrees {
   async #isOver(id: string): Promise<boolean> {
     const { store } = this.#deps;
     const key = await store.get(overKey(id));
-    return key !== undefined && (await endedBy(store, key)) !== undefined;
+    const over = key && (await endedBy(store, key));
+    if (isDeferred(over?.state)) this.#deps.deferredRuns.note(id);
+    return over !== undefined;
   }
 }

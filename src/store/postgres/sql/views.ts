@@ -41,8 +41,8 @@ as $$ ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
 }
 
 function tasksSql(s: string): string {
-  const due =
-    "case when state->'asleep' is null then state->'dueAt' else state#>'{asleep,until}' end";
+  const due = `case when state->'asleep' is not null then state#>'{asleep,until}'
+    when state->'deferred' is not null then state#>'{deferred,dueAt}' else state->'dueAt' end`;
   return `
 create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   coalesce(state->>'queue', spec->>'queue') as queue,

@@ -6,6 +6,7 @@
  * meanwhile are written together. Each is guarded by the record before it, so that a late copy of a
  * write cannot move an event to a later revision.
  */
+
 import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
 import { inLanes } from "../../../base/async/lanes.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
@@ -15,6 +16,7 @@ import { keyRange } from "../../../store/range.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempt.ts";
+import { deleteDiscarded } from "../../../task/discarded-signals.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { isForgotten, takeForgotten } from "../../../task/forgotten-steps.ts";
 import { START } from "../../../task/history-position.ts";
@@ -117,6 +119,7 @@ export class Journal {
     const { records, passed } = await this.patiently(read);
     this.#passed = passed;
     await this.#remove(new Map(takeForgotten(spec, records)));
+    this.revision = await this.patiently(() => deleteDiscarded(store, spec, this.revision));
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
     await inLanes(tasks, ([key]) => this.readTask(key, attempt.fence));
@@ -215,6 +218,12 @@ export class Journal {
   get areTasksOver(): boolean {
     const keys = [...this.tasks.keys(), ...this.#records.keys()];
     return this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayRun(key));
+  }
+
+  /** Whether a child may have steps of its own, which can outlast it. */
+  get mayHaveGrandchildren(): boolean {
+    const hasMap = [...this.#records.values()].some(({ record }) => record.kind === "tasks");
+    return hasMap || [...this.tasks.values()].some(({ state }) => state?.steps === 1);
   }
 
   /** Whether any recorded race satisfies `matches`. */

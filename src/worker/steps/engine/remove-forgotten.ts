@@ -2,19 +2,33 @@
  * Removes what forgotten steps have left (`task/forgotten-steps.ts`), so that an endless loop needs
  * no more room than one round. A record goes last: until then, the next attempt finds the rest.
  */
+
 import { cancelTask } from "../../../broker/moves/cancel.ts";
 import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
-import { del, type Part } from "../../../store/part.ts";
+import { del, keyUnchanged, type Part, put } from "../../../store/part.ts";
+import { getSince } from "../../../store/read-since.ts";
+import { tasksBetween } from "../../../task/above.ts";
 import { attemptHolds } from "../../../task/attempt.ts";
 import { stepEnded } from "../../../task/belongings.ts";
 import { isCallbackWait } from "../../../task/callback-token.ts";
-import { removePart, taskAsRead } from "../../../task/change.ts";
-import { stepOfTask } from "../../../task/forgotten-steps.ts";
-import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import { taskAsRead } from "../../../task/change.ts";
+import { attachedKey, stepOfTask } from "../../../task/forgotten-steps.ts";
+import {
+  inputsRange,
+  mailRange,
+  recordKey,
+  sentKey,
+  sentRange,
+} from "../../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
+import type { StoredTask } from "../../../task/read/task-reader.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
+import { decodeSent, STARTED_OVER } from "../../../task/records/mail.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
+import { removePart } from "../../../task/remove-task.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
 import { isUndoing } from "../../../task/undo.ts";
 import type { StepsHost } from "./host.ts";
@@ -24,8 +38,8 @@ const SENT_KEPT = 1_000;
 const SENT_ROUNDS = 64;
 
 /**
- * Returns whether all is gone. Tasks that have not ended are cancelled, and stay until they have
- * ended and are undone.
+ * Returns whether all is gone. A task stays as long as an undo of it, or below it, has failed. If a
+ * release before 0.5.0 has begun this run, tasks may not have ended: they are cancelled, and stay.
  */
 export async function removeForgotten(
   host: StepsHost,
@@ -41,6 +55,7 @@ export async function removeForgotten(
     if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
     if (isCallbackWait(key, record))
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
+    if (record.ask && !forgotten.has(attachedKey(key, "answer"))) await refuse(host, record.ask);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
   if ((spec.round ?? 1) % SENT_ROUNDS === 0) {
@@ -55,22 +70,40 @@ export async function removeForgotten(
   return left.size === 0;
 }
 
+/** Rule 14: tells the sender of a signal that was received and will never be answered. */
+async function refuse(host: StepsHost, ask: string): Promise<void> {
+  const key = sentKey(host.attempt.id, ask);
+  const sent = await getSince(host.store, key, host.attempt.fence);
+  if (!sent || readOr(sent, decodeSent)?.answer) return;
+  const refusal = WITH_STEPS.encode({ at: host.runtime.clock.now(), answer: STARTED_OVER });
+  await commitAll(host, [
+    { guards: [keyUnchanged(key, sent.modRevision)], writes: [put(key, refusal)] },
+  ]);
+}
+
 /** Returns the keys of the steps that still have tasks. */
 async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, StoredStep>) {
   const { store, runtime, attempt } = host;
   const left = new Set<string>();
-  const removals: { readonly key: string; readonly part: Part }[] = [];
+  const children: { readonly key: string; readonly task: StoredTask }[] = [];
+  const staying = new Set<string>();
   for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
     const { task } = below;
-    const key = stepOfTask(task.id.slice(attempt.id.length + 1), forgotten);
+    const [child = task.id] = tasksBetween(attempt.id, task.id);
+    const key = stepOfTask(child.slice(attempt.id.length + 1), forgotten);
     if (!forgotten.has(key)) continue;
-    const guards = [attemptHolds(attempt), ...taskAsRead(task)];
-    const ended = { id: task.id, since: task.stateRevision, guards };
+    if (!stepEnded(below) || isUndoing(task.state)) staying.add(child);
+    if (child !== task.id) continue;
+    children.push({ key, task });
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
+  }
+  const removals: { readonly key: string; readonly part: Part }[] = [];
+  for (const { key, task } of children) {
+    const guards = [attemptHolds(attempt), ...taskAsRead(task)];
+    const ended = { id: task.id, since: task.stateRevision, guards };
     const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
-    if (stepEnded(below) && !isUndoing(task.state) && (await isEmpty()))
-      removals.push({ key, part: removePart(task) });
+    if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
     else left.add(key);
   }
   const applied = await commitAll(

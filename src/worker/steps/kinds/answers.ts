@@ -2,6 +2,7 @@
  * `ctx.answer` (rule 14). The answer is written where the sender waits for it, together with a
  * record that keeps a replay from writing it again.
  */
+
 import { put } from "../../../store/part.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { failureOf } from "../../../task/failure.ts";
@@ -11,6 +12,7 @@ import { sentKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { SentRecord } from "../../../task/records/mail.ts";
+import { STARTED_OVER } from "../../../task/records/mail.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
 /** The signals that one call of a handler has received. */
@@ -68,9 +70,8 @@ export class SignalAnswers {
 
   /** Called before the workflow starts over: tells the senders that still wait. */
   refuseRest(): void {
-    const error = { name: "Error", message: "The workflow started over without answering." };
     for (const { step } of this.#received)
-      if (!this.#answered.has(step)) this.#write(step, { error });
+      if (!this.#answered.has(step)) this.#write(step, STARTED_OVER);
   }
 
   #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {

@@ -1,6 +1,6 @@
 import { digestOf } from "../../../base/values/digest.ts";
 import { choiceBelow } from "../../../broker/retry/decision.ts";
-import { redrivePart } from "../../../broker/retry/retry.ts";
+import { retryPart } from "../../../broker/retry/retry.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { requireSince } from "../../../store/read-since.ts";
@@ -49,10 +49,11 @@ export function redriveChild(
     ...parentRecord(host, repeats ? before : undefined),
     ...(before?.stops && { stops: 1 }),
   };
+  const asStep = { parent, ...(expiresAt && { expiresAt }), ...(askedAfter && { askedAfter }) };
   const redrive = async (): Promise<Revision> => {
     const { attempt } = host;
-    const facts = { clock: runtime.clock, sequence: host.nextSequence(), expiresAt, askedAfter };
-    const part = await redrivePart(store, task, edit, facts, parent);
+    const facts = { clock: runtime.clock, sequence: host.nextSequence(), asStep };
+    const part = await retryPart(store, task, edit, facts);
     const guards = [...part.guards, attemptHolds(attempt)];
     const otherwise = [taskKey(attempt.id, "state")];
     const [result] = await commitUntilKnown(

@@ -24,7 +24,7 @@ import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
-import { CHUNK_STEP, type StoredStep } from "../../../task/step-record.ts";
+import { chunkKey, type StoredStep } from "../../../task/step-record.ts";
 import type { AttemptSteps as Steps } from "../attempt-steps.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { CANCELLED } from "../engine/loop.ts";
@@ -35,7 +35,6 @@ import { type ChunkItem, failureIn, itemWrite, STORED_SEPARATELY } from "./chunk
 import { readOut } from "./map-results.ts";
 
 const PERIOD_MS = 250;
-const NAME = CHUNK_STEP;
 
 /** Largest record; it is written with the outcome, in one commit. */
 const RECORD_BYTES_MAX = 1_100_000;
@@ -82,7 +81,7 @@ export async function runChunk(
   const { journal, runtime } = steps;
   const { signal } = steps.run;
   await journal.load();
-  const memory = new ChunkMemory(steps, inputs.length, journal.get(NAME));
+  const memory = new ChunkMemory(steps, inputs.length, journal.get(chunkKey(steps.spec)));
   let savedAt = runtime.clock.monotonic();
   let pause: Pause | undefined;
   let begun = 0;
@@ -151,7 +150,7 @@ async function endOf(
     if (steps.workflow) await steps.workflow.returned();
     const end = await readOut(returned);
     if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };
-    const result = resultOf(NAME, end, steps.resultBytesMax);
+    const result = resultOf("chunk", end, steps.resultBytesMax);
     return result === undefined ? [] : [result];
   } catch (error) {
     return { instead: steps.workflow?.misuse ?? error };
@@ -242,7 +241,7 @@ class ChunkMemory {
   /** Records the progress. */
   async save(): Promise<void> {
     if (this.#steps.isClosed) throw new AttemptStaleError("The attempt at this chunk is over.");
-    await this.#steps.journal.write(NAME, this.#facts());
+    await this.#steps.journal.write(chunkKey(this.#steps.spec), this.#facts());
   }
 
   /** Whether an input should run now. */
@@ -290,7 +289,7 @@ class ChunkMemory {
   /** The write that records the progress; none while too many items are still being stored. */
   writes(): readonly Write[] {
     if (this.#isWritten || !this.#fitsRecord) return [];
-    return [this.#steps.journal.draft(NAME, this.#facts()).write];
+    return [this.#steps.journal.draft(chunkKey(this.#steps.spec), this.#facts()).write];
   }
 
   get #fitsRecord(): boolean {

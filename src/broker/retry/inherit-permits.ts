@@ -1,10 +1,3 @@
-/**
- * Lets a manual retry use the permits that are held for its task (`limits/held-permits.ts`).
- *
- * The permits stay held until the new run has ended. The run does not need others, so those limits
- * move from `limits` in its spec to `inherited`, and every version starts it without them.
- */
-import { isDeepStrictEqual } from "node:util";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
@@ -12,19 +5,6 @@ import type { LimitRecord } from "../../task/limit-record.ts";
 import { listHolds, type PermitHold } from "../../task/read/node-permits.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
-
-/** The spec of a task that takes all its permits itself again. */
-export function withOwnLimits(spec: SpecRecord): SpecRecord {
-  const { inherited, ...own } = spec;
-  return inherited ? { ...own, limits: inherited } : spec;
-}
-
-/** Records in the next spec of a task that its input has changed since it last ran. */
-export function withInputSince(task: StoredTask, next: SpecRecord): SpecRecord {
-  const mayHold = task.state !== undefined && withOwnLimits(task.spec).limits !== undefined;
-  if (!mayHold || isDeepStrictEqual(next.input, task.spec.input)) return next;
-  return { ...next, inputSince: task.stateRevision + 1 };
-}
 
 /**
  * The spec of the next run, and what its commit needs. It inherits no permit that was taken for

@@ -1,0 +1,102 @@
+/** What follows in a task's spec from another input or time, for an edit and for every new run. */
+
+import { isDeepStrictEqual } from "node:util";
+import type { LimitRecord } from "../../task/limit-record.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { storedInput } from "../../task/records/canvas-input.ts";
+import { hasBegun } from "../../task/records/current.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import type { Tagged } from "../../task/tags.ts";
+import { tagsAfter } from "../../task/tags.ts";
+
+/** The new input of a task, and what depends on it. */
+export interface NewInput {
+  readonly value: unknown;
+  /** All limits of the task. Default: they stay. */
+  readonly limits?: readonly LimitRecord[] | undefined;
+  /** Tags to add. */
+  readonly tagged?: Tagged | undefined;
+  /** Default: unknown until a worker computes it. */
+  readonly agent?: string | undefined;
+  /** As in the spec: a worker has to complete the limits. */
+  readonly byName?: readonly string[] | undefined;
+}
+
+/** A task before a change. */
+export type ChangedTask = Pick<StoredTask, "spec" | "state" | "stateRevision">;
+
+/** A change of a task; what is left out stays. */
+export interface SpecChange {
+  readonly input?: NewInput | undefined;
+  /** When the run first becomes ready. Its total timeout counts from then. */
+  readonly readyAt?: number | undefined;
+  /**
+   * The task starts over by itself, with any input. After `again` it keeps its permits, and after
+   * a `restart` for a signal it takes new ones.
+   */
+  readonly startsOver?: "again" | "restart";
+}
+
+/**
+ * The spec after a change. Work for another input is other work: once a task has begun, it forgets
+ * its steps, and gets new idempotency keys (`task/idempotency-key.ts`). `round` never falls.
+ */
+export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
+  const { input, readyAt, startsOver } = change;
+  const { state, stateRevision } = task;
+  const keepsPermits = startsOver === "again";
+  let spec = task.spec;
+  if (input) spec = withInput(keepsPermits ? spec : withOwnLimits(spec), input);
+  if (readyAt !== undefined && spec.totalMs !== undefined) {
+    spec = { ...spec, deadlineAt: readyAt + spec.totalMs };
+  }
+  const isOther = state !== undefined && isOtherInput(task.spec, input);
+  if (isOther && !keepsPermits && withOwnLimits(task.spec).limits) {
+    spec = { ...spec, inputSince: stateRevision + 1 };
+  }
+  if (startsOver) return nextRound(spec);
+  if (!isOther || !(hasBegun(state) || isFinal(state.state))) return spec;
+  const { origin: _input, ...rest } = spec;
+  const counted = { ...rest, newInputs: (spec.newInputs ?? 0) + 1 };
+  // A try that was interrupted has no record. Its key has the input, so it can only come back with
+  // the second change. Until then, a task without steps keeps its ordinary form.
+  if (state.steps !== 1 && spec.newInputs === undefined) return counted;
+  const next = nextRound(counted);
+  return { ...next, firstRound: next.round };
+}
+
+/** Whether an input differs from the one that a task has. */
+export function isOtherInput(spec: SpecRecord, input: NewInput | undefined): boolean {
+  return input !== undefined && !isDeepStrictEqual(storedInput(spec, input.value), spec.input);
+}
+
+function nextRound({ forgot: _steps, retried: _kept, round = 1, ...spec }: SpecRecord) {
+  return { ...spec, round: round + 1 };
+}
+
+function withInput(spec: SpecRecord, input: NewInput): SpecRecord {
+  const { limits: before = [], requestRevision: _outdated, ...unlimited } = spec;
+  const { value, limits = before, agent, byName, tagged } = input;
+  return {
+    ...specWith(unlimited, storedInput(spec, value)),
+    ...(limits.length > 0 && { limits }),
+    ...(agent !== undefined && { agent }),
+    ...(byName && { byName }),
+    ...(tagged && tagsAfter(spec, tagged)),
+  };
+}
+
+/** The spec with another input, its fields in their usual order. */
+export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
+  if (spec.agent !== undefined && isDeepStrictEqual(input, spec.input)) return spec;
+  // Another input may need another agent.
+  const { id, name, queue, priority, input: _before, agent: _unknown, ...rest } = spec;
+  return { id, name, queue, priority, ...(input === undefined ? undefined : { input }), ...rest };
+}
+
+/** The spec of a task that takes all its permits itself; see `retry/inherit-permits.ts`. */
+export function withOwnLimits(spec: SpecRecord): SpecRecord {
+  const { inherited, ...own } = spec;
+  return inherited ? { ...own, limits: inherited } : spec;
+}

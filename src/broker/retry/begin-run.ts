@@ -1,0 +1,123 @@
+/**
+ * Begins a new run of a task that has ended: reads what `next-run.ts` needs, and builds one part.
+ *
+ * The part is guarded by the spec and the state as they were read. So if several callers try, one
+ * succeeds, and the others find that the task has not ended. A refused part has changed nothing.
+ */
+import type { Clock } from "../../base/time/clock.ts";
+import { del, keyAbsent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import { taskAsRead } from "../../task/change.ts";
+import { discardedSignals } from "../../task/discarded-signals.ts";
+import { TaskNotFoundError } from "../../task/failure.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { removingKey } from "../../task/keys/step-keys.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, editionOf } from "../../task/records/current.ts";
+import type { AttemptOutcome } from "../../task/records/entry-records.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { isBeingRemoved } from "../../task/remove-steps.ts";
+import { isOtherInput } from "../moves/change-spec.ts";
+import { requireFree } from "../moves/claim-holder.ts";
+import type { Edit } from "../moves/edit.ts";
+import { move } from "../moves/move.ts";
+import { attemptWrite } from "../moves/wait-again.ts";
+import { openSteps } from "./deferral.ts";
+import { inheritPermits } from "./inherit-permits.ts";
+import { lateCallsPart } from "./late-calls.ts";
+import type { NextRun, Way } from "./next-run.ts";
+import { beginsAnew, nextRun, nextRunWrites } from "./next-run.ts";
+import { prepareBesideOlder } from "./older-processes.ts";
+import { runAgain } from "./scheduled-run.ts";
+
+/** The clock and the place of a new run. */
+export interface BeginFacts {
+  readonly clock: Clock;
+  /** A fresh ULID: its place in the queue. */
+  readonly sequence: string;
+  /** The part will not be committed. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/**
+ * Builds the part that begins the next run. A unique task takes its key again.
+ *
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when the task's removal has begun.
+ * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
+ * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when processes before 0.5.0 make the run unsafe.
+ */
+export async function beginRun(
+  store: Store,
+  task: StoredTask,
+  way: Way,
+  { clock, sequence, dryRun }: BeginFacts,
+): Promise<Part> {
+  const { id, stateRevision: since } = task;
+  const last = { ...task, state: currentState(task.spec, task.state) };
+  const hasSteps = last.state.steps === 1;
+  const isAnew = way.is === "retry" && beginsAnew(task, way.edit);
+  const kept = hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;
+  const claimant = (way.is === "restart" && way.call) || task.spec;
+  const free = await requireFree(store, claimant, clock.now());
+  const needs = {
+    hasOpenSteps: hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
+    discardsSignals: isAnew && (await discardedSignals(store, id, since, since)).entries.length > 0,
+    isAnew,
+  };
+  const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
+  const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps });
+  const own = needs.discardsSignals ? { ...run.spec, signalsAfter: since } : run.spec;
+  const { spec, ...atNodes } =
+    way.is === "retry"
+      ? await inheritance(store, task, { ...run, spec: own }, way.edit)
+      : { spec: own, ...NOTHING };
+  const parts = [kept, atNodes, await runAgain(store, spec)];
+  return move(task, run.state, {
+    spec,
+    guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],
+    also: [
+      ...nextRunWrites(last, way, { ...run, spec }),
+      ...lastAttempt(task, last.state),
+      ...parts.flatMap(({ writes }) => writes),
+    ],
+  });
+}
+
+const NOTHING: Part = { guards: [], writes: [] };
+
+/**
+ * Holds while no step of the task was removed. Before 0.5.0, a retry with another input removed
+ * them first. If that was interrupted, such a retry still needs none of them.
+ */
+async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Promise<Part> {
+  const key = removingKey(task.id);
+  const begun = await getSince(store, key, task.readRevision);
+  if (!begun) return { guards: [keyAbsent(key)], writes: [] };
+  if (!isAnew || isBeingRemoved(task)) throw new TaskNotFoundError(task.id);
+  const flag = keyUnchanged(taskKey(task.id, "progress"), task.progressRevision);
+  return { guards: [flag], writes: [del(key)] };
+}
+
+/** The permits and calls that the last run has left at nodes, and the spec that uses them. */
+async function inheritance(store: Store, task: StoredTask, next: NextRun, edit: Edit) {
+  const isSameInput = !isOtherInput(task.spec, edit.input);
+  const { spec, guards, writes } = await inheritPermits(store, task, next.spec, isSameInput);
+  const retriedAs =
+    isSameInput && edit.from === undefined ? editionOf(spec, next.state) : undefined;
+  const calls = await lateCallsPart(store, task, retriedAs);
+  return { spec, guards: [...guards, ...calls.guards], writes: [...writes, ...calls.writes] };
+}
+
+/** Records the last attempt, which until now only the state described. */
+export function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord): Write[] {
+  const { attempt, worker, takenAt, error } = ended;
+  if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
+  if (attempts.at(-1)?.attempt === attempt) return [];
+  return [attemptWrite(spec.id, ended, ended.at, outcomeOf(ended), error)];
+}
+
+function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
+  if (state === "succeeded" || state === "cancelled") return state;
+  return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
+}

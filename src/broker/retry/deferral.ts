@@ -1,0 +1,85 @@
+/**
+ * Holds a new run back until the tasks of earlier runs have ended, at any depth (rule 12).
+ *
+ * The commit that begins the run makes it `deferred` and writes `over/{id}`. Together they are a
+ * recorded intent, like the end of a workflow: no task below can be taken, and whoever follows the
+ * key cancels those that are left. Workflows among them undo their steps. Meanwhile the run is
+ * scheduled, so it has no slot and takes no permit. When the whole tree has ended, one commit
+ * deletes the key and lets the run start.
+ *
+ * No task below can be created or retried by a parent that does not run, so a tree that was read
+ * as ended stays so. Every write is guarded by the deferred state, so any number of processes may
+ * do this at once: the leading Beat does, and workers do if there is none (`deferred-runs.ts`).
+ */
+
+import type { Clock } from "../../base/time/clock.ts";
+import { del, type Part } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { stepEnded } from "../../task/belongings.ts";
+import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
+import { overWrite } from "../../task/over.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { formOf } from "../../task/records/form.ts";
+import type { StateRecord } from "../../task/records/records.ts";
+import { changedSpec } from "../moves/change-spec.ts";
+import { move } from "../moves/move.ts";
+import { DEFERRED_CHECK_MS, waitingState } from "../moves/next-state.ts";
+
+const CHECK_MS_MAX = 3_600_000;
+
+/** The tasks below a task that have not ended, as of `since` or later; at most `most` of them. */
+export async function openSteps(
+  store: Store,
+  id: string,
+  since: Revision,
+  most: number,
+): Promise<StoredTask[]> {
+  const open: StoredTask[] = [];
+  for await (const below of tasksBelow(store, id, { since })) {
+    if (!stepEnded(below) && open.push(below.task) >= most) break;
+  }
+  return open;
+}
+
+/**
+ * Lets a deferred run start if all tasks below it have ended. Otherwise returns some of those that
+ * have not, which may be none if the task has changed.
+ */
+export async function startDeferred(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+): Promise<"started" | readonly string[]> {
+  const open = await openSteps(store, task.id, task.stateRevision, OPEN_MAX);
+  if (open.length > 0) return open.map(({ id }) => id);
+  const [result] = await store.commit([startPart(task, clock.now())]);
+  return result?.applied ? "started" : [];
+}
+
+const OPEN_MAX = 100;
+
+function startPart(task: StoredTask, at: number): Part {
+  const { deferred = {}, waitsFor: _steps, ...last } = task.state as StateRecord;
+  const dueAt = deferred.dueAt !== undefined && deferred.dueAt > at ? deferred.dueAt : undefined;
+  const state = waitingState(last, dueAt, at, true);
+  const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
+  const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
+  const form = formOf(spec, state);
+  const deadlines = deadlinesMoved(deadlineWrites(task.spec, form), deadlineWrites(spec, form));
+  return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
+}
+
+/**
+ * The part for a deferred run whose `dueAt` has come: the next check is put off. An older release
+ * may have deleted `over/{id}`, and then it is written again.
+ */
+export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
+  const state = task.state as StateRecord;
+  const waitedMs = Math.min(Math.max(now - state.at, DEFERRED_CHECK_MS), CHECK_MS_MAX);
+  const over = await getSince(store, overKey(task.id), task.readRevision);
+  const also = over ? [] : [overWrite(task.id, now)];
+  return move(task, { ...state, dueAt: now + waitedMs }, { also });
+}

@@ -1,0 +1,190 @@
+/**
+ * Makes the next run of a task, without any I/O. Every way of running a task again comes here.
+ *
+ * | way | steps | total timeout | keys of limits |
+ * |---|---|---|---|
+ * | `retry` by a person, a resolve or a parent | as decided | new | follow the input |
+ * | `again` | none | keeps counting | stay, with their permits |
+ * | `restart` for a signal: by its caller, the worker or the Beat | none | new | follow the input |
+ *
+ * Nothing is deleted for a new run: its spec says which steps it has forgotten
+ * (`task/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers count
+ * afresh, while attempt numbers and the records of earlier attempts go on. If tasks of earlier runs
+ * have not ended, the run is deferred (`deferral.ts`).
+ */
+
+import { digestOf } from "../../base/values/digest.ts";
+import { del, type Write } from "../../store/part.ts";
+import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
+import type { TakenInput } from "../../task/define/taken-input.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { unreadKey } from "../../task/keys/signal-keys.ts";
+import { overKey } from "../../task/keys/step-keys.ts";
+import { overWrite } from "../../task/over.ts";
+import { formOf } from "../../task/records/form.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { Counts, SpecRecord, StateRecord } from "../../task/records/records.ts";
+import { countsOf } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { tagsAfter } from "../../task/tags.ts";
+import { isUndoing, UNDO } from "../../task/undo.ts";
+import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
+import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
+import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
+import type { Edit } from "../moves/edit.ts";
+import { movedTo } from "../moves/edit.ts";
+import { firstStartOf, waitingState } from "../moves/next-state.ts";
+
+/** A way of running a task again. */
+export type Way =
+  | {
+      readonly is: "retry";
+      readonly edit: Edit;
+      /** What the retry has decided about the steps, and what a parent sets for its step. */
+      readonly spec: Partial<SpecRecord>;
+    }
+  | { readonly is: "again"; readonly input: TakenInput }
+  | {
+      readonly is: "restart";
+      readonly input: NewInput;
+      readonly signalsRead: number;
+      /** The spec that the call would have enqueued, if its caller restarts the task. */
+      readonly call?: SpecRecord;
+    };
+
+/** A task that has ended, or whose running attempt starts it over. */
+export interface LastRun extends ChangedTask {
+  readonly state: StateRecord;
+}
+
+/** What a new run gets from the store and the clock. */
+export interface NextRunFacts {
+  readonly at: number;
+  /** Its place in the queue. */
+  readonly sequence: string;
+  /** Tasks below it may not have ended. */
+  readonly hasOpenSteps: boolean;
+}
+
+/** The records of a new run. */
+export interface NextRun {
+  readonly spec: SpecRecord;
+  readonly state: StateRecord;
+}
+
+/** The spec and the state of the next run. */
+export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
+  const { at, sequence, hasOpenSteps } = facts;
+  const edit = way.is === "retry" ? way.edit : {};
+  const call = way.is === "restart" ? way.call : undefined;
+  const wanted = edit.dueAt ?? call?.dueAt ?? at;
+  const spec = nextSpec(task, way, Math.max(wanted, at));
+  const state: StateRecord = {
+    ...nextCounts(task, way, spec),
+    state: "pending",
+    at,
+    ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
+    ...movedTo(edit),
+    ...(hasOpenSteps && { waitsFor: OLD_STEPS, deferred: way.is === "again" ? { loop: 1 } : {} }),
+  };
+  const dated = edit.dated ?? call?.dated === 1;
+  return { spec, state: waitingState(state, wanted > at ? wanted : undefined, at, dated) };
+}
+
+const OLD_STEPS = "its earlier steps to stop";
+
+/** What the commit of a new run writes besides its spec and state. */
+export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
+  const { id } = spec;
+  const hasEnded = isFinal(task.state.state);
+  const before = hasEnded ? [] : deadlineWrites(task.spec, formOf(task.spec, task.state));
+  const past = [
+    // A cancel that came too late for the last run does not affect this one.
+    ...(hasEnded ? [taskKey(id, "cancel")] : []),
+    ...(hasEnded && state.steps === 1 && !state.deferred ? [overKey(id)] : []),
+    ...(way.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
+  ];
+  return [
+    ...deadlinesMoved(before, deadlineWrites(spec, formOf(spec, state))),
+    ...(state.deferred ? [overWrite(id, state.at)] : []),
+    ...past.map(del),
+  ];
+}
+
+function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
+  if (way.is === "again") {
+    const { expiresAt: _start, signalsAfter: _discarded, ...last } = task.spec;
+    const { input: value, agent, limits } = way.input;
+    const input = { value, agent, limits: withCosts(last, limits) };
+    const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };
+    return { ...changedSpec({ ...task, spec: last }, { input, startsOver: "again" }), ...origin };
+  }
+  if (way.is === "restart") {
+    const { input, signalsRead, call } = way;
+    const spec = call ? asCalled(task.spec, call) : withoutLastRun(task.spec);
+    const change = { ...(!call && { input }), readyAt, startsOver: "restart" } as const;
+    return { ...changedSpec({ ...task, spec }, change), signalsRead };
+  }
+  const { input } = way.edit;
+  const spec = {
+    ...changedSpec({ ...task, spec: withoutLastRun(task.spec) }, { input, readyAt }),
+    ...way.spec,
+  };
+  // After a failed undo, only the undos run again, and no deadline stops them.
+  const { ending } = task.spec;
+  if (isUndoing(task.state)) return withoutDeadlines({ ...spec, ...(ending && { ending }) });
+  const { signalsRead: _count, ...anew } = spec;
+  return beginsAnew(task, way.edit) ? anew : spec;
+}
+
+/** Whether a retry keeps none of the steps, because they belong to another input. */
+export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boolean {
+  return state?.steps === 1 && isOtherInput(spec, input);
+}
+
+/** Drops what was only valid for one run. Of its claims, `unique` stays. */
+function withoutLastRun(spec: SpecRecord): SpecRecord {
+  const { dueAt: _due, ending: _end, ...timeless } = withoutDeadlines(withOwnLimits(spec));
+  const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
+  return rest;
+}
+
+/** The options of the call, with the tags and the rounds that the task has had. */
+function asCalled(last: SpecRecord, call: SpecRecord): SpecRecord {
+  const { round, firstRound, signalsAfter } = last;
+  return {
+    ...call,
+    ...tagsAfter(last, call),
+    ...(round && { round }),
+    ...(firstRound && { firstRound }),
+    ...(signalsAfter && { signalsAfter }),
+  };
+}
+
+/** The limits of a loop keep their keys, but a budget is charged for the new input. */
+function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["limits"]) {
+  if (!computed || limitsGiven) return undefined;
+  return limits?.map((limit) => {
+    const { cost } = computed.find(({ name }) => name === limit.name) ?? {};
+    return cost === undefined || limit.kind !== "starts" ? limit : { ...limit, cost };
+  });
+}
+
+/** The counts of the new run; no failure of the last one counts against it. */
+function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord): Counts {
+  const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, generation = 0, trace, kept } = last;
+  const { told = 0, toldAt = 0, undo = 0 } = last;
+  // An attempt that starts its task over is not used up.
+  const hasEnded = isFinal(last.state);
+  const attempt = hasEnded ? last.attempt : last.attempt - 1;
+  const keepsSteps = (next.round ?? 1) === (spec.round ?? 1);
+  const isSameWork = way.is !== "restart";
+  return countsOf({
+    ...{ attempt, spent: attempt, logged, steps, accepted, awakeMs },
+    ...(hasEnded ? { generation: (generation || 1) + 1 } : { generation, snoozed: 1, slept: 1 }),
+    ...(keepsSteps && { told, toldAt, undo: isUndoing(last) ? undo : undo && UNDO.declared }),
+    ...(isSameWork && (last.attempt > 0 || last.firstAt) && firstStartOf(last)),
+    ...(isSameWork && trace !== undefined && { trace }),
+    ...(way.is === "again" && kept && { kept }),
+  });
+}

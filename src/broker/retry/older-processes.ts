@@ -1,0 +1,75 @@
+/**
+ * New runs during a deploy. Workers and Beats before 0.5.0 delete `over/{id}` beside a task that
+ * has not ended, start a deferred run after a few seconds, and ignore `signalsAfter`. While one of
+ * them is live, a run only begins if it needs none of these.
+ */
+
+import type { Clock } from "../../base/time/clock.ts";
+import { isOlderVersion } from "../../base/version.ts";
+import type { Store } from "../../store/store.ts";
+import { TaskNotEndedError } from "../../task/failure.ts";
+import { LEADER_KEY } from "../../task/keys/keyspace.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeLeader } from "../../task/records/decode-members.ts";
+import { isUndoing } from "../../task/undo.ts";
+import { cancelBelow } from "../moves/cancel-steps.ts";
+import { openSteps } from "./deferral.ts";
+
+/** What a new run relies on. */
+export interface RunNeeds {
+  readonly hasOpenSteps: boolean;
+  /** It has another input, so it must not start beside any old task. */
+  readonly isAnew: boolean;
+  readonly discardsSignals: boolean;
+}
+
+/** Whether a Beat leads that starts deferred runs; `undefined` if none leads. */
+export async function leaderDefers(store: Store): Promise<boolean | undefined> {
+  const leader = await store.get(LEADER_KEY);
+  return leader && readOr(leader, decodeLeader)?.defers === true;
+}
+
+/**
+ * Beside older processes, cancels the remaining steps of an ended task at once, as the Beat would.
+ * Returns whether tasks below it are still open.
+ *
+ * @throws TaskNotEndedError (`TASK_NOT_ENDED`) if that does not make the run safe.
+ */
+export async function prepareBesideOlder(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+  { hasOpenSteps, isAnew, discardsSignals }: RunNeeds,
+): Promise<boolean> {
+  const { id, spec, stateRevision } = task;
+  // They also take the steps of a chunk's second round for forgotten.
+  const needsAll = discardsSignals || (isAnew && spec.chunk);
+  const older = hasOpenSteps || needsAll ? await olderProcess(store) : undefined;
+  if (older === undefined) return hasOpenSteps;
+  if (needsAll) {
+    const what = discardsSignals ? "would deliver its unread signals" : "would repeat its steps";
+    throw new TaskNotEndedError(
+      `Task ${id} cannot get another input yet: ${older} is older than 0.5.0, and ${what}. ` +
+        "Retry it after the deploy; nothing was changed.",
+    );
+  }
+  const open = await openSteps(store, id, stateRevision, Number.POSITIVE_INFINITY);
+  const ids = open.map((step) => step.id);
+  const left = new Set(await cancelBelow(store, { clock }, task, ids));
+  const isSafe = ({ state }: StoredTask) =>
+    !isAnew && (state?.state === "running" || isUndoing(state));
+  const step = open.find((each) => left.has(each.id) && !isSafe(each));
+  if (!step) return left.size > 0;
+  throw new TaskNotEndedError(
+    `Task ${id} cannot run again yet: its step ${step.id} is still stopping, and ${older} is ` +
+      "older than 0.5.0 and would not wait for that. Try again after that step has ended.",
+  );
+}
+
+async function olderProcess(store: Store): Promise<string | undefined> {
+  const worker = (await readWorkers(store)).find(({ version }) => isOlderVersion(version, "0.5.0"));
+  if (worker) return `worker ${worker.id}`;
+  return (await leaderDefers(store)) === false ? "the leading Beat" : undefined;
+}

@@ -1,0 +1,56 @@
+/**
+ * Starts deferred runs (`broker/retry/deferral.ts`) while no Beat leads that would. A worker learns
+ * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
+ */
+
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { pause } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { cancelBelow } from "../../broker/moves/cancel-steps.ts";
+import { startDeferred } from "../../broker/retry/deferral.ts";
+import { leaderDefers } from "../../broker/retry/older-processes.ts";
+import type { Store } from "../../store/store.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { isDeferred } from "../../task/records/current.ts";
+
+const POLL_MS = 250;
+
+/** The deferred runs that a worker has met. */
+export class DeferredRuns {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #ids = new Set<string>();
+  readonly #wakeup = new Wakeup();
+
+  constructor(store: Store, runtime: Runtime) {
+    this.#store = store;
+    this.#runtime = runtime;
+  }
+
+  /** Notes a task that may be deferred. */
+  note(id: string): void {
+    this.#ids.add(id);
+    this.#wakeup.wake();
+  }
+
+  /** Works until `signal` aborts; throws what the store throws. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      if (this.#ids.size === 0) await this.#wakeup.wait(signal);
+      else if (await leaderDefers(this.#store)) this.#ids.clear();
+      else {
+        await inLanes([...this.#ids], (id) => this.#advance(id));
+        await pause(this.#runtime, POLL_MS, signal);
+      }
+    }
+  }
+
+  async #advance(id: string): Promise<void> {
+    const [store, runtime] = [this.#store, this.#runtime];
+    const task = await readTask(store, id);
+    if (!task || !isDeferred(task.state)) return void this.#ids.delete(id);
+    const open = await startDeferred(store, runtime.clock, task);
+    if (open !== "started") await cancelBelow(store, runtime, task, open);
+  }
+}

@@ -1,0 +1,49 @@
+/** The removal of a workflow is a recorded intent, which does not depend on its caller. */
+import { expect, test } from "vitest";
+import { defineTask, FinalError } from "../../src/index.ts";
+import { prefixRange } from "../../src/store/range.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
+import { troubledApp } from "../support/troubled-store.ts";
+import { createWorld } from "../support/world.ts";
+
+test.each([2, 300])("the Beat finishes the removal of %i steps", async (count) => {
+  await using world = createWorld();
+  const one = defineTask({ name: "one", run: (n: number) => n });
+  const whole = defineTask({
+    name: "whole",
+    tags: ["customer"],
+    run: async (_: unknown, ctx) => {
+      await ctx.map(one, [...Array(count).keys()]);
+      throw new FinalError("No carrier.");
+    },
+  });
+  const app = await world.app([whole, one], { beat: false });
+  await app.createWorker({ concurrency: 50 }).start();
+  const handle = await whole.delay(0, { id: "w" });
+  await world.drive(handle.settle());
+  const { app: caller, store } = await troubledApp(world, []);
+  let commits = 0;
+  const error = new StoreUnavailableError("The caller has died.", "no");
+  store.trouble = () => (++commits > 1 ? { at: "before", error } : undefined);
+  await expect(world.drive(caller.tasks.remove("w"))).rejects.toThrow();
+  store.trouble = undefined;
+
+  expect(await world.store.get("task/w#spec")).toBeDefined();
+  expect(await app.tasks.get("w")).toBeUndefined();
+  await expect(handle.state()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  expect((await app.tasks.failed()).items).toEqual([]);
+  expect((await app.tasks.list({ tag: "customer", roots: true })).items).toEqual([]);
+  expect((await app.tasks.why("w")).reasons).toMatchObject([
+    { code: "removed", remedy: undefined },
+  ]);
+  for (const options of [{}, { input: 1 }]) {
+    await expect(app.tasks.retry("w", options)).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  }
+
+  app.createBeat().start();
+  await world.clock.advance(5_000);
+  for (const prefix of ["task/", "step/", "mail/", "removing/", "over/", "expire/", "failed/"]) {
+    const { entries } = await world.store.range(prefixRange(prefix));
+    expect(entries.map(({ key }) => key).filter((key) => !key.endsWith("/~"))).toEqual([]);
+  }
+});
