@@ -8,6 +8,8 @@ type Handler = (ctx: TaskContext) => Promise<unknown>;
 /** Tasks that take some seconds to stop, and a child workflow whose undo takes a minute. */
 function defineTasks({ clock }: World) {
   const broken = new Set<string>();
+  const effects: string[] = [];
+  const act = (name: string) => () => void effects.push(name);
   const hold = async ({ signal }: TaskContext) => {
     if (broken.has("slow")) throw new Error("It is down.");
     await clock.sleep(3_600_000, signal).finally(() => clock.sleep(5_000));
@@ -17,13 +19,13 @@ function defineTasks({ clock }: World) {
   const tenant = defineTask({
     name: "tenant",
     run: async (fails: boolean, ctx) => {
-      await ctx.step("vm", () => {}, { undo: () => clock.sleep(60_000) });
-      await ctx.step("install", () => {});
+      await ctx.step("vm", act("vm"), { undo: () => clock.sleep(60_000).then(act("delete vm")) });
+      await ctx.step("install", act("install"));
       if (fails) await ctx.step("dns", () => Promise.reject(new Error("No DNS.")));
       await ctx.run(once, 1, { undo: () => {} });
     },
   });
-  return { broken, slow, once, tenant };
+  return { broken, effects, slow, once, tenant };
 }
 
 async function start(world: World, tasks: ReturnType<typeof defineTasks>, run: Handler) {
@@ -46,7 +48,7 @@ async function start(world: World, tasks: ReturnType<typeof defineTasks>, run: H
     expect(early).toEqual(await task.retry({ ...options, dryRun: true }));
     return early;
   };
-  return { task, cancel, plan };
+  return { task, pass, cancel, plan };
 }
 
 test.for([
@@ -114,4 +116,19 @@ test("open steps: a child that runs again after a failure with a response", asyn
   await task.retry();
   await cancel();
   await plan("w/slow");
+});
+
+test.for([0, 120_000])("open steps: a retry %i ms after the end follows its plan", async (ms) => {
+  await using world = createWorld();
+  const tasks = defineTasks(world);
+  const { task, pass, cancel } = await start(world, tasks, (ctx) => ctx.run(tasks.tenant, false));
+  await cancel();
+  await world.drive(task.settle());
+  if (ms > 0) await pass(ms);
+  const { warnings } = await task.retry({ rerun: ["tenant/install"] });
+  expect(warnings).toContainEqual(
+    expect.stringContaining("reruns w/tenant/once, which has atMost"),
+  );
+  await pass(120_000);
+  expect(tasks.effects).toEqual(["vm", "install", "delete vm", "vm", "install"]);
 });
