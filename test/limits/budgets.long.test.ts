@@ -1,10 +1,13 @@
 /** The rules of `docs/reference/limits.md#budgets`. */
+
 import { describe, expect, test } from "vitest";
 import { again, batched, defineTask, type TaskContext } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import type { LimitsOption } from "../../src/task/define/limit-options.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
 import { createVirtualClock, runHandler, testApp } from "../../src/testing/index.ts";
+import { troubledApp, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld } from "../support/world.ts";
 import { permitsIn } from "./support.ts";
 
@@ -47,6 +50,30 @@ async function open(flowing: Flow = () => {}, limit: LimitsOption<Call> = LLM) {
 }
 
 describe("budgets", () => {
+  test("a pause during the charge holds the task back", async () => {
+    await using world = createWorld();
+    const starts: number[] = [];
+    const call = defineTask({ name: "call", limit: LLM, run: () => void starts.push(1) });
+    const { app, store } = await troubledApp(world, [call]);
+    await app.createWorker().start();
+    const error = new StoreUnavailableError("The store is slow.", "no");
+    let charges = 0;
+    store.trouble = (parts) => {
+      if (!writtenKeys(parts).some((key) => key.startsWith("permit/$/"))) return undefined;
+      charges += 1;
+      return { at: "before", error };
+    };
+    const handle = await call.delay({ tokens: 1 });
+    await world.until(() => charges > 0);
+    await app.queues.pause("default");
+    await world.clock.advance(100);
+    store.trouble = undefined;
+    await world.clock.advance(10_000);
+    expect(starts).toEqual([]);
+    await app.queues.resume("default");
+    await world.drive(handle.result());
+  });
+
   test("tasks start in order while they fit, for each key", async () => {
     await using t = await open();
     await t.calls(60, 29.5, 0, 80, 5);

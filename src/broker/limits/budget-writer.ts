@@ -46,6 +46,11 @@ export class BudgetWriter {
     this.book = book;
   }
 
+  /** Whether its worker has stopped or lost its session, so that changes are no longer stored. */
+  get hasGivenUp(): boolean {
+    return this.#deps.giveUp.aborted;
+  }
+
   /** Stores a change, and returns the answer of its last try. Throws like `commitUntilKnown`. */
   change<Answer>(limit: LimitRecord, change: BudgetChange<Answer>): Promise<Answer> {
     const { promise, resolve, reject } = createDeferred<Answer>();

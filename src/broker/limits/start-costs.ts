@@ -137,6 +137,7 @@ export class StartCosts implements AttemptCosts {
       } catch (error) {
         // They may have been freed.
         account.shares = [];
+        if (this.#writer.hasGivenUp) continue;
         publish("etask:loop:failed", { loop: `budget ${account.limit.name}`, error });
       }
     }

@@ -79,6 +79,12 @@ export interface TakerDeps
   giveBack(attempt: Attempt): Promise<void>;
 }
 
+/** When tasks were picked, and the revisions of their queues' settings then. */
+interface PickFacts {
+  readonly at: number;
+  readonly settings: ReadonlyMap<string, Revision>;
+}
+
 /** The answer to a take. */
 interface Answered {
   /** Attempts that have begun for certain. */
@@ -267,7 +273,11 @@ export class Taker {
       places.slot(attempts, this.#slotCallbacks);
       open = open.filter(({ entry }) => unsure.some((each) => each.entry === entry));
     };
-    const beganAt = runtime.clock.monotonic();
+    // The take is guarded by the settings under which it was picked, however long a charge takes.
+    const settings = new Map(
+      queues.map((queue) => [queue, this.#deps.settings.of(queue).revision]),
+    );
+    const pick = { at: runtime.clock.monotonic(), settings };
     const charged = async () => {
       const fits = await this.#charge(picked);
       const unpaid = picked.filter((_, at) => !fits[at]);
@@ -277,10 +287,10 @@ export class Taker {
         probation.ended(entry.record.id);
       }
       places.release(unpaid.map(({ entry }) => entry));
-      return open.length === 0 ? NOTHING_TAKEN : this.#commit(open, beganAt);
+      return open.length === 0 ? NOTHING_TAKEN : this.#commit(open, pick);
     };
     const hasCosts = picked.some(({ entry }) => entry.permits?.costs);
-    const take = (hasCosts ? charged() : this.#commit(picked, beganAt))
+    const take = (hasCosts ? charged() : this.#commit(picked, pick))
       .then(async ({ attempts, held, settle }) => {
         places.answered();
         begin(attempts, held);
@@ -315,17 +325,20 @@ export class Taker {
    * Sends a take. Some tasks may have been taken although their take was refused; `settle` finds
    * out which, while those taken for certain start.
    */
-  async #commit(picked: readonly Picked[], beganAt: number): Promise<Answered> {
+  async #commit(picked: readonly Picked[], pick: PickFacts): Promise<Answered> {
     const { store, runtime, session, takenBatches } = this.#deps;
     const batch = takenBatches.begin();
-    const taker = this.#facts();
+    const taker = {
+      ...this.#facts(),
+      settingsRevision: (queue: string) => pick.settings.get(queue) ?? 0,
+    };
     const entries = picked.map(({ entry }) => entry);
     const take = takeBatch(taker, batch, entries, runtime.clock.now());
     const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
     const heldBack = take.heldBack(results);
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
-    const ms = runtime.clock.monotonic() - beganAt;
+    const ms = runtime.clock.monotonic() - pick.at;
     const isTimed = ({ permits }: ReadyEntry) => permits?.startBy !== undefined || permits?.costs;
     if (entries.some(isTimed)) this.#deps.permits.took(ms);
     const unsure = new Set(held.map(({ entry }) => entry));
