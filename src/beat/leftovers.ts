@@ -78,10 +78,9 @@ class Leftovers implements ActingSink {
   }
 
   apply({ events }: WatchBatch): void {
-    for (const event of events) {
-      if (event.type === "put") this.#see(event.entry);
-      else this.#trees.delete(event.key);
-    }
+    // A deletion is no proof that the work is done: an older worker deletes the key of a deferred
+    // run. The tree's next turn finds out.
+    for (const event of events) if (event.type === "put") this.#see(event.entry);
   }
 
   async run(signal: AbortSignal): Promise<void> {

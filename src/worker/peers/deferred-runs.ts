@@ -7,7 +7,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { pause } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { cancelBelow } from "../../broker/moves/cancel-steps.ts";
+import { cancelSteps } from "../../broker/moves/cancel-steps.ts";
 import { startDeferred } from "../../broker/retry/deferral.ts";
 import { leaderDefers } from "../../broker/retry/older-processes.ts";
 import type { Store } from "../../store/store.ts";
@@ -50,7 +50,7 @@ export class DeferredRuns {
     const [store, runtime] = [this.#store, this.#runtime];
     const task = await readTask(store, id);
     if (!task || !isDeferred(task.state)) return void this.#ids.delete(id);
-    const open = await startDeferred(store, runtime.clock, task);
-    if (open !== "started") await cancelBelow(store, runtime, task, open);
+    for await (const _chunk of cancelSteps(store, runtime, task));
+    await startDeferred(store, runtime.clock, task);
   }
 }

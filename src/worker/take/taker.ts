@@ -297,7 +297,9 @@ export class Taker {
         if (held.length > 0) begin(await settle(), []);
       })
       .catch(async (error: unknown) => {
-        publish("etask:loop:failed", { loop: "taker", error });
+        // A charge ends with the session, which is reported already.
+        if (!this.#deps.session.lost.aborted)
+          publish("etask:loop:failed", { loop: "taker", error });
         await pause(runtime, FAILED_PAUSE_MS, signal);
         for (const { entry, putBack } of open) {
           putBack();
