@@ -7,14 +7,13 @@ import type { Holder } from "../broker/moves/claim-holder.ts";
 import { debouncePart } from "../broker/moves/debounce.ts";
 import { keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
 import type { Additions, EnqueueCall } from "../task/define/middleware.ts";
-import { ADMISSION_KEY, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
+import { ADMISSION_KEY, OPEN_RUNS_MAX, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
 import { mayJoin } from "../task/tags.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import {
   claimOfRuns,
   type DefinitionRecord,
   encodeSchedule,
-  OPEN_RUNS_MAX,
   RUNS_KEPT,
   type RunRecord,
   type ScheduleRecord,

@@ -24,8 +24,6 @@ import type { RhythmRecord } from "./rhythm.ts";
 export const BUFFERED_MAX = 100;
 /** Number of last runs that a schedule remembers. */
 export const RUNS_KEPT = 10;
-/** Most runs that it remembers while they have not ended, unless they may overlap. */
-export const OPEN_RUNS_MAX = 100;
 
 /** What happens to a run if an earlier one has not ended. */
 export type Overlap = "skip" | "bufferOne" | "bufferAll" | "cancelOther" | "allow";

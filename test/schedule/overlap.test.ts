@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import type { Overlap } from "../../src/schedule/schedule-record.ts";
+import { PassingStore } from "../../src/store/passing-store.ts";
+import type { Store } from "../../src/store/store.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld, steps } from "../support/schedules.ts";
 import { defineHeldTask } from "../support/tasks.ts";
@@ -255,4 +257,42 @@ test.each([
   const ids = (await s.view()).runs.map(({ id }) => id);
   expect(ids).toHaveLength(most);
   expect(ids.includes(s.idAt("s", 10))).toBe(overlap === "skip");
+});
+
+test.each(["skip", "allow"] as const)("overlap: %s: a retry of an old run", async (overlap) => {
+  await using s = await setup(overlap);
+  await s.world.clock.advance(11_000);
+  await s.end(0);
+  const [old = ""] = await trigger(s, 11, true);
+  for (const id of [old, s.idAt("s", 10)]) await s.world.drive(s.app.handle(id).retry());
+  await s.world.clock.advance(10_000);
+  const { runs } = await s.view();
+  const retried = runs.filter(({ id }) => id === old || id === s.idAt("s", 10));
+  expect(s.ticked("s")).toEqual(overlap === "skip" ? [10] : [10, 20]);
+  expect(retried.map(({ triggered }) => triggered)).toEqual(
+    overlap === "skip" ? [false, true] : [],
+  );
+});
+
+test("overlap: a retry counts although its run's end is just being stored", async () => {
+  await using s = await setup("skip");
+  await s.world.clock.advance(11_000);
+  await s.end(0);
+  let retry: (() => Promise<unknown>) | undefined = () => s.app.handle(s.idAt("s", 10)).retry();
+  class RetriesFirst extends PassingStore {
+    override async commit(...[parts]: Parameters<Store["commit"]>) {
+      const first = parts.some(({ writes }) => writes[0]?.key === "schedule/s") && retry;
+      if (first) {
+        retry = undefined;
+        await first();
+      }
+      return this.below.commit(parts);
+    }
+  }
+  const other = await s.world.app([], { beat: false, decorate: (own) => new RetriesFirst(own) });
+  const { id } = await s.world.drive(other.schedules.trigger("s"));
+  await s.world.until(() => s.started().length === 3);
+  await s.end(s.started().indexOf(id));
+  await s.world.clock.advance(10_000);
+  expect(s.ticked("s")).toEqual([10]);
 });

@@ -59,7 +59,7 @@ export async function taskResolution(
   // A step keeps its time, so that no timer which has fired since wins a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
   const state = finalState({ ...rest, ...given }, "succeeded", at, succeededMs);
-  const run = await runAgain(store, spec);
+  const run = await runAgain(store, spec, { isResolve: true });
   return {
     guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards],
     writes: [...moveWrites(spec, ended, state), ...lastAttempt(task, ended), ...run.writes],

@@ -1,44 +1,47 @@
 /**
  * Updates the schedule of a task that runs again.
  *
- * A schedule stores how its last runs ended, so that it need not read their tasks at every instant.
- * The commit of a new run removes the task's end from the schedule, so that it counts as running.
+ * A schedule stores its last runs and how they ended, so that it need not read their tasks at every
+ * instant. The commit of a new run lists the task without an end, so that `overlap` applies to it.
+ * It writes the schedule even if no end is stored yet: whoever has just read that end must not
+ * store it.
  */
 
-import { decodeJson } from "../../base/values/json.ts";
-import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
-import type { Entry, Store } from "../../store/store.ts";
-import { scheduleKey } from "../../task/keys/keyspace.ts";
-import { readOr } from "../../task/read/task-reader.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
-import { encodeRecord } from "../../task/records/records.ts";
+import { fieldsIn } from "../../base/values/json.ts";
+import { keyUnchanged, type Part, put } from "../../store/part.ts";
+import type { Store } from "../../store/store.ts";
+import { OPEN_RUNS_MAX, scheduleKey } from "../../task/keys/keyspace.ts";
+import { recordEncoder, type SpecRecord } from "../../task/records/records.ts";
 
-/** What the part that retries a task needs to update its schedule. */
-interface ScheduledRun {
-  readonly guards: readonly Guard[];
-  readonly writes: readonly Write[];
+/** The fields of a run that are needed here. Only `schedule/` knows the others. */
+interface Run {
+  readonly id: string;
+  readonly tick: number;
+  readonly end?: unknown;
 }
 
-/**
- * Reads the schedule of a task. Empty if the task has none, or the schedule has not stored its end.
- */
-export async function runAgain(store: Store, { id, schedule }: SpecRecord): Promise<ScheduledRun> {
+const NOTHING: Part = { guards: [], writes: [] };
+
+/** What the commit needs to update the task's schedule, if it has one. A resolve starts no run. */
+export async function runAgain(
+  store: Store,
+  { id, schedule }: SpecRecord,
+  { isResolve = false }: { readonly isResolve?: boolean } = {},
+): Promise<Part> {
   const entry = schedule && (await store.get(scheduleKey(schedule.name)));
-  const record = entry && withoutEnd(entry, id);
-  if (!record) return { guards: [], writes: [] };
+  const { v, ...record } = fieldsIn(entry?.value);
+  if (!entry || typeof v !== "number" || !Array.isArray(record.runs)) return NOTHING;
+  const runs: Run[] = record.runs.map(Object);
+  const index = runs.findIndex((run) => run.id === id);
+  if (index >= 0) runs[index] = { ...(runs[index] as Run), end: undefined };
+  else {
+    const holdsBack = !isResolve && Object(record.definition).overlap !== "allow";
+    if (!holdsBack || runs.length >= OPEN_RUNS_MAX) return NOTHING;
+    const { name, tick } = schedule;
+    const run = { tick, id, ...(id.startsWith(`${name}@trigger-`) && { triggered: true }) };
+    runs.splice(runs.findLastIndex((other) => other.tick <= tick) + 1, 0, run);
+  }
   const { key, modRevision } = entry;
-  return { guards: [keyUnchanged(key, modRevision)], writes: [put(key, encodeRecord(record))] };
-}
-
-/**
- * Copies the record without the end of this run. The other fields are left as they are, because
- * only `schedule/` knows them.
- */
-function withoutEnd(entry: Entry, id: string): object | undefined {
-  const { v: _version, ...record } = (readOr(entry, decodeJson) ?? {}) as Record<string, unknown>;
-  const runs: readonly { id?: unknown; end?: unknown }[] = Array.isArray(record.runs)
-    ? record.runs
-    : [];
-  if (!runs.some((run) => run.id === id && run.end !== undefined)) return undefined;
-  return { ...record, runs: runs.map((run) => (run.id === id ? { ...run, end: undefined } : run)) };
+  const writes = [put(key, recordEncoder(v)({ ...record, runs }))];
+  return { guards: [keyUnchanged(key, modRevision)], writes };
 }

@@ -14,6 +14,9 @@ export type TaskPart = "spec" | "state" | "progress" | "cancel";
 /** Number of earlier attempts of a task that are recorded besides the current one. */
 export const ATTEMPTS_KEPT = 20;
 
+/** Most runs that a schedule remembers while they have not ended, unless they may overlap. */
+export const OPEN_RUNS_MAX = 100;
+
 /** More keys than a task can have, as the limit for reads of a whole task. */
 export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
 
