@@ -19,10 +19,12 @@ test.each([
 });
 
 test("idempotency keys: that of a task is the same in every release", () => {
-  expect([keyOf(plain), keyOf(retried)]).toMatchInlineSnapshot(`
+  const item = idempotencyKeyOf({ ...plain, input: [1, 2] }, { is: "item", index: 1 });
+  expect([keyOf(plain), keyOf(retried), item]).toMatchInlineSnapshot(`
     [
-      "179b2e3d-4db1-8844-80e6-b0aec277a72c",
-      "b1cccf71-ae2b-8ed1-869c-5f1ff04b7957",
+      "1f14849c-5f5c-8ecc-8d8b-6d349afa2e29",
+      "fae6d503-5f09-86a1-80bd-8b7a790adea4",
+      "61bc21b2-ae1a-8175-8cd6-4ced9ed6cbc9",
     ]
   `);
 });

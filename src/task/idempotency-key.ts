@@ -6,6 +6,8 @@
  * - `round` and `newInputs` never fall, so no key comes back with an earlier input. Steps have the
  *   round in their own key, as they have the retry that forgot them (`forgotten-steps.ts`).
  * - `input` covers an edit by 0.4.0, which raises no count.
+ * - An input of a chunk has its own value and count. When another one is corrected, the whole chunk
+ *   runs again, but this one is the same work as before.
  *
  * Processes of 0.4.0 derive the keys of steps and rows too, so those two formulas must not change.
  */
@@ -15,13 +17,15 @@ import type { SpecRecord } from "./records/records.ts";
 /** The fields of a spec from which keys are derived. */
 export type KeySource = Pick<
   SpecRecord,
-  "id" | "createdAt" | "sequence" | "round" | "newInputs" | "input"
+  "id" | "createdAt" | "sequence" | "round" | "newInputs" | "input" | "newItems"
 >;
 
 /** A piece of a task's work. `step` is the current key of a step. */
 export type Work =
-  /** The handler; in a chunk, its call for the input with this prefix. */
-  | { readonly is: "task"; readonly prefix?: string }
+  /** The handler. */
+  | { readonly is: "task" }
+  /** The handler's call for one input of a chunk. */
+  | { readonly is: "item"; readonly index: number }
   /** The function of `ctx.step`, or an undo. */
   | { readonly is: "function"; readonly step: string }
   /** The row of `ctx.transaction`, in a database that several stores may share. */
@@ -29,11 +33,21 @@ export type Work =
 
 /** The key of a piece of work: a UUID of version 8, for a row 32 hexadecimal digits. */
 export function idempotencyKeyOf(spec: KeySource, work: Work): string {
-  const { id, createdAt, sequence, input, round = 1, newInputs } = spec;
-  const task = [id, createdAt, sequence];
-  // Rows are swept by processes that may be unable to decrypt the input.
-  if (work.is === "row") return digestOf([work.store, ...task, newInputs, work.step]);
-  const own = work.is === "function" ? [work.step] : [round, newInputs ?? 0, work.prefix ?? ""];
-  const hex = digestOf([...task, input, ...own]);
-  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
+  const { input, round = 1, newInputs, newItems } = spec;
+  const task = [spec.id, spec.createdAt, spec.sequence];
+  switch (work.is) {
+    case "task":
+      return uuidOf([...task, input, round, newInputs ?? 0, "task"]);
+    case "item":
+      return uuidOf([...task, Object(input)[work.index], newItems?.[work.index] ?? 0, work.index]);
+    case "function":
+      return uuidOf([...task, input, work.step]);
+    case "row":
+      // Rows are swept by processes that may be unable to decrypt the input.
+      return digestOf([work.store, ...task, newInputs, work.step]);
+  }
+}
+
+function uuidOf(fields: readonly unknown[]): string {
+  return digestOf(fields).replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, "$1-$2-8$3-8$4-$5");
 }

@@ -83,6 +83,69 @@ test.each(Object.entries(STARTS))("keys: a %s, through its workflow's runs", asy
   expect(pattern(keys)).toBe("aaaabbbbccddee");
 });
 
+test("keys: a step gets none back with an earlier input of its workflow", async () => {
+  const keys: string[] = [];
+  const order = defineTask({
+    name: "order",
+    retry: twice,
+    run: (_input: string, ctx) =>
+      ctx.step("pay", ({ id }) => {
+        keys.push(id);
+        throw new Error("declined");
+      }),
+  });
+  await using world = await started([order]);
+  const handle = await order.delay("A");
+  for (const options of [{}, { input: "B" }, { input: "A" }, { input: "B" }]) {
+    await world.drive(handle.settle());
+    await world.drive(handle.retry(options));
+  }
+  await world.drive(handle.settle());
+  expect(pattern(keys)).toBe("aaaabbccdd");
+});
+
+test("keys: an edit between two attempts gives a new one each time", async () => {
+  const keys: string[] = [];
+  const pay = failing(keys).derive({ retry: { attempts: 4, backoff: "constant", delay: "1m" } });
+  await using world = await started([pay]);
+  const handle = await pay.delay("A");
+  for (const [index, input] of ["A", "B", "A"].entries()) {
+    await world.until(() => keys.length > index);
+    await world.clock.advance(100);
+    await handle.edit(input);
+  }
+  await world.drive(handle.settle());
+  expect(pattern(keys)).toBe("aabc");
+});
+
+test("keys: when one input of a chunk is corrected, the others keep theirs", async () => {
+  const keys: string[][] = [[], []];
+  const pay = defineTask({
+    name: "pay",
+    run: ({ to }: { to: number; iban: string }, ctx) => {
+      keys[to]?.push(ctx.idempotencyKey);
+      if (to === 1) throw new FinalError("declined");
+    },
+  });
+  const ibans = ["paid", "A"];
+  const payroll = defineTask({
+    name: "payroll",
+    run: async (_: undefined, ctx) => {
+      const inputs = ibans.map((iban, to) => ({ to, iban }));
+      await ctx.map(pay, inputs, { chunk: 2 });
+    },
+  });
+  await using world = await started([payroll, pay]);
+  const handle = await payroll.delay(undefined);
+  for (const iban of ["B", "B", "A"]) {
+    await world.drive(handle.settle());
+    ibans[1] = iban;
+    await world.drive(handle.retry());
+  }
+  await world.drive(handle.settle());
+  expect(keys.map(pattern)).toEqual(["aaa", "abbc"]);
+});
+
 test("keys: equal inputs of a map, a chunk, a group and a batch have one each", async () => {
   const one = defineTask({ name: "one", run: (_n: number, ctx) => ctx.idempotencyKey });
   const many = batched<number, string[]>({ name: "many" }, { size: 2 }, (_inputs, { tasks }) =>

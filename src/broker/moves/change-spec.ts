@@ -58,7 +58,8 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   if (startsOver) return nextRound(spec);
   if (!isOther || !(hasBegun(state) || isFinal(state.state))) return spec;
   const { origin: _input, ...rest } = spec;
-  const counted = { ...rest, newInputs: (spec.newInputs ?? 0) + 1 };
+  const items = spec.chunk && { newItems: countNewItems(task.spec, spec.input) };
+  const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
   // A try that was interrupted has no record. Its key has the input, so it can only come back with
   // the second change. Until then, a task without steps keeps its ordinary form.
   if (state.steps !== 1 && spec.newInputs === undefined) return counted;
@@ -69,6 +70,16 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
 /** Whether an input differs from the one that a task has. */
 export function isOtherInput(spec: SpecRecord, input: NewInput | undefined): boolean {
   return input !== undefined && !isDeepStrictEqual(storedInput(spec, input.value), spec.input);
+}
+
+/** Keeps the counts of inputs that a shorter chunk has dropped, because they may come back. */
+function countNewItems({ input, newItems = [] }: SpecRecord, next: unknown): number[] {
+  const before: readonly unknown[] = Array.isArray(input) ? input : [];
+  const length = Math.max(before.length, newItems.length);
+  return Array.from({ length }, (_, index) => {
+    const isSame = isDeepStrictEqual(before[index], Object(next)[index]);
+    return (newItems[index] ?? 0) + (isSame ? 0 : 1);
+  });
 }
 
 function nextRound({ forgot: _steps, retried: _kept, round = 1, ...spec }: SpecRecord) {

@@ -107,7 +107,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   get idempotencyKey(): string {
-    return idempotencyKeyOf(this.#run.spec as SpecRecord, { is: "task", prefix: this.#prefix });
+    const spec = this.#run.spec as SpecRecord;
+    if (this.#prefix === "") return idempotencyKeyOf(spec, { is: "task" });
+    // The prefix of a chunk's input is its index and a dot.
+    return idempotencyKeyOf(spec, { is: "item", index: Number.parseInt(this.#prefix, 10) });
   }
 
   get isKeyedStep(): boolean {
