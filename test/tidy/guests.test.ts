@@ -49,6 +49,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/task-module",
     "error-fields",
     "failure",
+    "idempotency-key",
     "keys/call-keys",
     "keys/diagnosis-keys",
     "keys/keyspace",

@@ -4,7 +4,7 @@
  */
 
 export { clampPercent, detailOf } from "../progress.ts";
-export type { AgentCalls, AttemptFacts, TaskContext } from "./context.ts";
+export type { AgentCalls, AttemptFacts, MayBeKeyed, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
 export { isSnooze, type Snooze, snooze } from "./outcome.ts";

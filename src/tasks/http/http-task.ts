@@ -14,8 +14,12 @@ import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";
 import { VERSION } from "../../base/version.ts";
-import type { MayBeKeyed } from "../../task/define/context.ts";
-import { type BaseTask, defineTask, type TaskContext } from "../../task/define/task-kind.ts";
+import {
+  type BaseTask,
+  defineTask,
+  type MayBeKeyed,
+  type TaskContext,
+} from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
 import { exchange } from "./exchange.ts";
 import { HttpClient, type HttpRequest } from "./http-client.ts";
