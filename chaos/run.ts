@@ -153,6 +153,7 @@ class Run {
     this.#findings.push(...this.#observer.findings(skewMs));
     const verdict = judge({
       ...{ history: recorder.history, evidence, timeOf, compared, cleaned },
+      isBeside: this.#options.older !== undefined,
       ...(drainMs === undefined ? {} : { drainMs }),
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,

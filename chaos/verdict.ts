@@ -1,4 +1,4 @@
-import { findingText } from "../sim/oracle/finding.ts";
+import { chaosFindingText } from "./oracle/finding.ts";
 import type { Report } from "./run.ts";
 
 const FINDINGS_MAX = 20;
@@ -24,7 +24,7 @@ export function verdictText(
   }
   const { findings } = verdict;
   lines.push("", findings.length === 0 ? "Nothing is broken." : `${findings.length} findings:`);
-  for (const each of findings.slice(0, FINDINGS_MAX)) lines.push(`  ${findingText(each)}`);
+  for (const each of findings.slice(0, FINDINGS_MAX)) lines.push(`  ${chaosFindingText(each)}`);
   if (findings.length > FINDINGS_MAX) lines.push(`  … ${findings.length - FINDINGS_MAX} more`);
   for (const [subject, story] of stories) {
     if (story.length > 0) lines.push("", `The last events about ${subject}:`, ...story);

@@ -1,6 +1,5 @@
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { copyFile, mkdir, rm, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
@@ -10,6 +9,9 @@ import { Refusal, ROOT, runModule } from "../../scripts/setup.mjs";
 export interface Compiled extends AsyncDisposable {
   readonly program: URL;
 }
+
+/** What replaces the files of an older commit, so that both versions know the same workflows. */
+const SHARED = ["chaos/actors/program.ts", "chaos/actors/reruns"];
 
 const run = promisify(execFile);
 
@@ -27,11 +29,9 @@ export async function compileProgram(commit?: string): Promise<Compiled> {
   if ((await runModule("typescript/bin/tsc", args)) !== 0) {
     throw new Refusal("The program of the actors does not compile; see above.");
   }
-  // A lease thread of the current package would hide how the older driver renews its leases.
-  if (commit !== undefined && existsSync(join(source, "src/store/postgres"))) {
-    // By this file etask recognizes the folder of its threads.
-    await writeFile(join(folder, "src/base/package-folder.d.ts"), "");
-  }
+  // By this file etask recognizes the folder of its threads. Those of the current package would
+  // hide how the older driver renews its leases.
+  if (commit !== undefined) await writeFile(join(folder, "src/base/package-folder.d.ts"), "");
   return {
     program: pathToFileURL(join(folder, "chaos/actors/program.js")),
     [Symbol.asyncDispose]: () => rm(folder, { recursive: true, force: true }),
@@ -52,8 +52,7 @@ async function sourceOf(commit: string, folder: string): Promise<string> {
     );
   }
   await run("tar", ["-xf", archive, "-C", source]);
-  // Its program loads the threads of the current package, and refuses those of another version.
-  await copyFile(join(ROOT, "src/base/version.ts"), join(source, "src/base/version.ts"));
+  for (const path of SHARED) await cp(join(ROOT, path), join(source, path), { recursive: true });
   await installFor(source, folder);
   return source;
 }

@@ -9,6 +9,7 @@ import { closeSync, fdatasyncSync, openSync, readFileSync, writeSync } from "nod
 import type { Act } from "../../sim/world/acts.ts";
 import type { Order, Run, Sighting, Wait } from "../../sim/world/ledger.ts";
 import type { StoreOp } from "../linear/store-op.ts";
+import type { KeyUse } from "./reruns/workflows.ts";
 
 /** What one act has left in its ledger. */
 export interface Doings {
@@ -50,6 +51,7 @@ export type Line =
       readonly fence: number;
       readonly what: string;
     }
+  | { readonly kind: "key"; readonly use: KeyUse }
   | { readonly kind: "event"; readonly at: number; readonly name: string; readonly what: object }
   | { readonly kind: "broken"; readonly at: number; readonly what: string }
   /** A client is about to commit; an `op` line follows unless nothing was applied. */

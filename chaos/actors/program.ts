@@ -11,6 +11,8 @@ import { type App, createApp } from "../../src/app/app.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
 import type { Events } from "../../src/base/events/events.ts";
 import { type Clock, systemClock } from "../../src/base/time/clock.ts";
+import { VERSION } from "../../src/base/version.ts";
+import * as etask from "../../src/index.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { serveAgent } from "../../src/tasks/rpc/index.ts";
@@ -20,6 +22,8 @@ import { tellLost } from "./calls.ts";
 import { defineTasks } from "./handlers.ts";
 import { Journal } from "./journal.ts";
 import { Producer } from "./producer.ts";
+import { RerunCaller } from "./reruns/caller.ts";
+import { defineReruns, RERUN_QUEUE } from "./reruns/workflows.ts";
 import { StoreClient } from "./store-client.ts";
 
 /** The purpose of a process. */
@@ -96,7 +100,7 @@ const clock: Clock = { ...systemClock, now: () => systemClock.now() + skewMs };
 const pathOf = (what: string) => join(setup.directory, `${setup.name}.${what}.jsonl`);
 const journal = new Journal(pathOf("journal"), { synced: false });
 const effects = new Journal(pathOf("effects"), { synced: true });
-const active: { app?: App; store?: Store; actor?: Quietable } = {};
+const active: { app?: App; store?: Store; actor?: Quietable; caller?: Quietable } = {};
 /** Connections to this process. */
 const callers = new Set<Socket>();
 
@@ -169,13 +173,18 @@ async function begin(): Promise<void> {
     return;
   }
   if (role.kind === "agent") return serve(store, role.agent);
-  const tasks = defineTasks(name, clock, effects, setup.service);
+  const reruns = defineReruns({ etask, release: VERSION, process: name, clock, effects });
+  const tasks = [...defineTasks(name, clock, effects, setup.service), ...reruns.tasks];
   const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
   const app = await createApp({ store, tasks, clock, beat, logger: false });
   active.app = app;
   // A workflow may be called anew after each step, or stay awake to its end.
   const awake = chance.pick([0, "1s", "5s", "1h"]);
-  if (role.kind === "worker") await app.createWorker({ ...role.options, awake }).start();
+  if (role.kind === "worker") {
+    await app.createWorker({ ...role.options, awake }).start();
+    // With slots of their own, these workflows keep their pace behind any backlog.
+    await app.createWorker({ ...role.options, awake, queues: [RERUN_QUEUE] }).start();
+  }
   if (role.kind === "beat") app.createBeat().start();
   if (role.kind !== "producer") return;
   const limits = planLimits(chanceFor(seed, "limits"));
@@ -183,6 +192,8 @@ async function begin(): Promise<void> {
   const producer = new Producer(world);
   producer.start();
   active.actor = producer;
+  const own = chanceFor(seed, `${name} reruns`);
+  active.caller = new RerunCaller({ app, reruns, clock, chance: own, firstOrder, broken });
 }
 
 /** Runs an agent until SIGTERM. */
@@ -201,13 +212,17 @@ async function serve(store: Store, part: AgentPart): Promise<void> {
   });
 }
 
+async function quiet(): Promise<void> {
+  await Promise.all([active.actor?.quiet(), active.caller?.quiet()]);
+}
+
 async function obey(command: Command): Promise<void> {
   switch (command.kind) {
     case "skew":
       skewMs = command.ms;
       return;
     case "quiet":
-      await active.actor?.quiet();
+      await quiet();
       return say("quiet");
     case "settle":
       await active.actor?.settled?.();
@@ -216,7 +231,7 @@ async function obey(command: Command): Promise<void> {
       for (const socket of callers) socket.resetAndDestroy();
       return;
     case "stop":
-      await active.actor?.quiet();
+      await quiet();
       await active.app?.close();
       await active.actor?.over?.();
       await active.store?.close();

@@ -5,6 +5,7 @@ import type { Finding } from "../../sim/oracle/finding.ts";
 import type { Act } from "../../sim/world/acts.ts";
 import { Ledger, type Order } from "../../sim/world/ledger.ts";
 import { type Line, readJournal, type SeenEvent } from "../actors/journal.ts";
+import type { KeyUse } from "../actors/reruns/workflows.ts";
 import type { StoreOp } from "../linear/store-op.ts";
 import { isDamaged } from "../record-faults.ts";
 
@@ -30,6 +31,7 @@ export interface HandlerRun {
 export interface Evidence {
   readonly ledger: Ledger;
   readonly runs: readonly HandlerRun[];
+  readonly keys: readonly KeyUse[];
   readonly ops: readonly StoreOp[];
   readonly sessions: readonly WatchSession[];
   /** Unexpected exceptions, which must never happen. */
@@ -48,6 +50,7 @@ export interface Evidence {
 interface Gathering {
   readonly ledger: Ledger;
   readonly runs: HandlerRun[];
+  readonly keys: KeyUse[];
   readonly ops: StoreOp[];
   readonly sessions: WatchSession[];
   readonly broken: string[];
@@ -64,7 +67,7 @@ export function gather(directory: string, timeOf: (monotonic: number) => number)
   const ledger = new Ledger();
   const evidence: Gathering = {
     ...{ ledger, runs: [], ops: [], sessions: [], broken: [], otherwise: [], events: new Map() },
-    ...{ timeOf, told: 0, acts: 0, actsCut: 0 },
+    ...{ timeOf, keys: [], told: 0, acts: 0, actsCut: 0 },
   };
   ledger.onOtherwise = (subject, what) =>
     evidence.otherwise.push({ invariant: "W3", revision: 0, subject, what });
@@ -105,7 +108,7 @@ function readEffects(evidence: Gathering, lines: readonly Line[]): void {
       hearing.set(attempt, hears);
       hears(line.what);
       evidence.told += 1;
-    }
+    } else if (line.kind === "key") evidence.keys.push(line.use);
   }
 }
 

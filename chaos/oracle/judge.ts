@@ -8,7 +8,10 @@ import type { Heard } from "../observer.ts";
 import type { Recorded } from "../recorder.ts";
 import { checkAcceptances } from "./acceptance-check.ts";
 import type { Evidence, HandlerRun } from "./evidence.ts";
+import type { ChaosFinding } from "./finding.ts";
+import { checkKeys } from "./key-check.ts";
 import { checkMethods } from "./method-check.ts";
+import { RerunCheck } from "./rerun-check.ts";
 import { type Tally, tallyOf } from "./tally.ts";
 import { validateWatch } from "./watch-validators.ts";
 
@@ -34,22 +37,24 @@ export interface Case {
   readonly compared: number;
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
+  /** Whether processes of the previous release took part. */
+  readonly isBeside: boolean;
   /** The results of checks that only this kind of store has. */
   readonly placeRows?: readonly Row[];
 }
 
 /** The result for one invariant. */
 export interface Row {
-  readonly invariant: Invariant;
+  readonly invariant: ChaosFinding["invariant"];
   readonly title: string;
   readonly counts: string;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ChaosFinding[];
 }
 
 /** The result of a run. */
 export interface Verdict {
   readonly rows: readonly Row[];
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ChaosFinding[];
 }
 
 /** Runs all checks. */
@@ -75,10 +80,29 @@ export function judge(run: Case): Verdict {
   findings.push(...checkAcceptances(run.methods, history).findings);
   const store = judgeStore(run, findings);
   const tally = tallyOf(history);
+  const more = [...rerunRows(run), ...placeRows];
   return {
-    findings: [...findings, ...placeRows.flatMap((row) => row.findings)],
-    rows: [...rowsOf(run, tally, store, findings), ...placeRows],
+    findings: [...findings, ...more.flatMap((row) => row.findings)],
+    rows: [...rowsOf(run, tally, store, findings), ...more],
   };
+}
+
+function rerunRows(run: Case): Row[] {
+  const reruns = new RerunCheck(run.history, run);
+  const keys = checkKeys(run.evidence.keys, reruns.attempts, run);
+  const row = (invariant: Row["invariant"], title: string, counts: string): Row => {
+    const all = [...reruns.findings, ...keys.findings];
+    return { invariant, title, counts, findings: all.filter((it) => it.invariant === invariant) };
+  };
+  return [
+    row("N1", "old runs start nothing", `new runs after open steps: ${count(reruns.ways) || 0}`),
+    row("N2", "new runs wait for old steps", `${n(reruns.laterAttempts)} attempts of later runs`),
+    row(
+      "N3",
+      "one key for each piece of work",
+      `${n(keys.pieces)}, ${keys.shared} in two releases`,
+    ),
+  ];
 }
 
 /** The ids of tasks that were created more than once. */

@@ -26,6 +26,7 @@ const HELD = [
   "restart/",
   "unreachable/",
   "forgotten/",
+  "over/",
 ];
 /** Keys of processes: must be gone when every process has stopped. */
 const PRESENT = ["worker/", "reclaimed/", "blocked/", "agent/", "beat/"];

@@ -3,10 +3,10 @@
  * and are no superusers. Version 18 if it is installed.
  */
 import { findPostgres, type PostgresVersion } from "../../scripts/postgres.mjs";
-import { findingText } from "../../sim/oracle/finding.ts";
 import { openStore } from "../../src/store/open-store.ts";
 import type { Role } from "../actors/program.ts";
 import { ClientLinks } from "../network/links.ts";
+import { chaosFindingText } from "../oracle/finding.ts";
 import type { Row } from "../oracle/judge.ts";
 import { ConfirmationCheck } from "./confirmation-check.ts";
 import { ConnectionCheck } from "./connection-check.ts";
@@ -80,7 +80,7 @@ async function startChecks(cluster: PostgresCluster, bounds: ReadonlyMap<string,
       const { findings } = await confirmations.row();
       if (findings.length === 0) return;
       const all = [...findings, ...connections.row().findings];
-      throw new Error([`${all.length} findings:`, ...all.map(findingText)].join("\n  "));
+      throw new Error([`${all.length} findings:`, ...all.map(chaosFindingText)].join("\n  "));
     },
     async stop() {
       ending.abort();

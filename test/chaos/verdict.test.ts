@@ -24,7 +24,7 @@ async function verdictOn(...told: readonly string[]): Promise<string> {
   }
   const evidence: Evidence = {
     ...{ ledger, runs: [], ops: [], sessions: [], broken: [], otherwise: [], events: new Map() },
-    ...{ told: 0, acts: told.length, actsCut: 0 },
+    ...{ keys: [], told: 0, acts: told.length, actsCut: 0 },
   };
   const { history } = recorder;
   const verdict = judge({
@@ -36,6 +36,7 @@ async function verdictOn(...told: readonly string[]): Promise<string> {
       calls: 0,
       methods: [],
       cleaned: false,
+      isBeside: false,
       drainMs: 0,
       freeMs: 0,
       skewMs: 0,
