@@ -38,6 +38,15 @@ describe.each(["1h", 0] as const)("named races, with awake %s", (awake) => {
     ]);
   });
 
+  test("a branch that returns at once wins against a later one with an inner race", async () => {
+    await using world = createWorld();
+    const { task } = await start(world, (ctx) => {
+      const inner = () => ctx.race({ now: () => "inner", never: () => ctx.waitFor(paid) });
+      return ctx.race({ first: () => "first", nested: () => ctx.race({ inner }) });
+    });
+    expect(await world.drive(task.result())).toEqual({ name: "first", value: "first" });
+  });
+
   test("the loser's nested steps stop, and its finally runs", async () => {
     await using world = createWorld();
     const seen = new Set<unknown>();

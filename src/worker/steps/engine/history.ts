@@ -21,6 +21,8 @@ export class History {
   turn = 0;
   /** True while the handler is reacting to the last event, before any timer or I/O can run. */
   isInTurn = false;
+  /** True if the last event is only the end of a race that a branch has won without a step. */
+  followsNoStep = false;
   /** In a replay: true from the first use of steps until a timer or I/O can run. */
   isStarting = false;
   /** The steps whose failures the handler is receiving in this turn. */

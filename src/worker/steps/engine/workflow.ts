@@ -306,8 +306,9 @@ export class Workflow implements Engine {
     const isNew = error instanceof Object && step.kind !== "race" && !this.#failed.has(error);
     if (isNew) this.#failed.set(error, step.key);
     // The end of a race continues the turn in which its winner settled.
-    const before = step.kind === "race" ? this.journal.get(step.key)?.record.handles : undefined;
-    const failures = [...new Set([...(before ?? []), ...this.failuresIn(error)])];
+    const race = step.kind === "race" ? this.journal.get(step.key)?.record : undefined;
+    const failures = [...new Set([...(race?.handles ?? []), ...this.failuresIn(error)])];
+    if (!race || race.late) this.history.followsNoStep = race !== undefined;
     return this.history.deliver(event, failures, () => {
       if (this.isClosed) return;
       if (error instanceof StepMisusedError) this.misuse ??= error;

@@ -172,9 +172,10 @@ class RaceWork implements StepWork {
       if (branch !== this.#winner) return;
       this.#end();
     } else {
-      const at = this.step.engine.whereNow();
-      // An event that was recorded already goes before a branch that has settled by itself.
-      if (this.#first && (at.late || !this.#first.at.late)) return;
+      const { engine } = this.step;
+      const at = engine.whereNow();
+      // A step's event that was recorded already goes before a branch that has settled by itself.
+      if (this.#first && (at.late || engine.history.followsNoStep || !this.#first.at.late)) return;
       this.#first = { branch, at };
       this.step.state = { is: "decided", inTurn: !at.late };
     }
