@@ -1,126 +1,194 @@
-/** The time of the model, and how sure it can be of the order in which things happen. */
+/**
+ * The time of the model. The model says what is to happen, and between which times. If the record
+ * of an engine has it there, it happens at that place of the record, and so in the engine's order.
+ * What the record lacks, or has too early or too late, is a violation.
+ */
 
-/** How much later than the model an engine may act, and why. */
-export interface Lateness {
-  /** For anything that follows from something else, in milliseconds. */
-  readonly latency: number;
-  /** A time in which a workflow may have no worker that can act for it. */
-  readonly gap?: { readonly from: number; readonly until: number };
-  /** Whether the gap is a crash, after which running functions begin again. */
-  readonly crash?: boolean;
+import type { Entry, Key } from "./record.ts";
+
+/** How much later than its cause anything may happen in an engine, in milliseconds. */
+const LATENCY_MS = 40;
+
+/** A time in which a workflow may have no worker that can act for it. */
+export interface Gap {
+  readonly from: number;
+  readonly until: number;
 }
 
-interface Item {
+/** When something is to happen. */
+export interface Timing {
+  /** It is due so many milliseconds from now. */
+  readonly ms?: number;
+  /** It cannot be late. */
+  readonly isExact?: boolean;
+  /** It takes a worker for workflows, so it may wait for the end of a gap. */
+  readonly needsWorker?: boolean;
+  /** An engine may have done it in the same moment, just before its cause in the model. */
+  readonly mayLead?: boolean;
+  /** Once this holds, it need not happen. If the record lacks it, `otherwise` happens instead. */
+  readonly unless?: () => boolean;
+  readonly otherwise?: () => void;
+  /** The record may lack it. Then it happens as late as it can. */
+  readonly maySkip?: boolean;
+  readonly owner?: object | undefined;
+}
+
+interface Item extends Timing {
+  readonly key?: Key;
+  readonly entry?: Entry | undefined;
   readonly at: number;
-  /** In an engine it happens between `at` and `at + slack`. */
-  readonly slack: number;
+  readonly order: number;
+  readonly slack?: number;
   readonly action: () => void;
-  readonly owner: object | undefined;
 }
+
+const LAST = Number.MAX_SAFE_INTEGER;
 
 /** A list of things to come. Times are milliseconds since the workflow was enqueued. */
 export class Agenda {
   now = 0;
-  /** How much later than `now` the present moment may be in an engine. */
-  slack = 0;
-  /** Set once two things were so close that an engine may see them in either order. */
-  ambiguous = false;
+  /** What an engine has done against the rules. */
+  readonly violations: string[] = [];
+  /** Why the model cannot say what must happen from some moment on. */
+  unjudged: { readonly reason: string; readonly at: number } | undefined;
   /** The signals of the tries of functions, which die with their worker. */
   readonly mortal = new WeakSet<object>();
-  /** Those of them whose worker has died. */
-  readonly crashed = new WeakSet<object>();
-  readonly #lateness: Lateness;
+  /** Without a record, everything happens as early as it can. */
+  readonly #record: Map<Key, Entry[]> | undefined;
+  readonly #gap: Gap | undefined;
+  readonly #taken = new Set<Entry>();
   #items: Item[] = [];
-  /** How many levels of workflows the cancel that is under way has gone down. */
-  #levels = 0;
+  /** The present place in the record. */
+  #order = 0;
+  /** How much later than usual an engine may do what follows from the present moment. */
+  #slack = 0;
 
-  constructor(lateness: Lateness = { latency: 0 }) {
-    this.#lateness = lateness;
+  constructor(record?: readonly Entry[], gap?: Gap) {
+    this.#record = record && new Map();
+    for (const entry of record ?? []) {
+      this.#record?.set(entry.key, [...(this.#record.get(entry.key) ?? []), entry]);
+    }
+    this.#gap = gap;
   }
 
-  /** How much later than `now` an engine may do what follows from the present moment. */
+  get order(): number {
+    return this.#order;
+  }
+
+  /** How much later than `now` a worker for workflows may act on the present moment. */
   get delay(): number {
-    const { latency, gap } = this.#lateness;
-    const usual = this.slack + latency * (1 + this.#levels);
-    const inGap = gap !== undefined && this.now + usual >= gap.from && this.now <= gap.until;
-    return inGap ? Math.max(usual, gap.until - this.now + latency) : usual;
+    return this.#latest(this.now, true) - this.now;
   }
 
   /** Whether there may be no worker to act on the present moment. */
   get isInGap(): boolean {
-    return this.delay > this.slack + this.#lateness.latency;
+    const gap = this.#gap;
+    return gap !== undefined && this.now + LATENCY_MS >= gap.from && this.now <= gap.until;
   }
 
-  /** Something from outside, which happens at exactly this time. */
-  at(at: number, action: () => void): void {
-    this.#add({ at, slack: 0, action, owner: undefined });
+  /** The next entry with this key, if it is in time. */
+  find(key: Key, { ms = 0, isExact, needsWorker, mayLead }: Timing = {}): Entry | undefined {
+    const from = this.now + ms;
+    const until = isExact ? from : this.#latest(from, needsWorker);
+    const fits = (entry: Entry) =>
+      entry.at >= from && (mayLead || entry.order >= this.#order) && !this.#taken.has(entry);
+    const entry = this.#record?.get(key)?.find(fits);
+    return entry && entry.at <= until ? entry : undefined;
+  }
+
+  /** Whether the record has this key after that place, and before the present. */
+  hasPassed(key: Key, order: number): boolean {
+    const isBetween = (entry: Entry) => entry.order > order && entry.order < this.#order;
+    return this.#record?.get(key)?.some(isBetween) === true;
   }
 
   /** Something that follows from the present moment. Returns a function that calls it off. */
+  expect(key: Key, timing: Timing, action: () => void): () => void {
+    const { ms = 0, isExact, needsWorker } = timing;
+    const due = this.now + ms;
+    const entry = this.find(key, timing);
+    const gap = needsWorker && this.#gap && due >= this.#gap.from ? this.#gap.until : 0;
+    const unseen = this.#record && !isExact ? this.#latest(due, needsWorker) : Math.max(due, gap);
+    const { at = unseen, order = LAST } = entry ?? {};
+    if (entry) this.#taken.add(entry);
+    return this.#add({ ...timing, key, entry, at, order, action });
+  }
+
+  /** Resolves at the entry with this key, or at once if there is none. */
+  passing(key: Key): Promise<void> {
+    if (!this.find(key, { needsWorker: true })) return Promise.resolve();
+    return new Promise((resolve) => this.expect(key, { needsWorker: true }, resolve));
+  }
+
+  /** Calls `action` at the next entry with this key, however late, if there is one. */
+  when(key: Key, action: () => void): () => void {
+    const entry = this.#record?.get(key)?.find(({ order }) => order > this.#order);
+    return entry ? this.#add({ at: entry.at, order: entry.order, action }) : () => {};
+  }
+
+  /** Something that no record shows. It comes first in its millisecond. */
   after(ms: number, action: () => void, owner?: object): () => void {
-    const { gap, crash, latency } = this.#lateness;
-    const at = this.now + ms;
-    let slack = this.delay;
-    const mortal = crash && owner !== undefined && this.mortal.has(owner);
-    if (mortal && gap && this.now <= gap.from && gap.from <= at + slack) {
-      this.crashed.add(owner);
-      slack = Math.max(slack, gap.until - this.now + latency);
-    }
-    return this.#add({ at, slack, action, owner });
+    return this.#add({ at: this.now + ms, order: 0, action, owner });
   }
 
-  /** Resolves at once in the model, and up to `ms` later in an engine. */
+  /** Resolves at once. What follows from it may be later by `ms` in an engine. */
   lag(ms: number): Promise<void> {
-    const { slack } = this;
-    this.slack += Math.ceil(ms);
-    const late = new Promise<void>((resolve) => this.after(0, resolve));
-    this.slack = slack;
-    return late;
-  }
-
-  /** Passes a cancel on to a child workflow. An engine needs its latency again for each level. */
-  passDown(cancel: () => void): void {
-    this.#levels += 1;
-    cancel();
-    this.#levels -= 1;
+    const slack = this.#slack + Math.ceil(ms);
+    return new Promise((action) => this.#add({ at: this.now, order: 0, slack, action }));
   }
 
   /** Calls off all that belongs to `owner`. */
   drop(owner: object): void {
-    this.#items = this.#items.filter((item) => item.owner !== owner);
+    this.#remove((item) => item.owner === owner);
   }
 
   /** The worker dies, and with it the functions that have outlived their timeouts. */
   dropMortal(): void {
-    this.#items = this.#items.filter(({ owner }) => !(owner && this.mortal.has(owner)));
+    this.#remove(({ owner }) => owner !== undefined && this.mortal.has(owner));
   }
 
-  /** Notes an ambiguity if something else is due within `ms`. */
-  needsQuiet(ms: number): void {
-    if (this.#items.some(({ at }) => at <= this.now + ms)) this.ambiguous = true;
+  violate(what: string): void {
+    if (this.#record && !this.unjudged) this.violations.push(`at ${this.now} ms: ${what}`);
   }
 
-  /** Something that takes a worker. In a gap it may be late, and others may overtake it. */
-  needsWorker(): void {
-    if (this.isInGap) this.needsQuiet(this.delay);
+  /** Only what has happened before now can be compared. */
+  giveUp(reason: string): void {
+    this.unjudged ??= { reason, at: this.now };
   }
 
   /** Does the next thing; false if none is left. */
   next(): boolean {
-    const item = this.#items.shift();
+    const needless = this.#items.find(({ entry, unless }) => !entry && unless?.());
+    const item = needless ?? this.#items[0];
     if (item === undefined) return false;
+    this.#items.splice(this.#items.indexOf(item), 1);
+    if (needless) {
+      item.otherwise?.();
+      return true;
+    }
     this.now = Math.max(this.now, item.at);
-    this.slack = item.slack;
-    this.needsQuiet(item.slack + this.#lateness.latency);
+    this.#order = Math.max(this.#order, item.entry?.order ?? 0);
+    this.#slack = item.slack ?? 0;
+    if (item.key && !item.entry && !item.maySkip) this.violate(`"${item.key}" is overdue`);
     item.action();
     return true;
   }
 
+  #latest(due: number, needsWorker = false): number {
+    const gap = this.#gap;
+    const usual = due + LATENCY_MS + this.#slack;
+    const waits = needsWorker && gap && usual >= gap.from && due <= gap.until;
+    return waits ? gap.until + LATENCY_MS + this.#slack : usual;
+  }
+
   #add(item: Item): () => void {
     this.#items.push(item);
-    this.#items.sort((a, b) => a.at - b.at);
-    return () => {
-      this.#items = this.#items.filter((other) => other !== item);
-    };
+    this.#items.sort((a, b) => a.at - b.at || a.order - b.order);
+    return () => this.#remove((other) => other === item);
+  }
+
+  #remove(isGone: (item: Item) => boolean): void {
+    for (const { entry } of this.#items.filter(isGone)) if (entry) this.#taken.delete(entry);
+    this.#items = this.#items.filter((item) => !isGone(item));
   }
 }

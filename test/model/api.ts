@@ -52,5 +52,8 @@ export type Ending =
   | { readonly state: "failed"; readonly error: unknown }
   | { readonly state: "cancelled" };
 
-/** The names of promises, by which the model knows a list race again after a manual retry. */
+/**
+ * The names of promises, by which the model knows a list race again after a manual retry, and the
+ * ids of the work of functions, by which it finds them in the record.
+ */
 export const names = new WeakMap<object, string>();

@@ -9,7 +9,7 @@ import { hasRecord } from "./model-since.ts";
 import type { Fact } from "./simulation.ts";
 
 /** The steps of canvases, whose code no deploy changes. */
-const BUILT_IN = ["first", "second", "left", "right"];
+const BUILT_IN = /\.(job|other)$/;
 
 /** The names of the steps that the history shows as requested, and that a replay must reach. */
 export function passedSteps(facts: ReadonlyMap<string, Fact>, isEnding: boolean): string[] {
@@ -18,10 +18,10 @@ export function passedSteps(facts: ReadonlyMap<string, Fact>, isEnding: boolean)
     // Without anything to undo, there is no replay.
     if (isEnding) return Boolean(fact.undo && fact.result && !fact.undone);
     // A task that waits for its input has no record.
-    return fact.kind !== "task" || Boolean(fact.result ?? fact.child) || fact.tries.size > 0;
+    return fact.kind !== "task" || Boolean(fact.result ?? fact.child) || fact.hasBegun === true;
   };
   const names = [...facts].filter(([, fact]) => isPassed(fact)).map(([name]) => name);
-  return names.filter((name) => !BUILT_IN.includes(name));
+  return names.filter((name) => !BUILT_IN.test(name));
 }
 
 /** Calls a handler that throws instead of requesting one of these steps, past all its `catch`. */

@@ -1,12 +1,11 @@
 /** Plays the program of one seed in one mode on both sides, and compares. */
 
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
-import type { Lateness } from "./agenda.ts";
 import { checkPlan } from "./check-plan.ts";
-import { compare, lineText, neverStarted } from "./compare.ts";
+import { compare, lineText } from "./compare.ts";
 import { generate, type Shares } from "./generate.ts";
 import { type Observation, playEngine, type Setting } from "./play-engine.ts";
-import { type Prediction, playModel } from "./play-model.ts";
+import { type Course, type Prediction, playModel } from "./play-model.ts";
 import { type Program, textOf } from "./program.ts";
 
 /** The modes for rules 1 to 10: what happens to a workflow. */
@@ -34,14 +33,14 @@ export const FEATURE_MODES = Object.keys(FEATURES) as Feature[];
 export const MODES: readonly Mode[] = [...FATES, ...FEATURE_MODES];
 
 const HOUR_MS = 3_600_000;
-/** How much later than the model the engine may take each step. Measured: never more than this. */
-const LATENCY_MS = 10;
 /** How long the engine is watched after the last thing that the model expects. */
 const AFTERMATH_MS = 300;
 
 export interface Verdict {
   /** `unfit`: the mode does not apply, as a retry to a program that does not fail. */
-  readonly kind: "same" | "different" | "ambiguous" | "unfit";
+  readonly kind: "same" | "different" | "unjudged" | "unfit";
+  /** Why it is `unjudged`: it is the same until the model cannot say what must happen. */
+  readonly reason?: string | undefined;
   /** The seed, the mode, the program and the differences; `full` adds both traces. */
   report(full?: boolean): string;
 }
@@ -79,13 +78,6 @@ function settingOf(mode: Fated, calm: Prediction, next: () => number): Setting |
   }
 }
 
-function latenessOf({ crash, downtime }: Setting, gap: Observation["gap"]): Lateness {
-  const latency = LATENCY_MS;
-  // Whether a map or a canvas goes on during a downtime is left open.
-  if (downtime) return { latency, gap: downtime };
-  return gap ? { latency, gap, crash: crash !== undefined } : { latency };
-}
-
 interface Case {
   readonly program: Program;
   readonly setting: Setting | undefined;
@@ -104,8 +96,7 @@ async function caseOfFate(seed: number, mode: Fated): Promise<Case> {
 /** The setting for a mode of rules 11 to 14. */
 async function twistOf(fate: Twist, program: Program, next: () => number) {
   const pick = picker(next);
-  // A retry must come after the latest time at which an engine may have ended.
-  const play = (setting = {}) => playModel(program, setting, { latency: LATENCY_MS });
+  const play = (setting = {}) => playModel(program, setting);
   const calm = await play();
   const { awake, cancelAt } = settingOf("cancel", calm, next) as Required<Setting>;
   switch (fate) {
@@ -145,14 +136,15 @@ async function caseOfFeature(seed: number, mode: Feature): Promise<Case> {
 
 const isFeature = (mode: Mode): mode is Feature => mode in FEATURES;
 
+export const caseOf = (seed: number, mode: Mode): Promise<Case> =>
+  isFeature(mode) ? caseOfFeature(seed, mode) : caseOfFate(seed, mode);
+
 export async function check(
   seed: number,
   mode: Mode,
   more: Partial<Setting> = {},
 ): Promise<Verdict> {
-  const { program, setting } = await (isFeature(mode)
-    ? caseOfFeature(seed, mode)
-    : caseOfFate(seed, mode));
+  const { program, setting } = await caseOf(seed, mode);
   const title = `seed ${seed}, mode ${mode}`;
   if (setting !== undefined) return checkProgram(title, program, { ...setting, ...more });
   return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt cannot be retried.` };
@@ -165,58 +157,89 @@ export async function checkProgram(
   setting: Setting,
 ): Promise<Verdict> {
   const head = `${title}, ${JSON.stringify(setting)}\n${textOf(program)}`;
-  const predict = (gap: Observation["gap"], played = program) =>
-    program.timed ? playModel(played, setting, latenessOf(setting, gap)) : playModel(played);
-  const ambiguous: Verdict = { kind: "ambiguous", report: () => `${head}\nIt is ambiguous.` };
-  let model = await predict(undefined);
-  if (model.ambiguous) return ambiguous;
-  let known: Observation["gap"];
-  const engine = await playEngine(program, setting, async (gap) => {
-    if (gap !== known) [known, model] = [gap, await predict(gap)];
-    return model.lastAt + AFTERMATH_MS;
-  }).catch((cause) => {
+  const engine = await observe(program, setting).catch((cause) => {
     throw new Error(`The engine could not play ${head}`, { cause });
   });
-  if (engine.gap !== known) model = await predict(engine.gap);
-  // Work that never started cannot hold up a cancel by ignoring its signal.
-  const absent = neverStarted(model.lines, engine.lines);
-  if (absent.size > 0) model = await predict(engine.gap, { ...program, heeding: absent });
-  if (model.ambiguous) return ambiguous;
+  return judge(head, program, setting, engine);
+}
+
+const follow = (program: Program, setting: Setting, course?: Course) =>
+  program.timed ? playModel(program, setting, course) : playModel(program);
+
+/** Watches the engine until a while after the last thing that the model expects of it. */
+export function observe(program: Program, setting: Setting): Promise<Observation> {
+  let isFirst = true;
+  return playEngine(program, setting, async (course) => {
+    const { lastAt } = await follow(program, setting, isFirst ? undefined : course);
+    isFirst = false;
+    return lastAt + AFTERMATH_MS;
+  });
+}
+
+export async function judge(
+  head: string,
+  program: Program,
+  setting: Setting,
+  engine: Observation,
+): Promise<Verdict> {
+  const model = await follow(program, setting, engine);
+  const { unjudged } = model;
+  const judged = ({ lines }: Prediction | Observation) =>
+    lines.filter(({ at, seenAt = at }) => !unjudged || seenAt < unjudged.at);
   // For a program that is not timed, a downtime is no more than a crash.
   const downAt = program.timed ? undefined : setting.downtime?.from;
   const crashAt = setting.crash ? engine.gap?.from : downAt;
-  const differences = compare(model.lines, engine.lines, { timed: program.timed, crashAt });
-  if (engine.plan) differences.push(...checkPlan(program, engine.lines, engine.plan));
+  const differences = [
+    ...model.violations,
+    ...compare(judged(model), judged(engine), { timed: program.timed, crashAt }),
+    ...(engine.plan ? checkPlan(program, engine.lines, engine.plan) : []),
+  ];
+  const record = engine.record.map(({ at, order, key }) => `${at} ms, no. ${order}: ${key}`);
   const section = (name: string, lines: readonly string[]) => [name, ...lines].join("\n  ");
   return {
-    kind: differences.length > 0 ? "different" : "same",
+    kind: differences.length > 0 ? "different" : unjudged ? "unjudged" : "same",
+    reason: unjudged?.reason,
     report: (full) =>
       [
         head,
         ...(engine.gap ? [`The worker left: ${JSON.stringify(engine.gap)}`] : []),
         ...(full ? [section("Model:", model.lines.map(lineText))] : []),
         ...(full ? [section("Engine:", engine.lines.map(lineText))] : []),
+        ...(full ? [section("Record:", record)] : []),
+        ...(unjudged ? [`Unjudged from ${unjudged.at} ms on: ${unjudged.reason}`] : []),
         section(differences.length > 0 ? "Differences:" : "No differences.", differences),
       ].join("\n"),
   };
 }
 
-export type Tally = Record<Verdict["kind"], number>;
+/** The most programs that may stay unjudged. */
+export const UNJUDGED_SHARE_MAX = 0.05;
 
-/** Compares `runs` programs from `seed` on. One that cannot be compared gives way to the next. */
+export interface Tally {
+  same: number;
+  different: number;
+  unjudged: number;
+  /** How many have stayed unjudged for each reason. */
+  readonly reasons: Map<string, number>;
+}
+
+/** Plays `runs` programs from `seed` on. One that does not fit the mode gives way to the next. */
 export async function checkMany(
   seed: number,
   runs: number,
   mode: Mode,
-  onCompared: (verdict: Verdict) => void,
+  onPlayed: (verdict: Verdict) => void,
   more: Partial<Setting> = {},
 ): Promise<Tally> {
-  const tally = { same: 0, different: 0, ambiguous: 0, unfit: 0 };
-  for (let next = seed; tally.same + tally.different < runs; next++) {
+  const tally: Tally = { same: 0, different: 0, unjudged: 0, reasons: new Map() };
+  for (let next = seed; tally.same + tally.different + tally.unjudged < runs; next++) {
     if (next - seed > 20 * runs + 20) throw new Error(`Hardly any program fits the mode ${mode}.`);
     const verdict = await check(next, mode, more);
-    tally[verdict.kind] += 1;
-    if (verdict.kind === "same" || verdict.kind === "different") onCompared(verdict);
+    const { kind, reason = "" } = verdict;
+    if (kind === "unfit") continue;
+    tally[kind] += 1;
+    if (kind === "unjudged") tally.reasons.set(reason, (tally.reasons.get(reason) ?? 0) + 1);
+    onPlayed(verdict);
   }
   return tally;
 }

@@ -9,29 +9,6 @@ export function lineText(line: Line): string {
   return `${line.at}${line.slack ? `..${line.at + line.slack}` : ""} ms: ${keyOf(line)}`;
 }
 
-/** Work that is told to stop before an engine must have started it may never start. */
-function mayNotStart(model: readonly Line[]): (line: Line) => boolean {
-  const stopsAtOnce = ({ id, round, at, slack = 0 }: Line) =>
-    model.some(
-      (line) =>
-        line.what === "abort" &&
-        line.id === id &&
-        line.round === round &&
-        line.at >= at &&
-        line.at <= at + slack,
-    );
-  const starts = model.filter((line) => line.what === "start" && stopsAtOnce(line));
-  return (line) =>
-    starts.some(({ id, round, at }) => id === line.id && round === line.round && line.at >= at);
-}
-
-/** The ids of the work that was free not to start, and that the engine has not started. */
-export function neverStarted(model: readonly Line[], engine: readonly Line[]): Set<string> {
-  const started = new Set(engine.filter(({ what }) => what === "start").map(({ id }) => id));
-  const optional = model.filter(mayNotStart(model)).map(({ id }) => id);
-  return new Set(optional.filter((id) => !started.has(id)));
-}
-
 /** The functions that were running when the worker died, or whose end it was about to record. */
 function runningAt(engine: readonly Line[], time: number): Set<string> {
   const count = (id: string, what: string, before: number) =>
@@ -50,8 +27,7 @@ export function compare(
   engine: readonly Line[],
   { timed, crashAt }: { readonly timed: boolean; readonly crashAt?: number | undefined },
 ): string[] {
-  const optional = mayNotStart(model);
-  const repeats = crashAt === undefined ? new Set() : runningAt(engine, crashAt);
+  const repeats = crashAt === undefined || timed ? new Set() : runningAt(engine, crashAt);
   const aborted = new Set(model.filter(({ what }) => what === "abort").map(({ id }) => id));
   const differences: string[] = [];
   for (const key of new Set([...model, ...engine].map(keyOf))) {
@@ -60,9 +36,8 @@ export function compare(
     const { id, what } = (expected[0] ?? found[0]) as Line;
     const replayed = REPEATED.includes(what);
     const disturbed = repeats.has(id) && what !== "saw";
-    const lax = disturbed || expected.some(optional);
     // After a crash nobody is left to finish a function that had been told to stop.
-    const mayLack = expected.some(optional) || (disturbed && aborted.has(id));
+    const mayLack = disturbed && aborted.has(id);
     for (const line of mayLack && (!replayed || what === "reuse")
       ? []
       : expected.slice(found.length)) {
@@ -72,7 +47,7 @@ export function compare(
     for (const line of found.slice(expected.length === 0 ? 0 : most)) {
       differences.push(`only in the engine: ${lineText(line)}`);
     }
-    if (!timed || (lax && !replayed)) continue;
+    if (!timed) continue;
     const seenAs = (line: Line) => expected.findLast(({ at }) => at <= line.at) ?? expected[0];
     for (const [index, line] of found.entries()) {
       const due = what === "saw" ? seenAs(line) : expected[replayed ? 0 : index];

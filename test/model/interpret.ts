@@ -13,6 +13,8 @@ export interface Line {
   readonly detail: string;
   /** For `saw` this is `ctx.now()`. */
   readonly at: number;
+  /** When it was noted. */
+  readonly seenAt?: number;
   /** 0, or 1 after a manual retry. */
   readonly round: number;
   /** In the model's trace: how much later it may be in the engine's. */
@@ -29,7 +31,6 @@ export interface Host {
   readonly memory: Map<string, number>;
   /** Which work has had an id first, and in which round. Missing if ids are not compared. */
   readonly owners: Map<string, string> | undefined;
-  readonly heeding?: ReadonlySet<string> | undefined;
   /** Whether its process has died. Functions that it had begun then leave no trace. */
   isDead?(): boolean;
   /** Whether the code has its `since` nodes. */
@@ -37,8 +38,10 @@ export interface Host {
   again(input: ChildInput): unknown;
   round(): number;
   now(): number;
+  /** Called when a try of this work begins, even if it only snoozes. */
+  begins?(id: string): void;
   /** Waits. If it `heeds` the signal of its try, it rejects when that aborts. */
-  wait(ms: number, signal?: AbortSignal, heeds?: boolean): Promise<void>;
+  wait(id: string, ms: number, signal?: AbortSignal, heeds?: boolean): Promise<void>;
   snooze(ms: number): unknown;
   promiseRace(parts: readonly unknown[]): Promise<unknown>;
   promiseAny(parts: readonly unknown[]): Promise<unknown>;
@@ -84,6 +87,7 @@ export function describe(error: unknown): string {
 async function perform(host: Host, work: Work, text: string, one: Try) {
   const { id, ms, fails = 0, snooze } = work;
   const { signal } = one;
+  host.begins?.(id);
   if (snooze !== undefined) {
     const until = host.memory.get(id) ?? host.now() + snooze;
     host.memory.set(id, until);
@@ -97,7 +101,7 @@ async function perform(host: Host, work: Work, text: string, one: Try) {
   host.note(id, "start", `${label} with ${text}`);
   signal.addEventListener("abort", onAbort);
   try {
-    await host.wait(ms, signal, !work.stubborn || host.heeding?.has(id));
+    await host.wait(id, ms, signal, !work.stubborn);
   } catch {
     throw new Error("stopped");
   } finally {
@@ -137,6 +141,7 @@ function undoOf(host: Host, { undo }: Leaf, seen: () => number): StepOptions {
       if (!host.isDead?.()) host.memory.set(own, 1);
     });
   };
+  names.set(run, undo.work.id);
   return {
     undo: run,
     ...(undo.retry && { undoRetry: undo.retry }),
@@ -184,7 +189,7 @@ class Call {
       case "throw":
         throw new Error(`boom ${node.id}`);
       case "plain":
-        return host.wait(node.ms).then(() => text);
+        return host.wait(node.id, node.ms).then(() => text);
       case "sequence": {
         let last = text;
         for (const each of node.nodes) last = await this.evaluate(each, last);
@@ -303,6 +308,7 @@ class Call {
     switch (leaf.kind) {
       case "step": {
         const work = (one: Try) => runFunction(host, leaf.work, text, one);
+        names.set(work, leaf.work.id);
         return ctx.step(as, work, { ...leaf.options, ...undo });
       }
       case "run":

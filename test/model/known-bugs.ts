@@ -81,7 +81,7 @@ const IO_IN_A_BRANCH: Program = {
   timed: false,
 };
 
-const SLEEP: Node = { id: "s3", name: "s3", kind: "sleep", ms: 100 };
+const SLEEP = { id: "s3", name: "s3", kind: "sleep", ms: 100 } as const;
 const TASK: Node = { id: "s4", name: "s4", kind: "run", work: { id: "s4", ms: 200 }, options: {} };
 
 /**
@@ -97,6 +97,13 @@ const SLEEP_BEFORE_TASK: Program = {
       { id: "s5", name: "s5", kind: "sleep", ms: 500 },
     ],
   },
+  signals: [],
+  timed: true,
+};
+
+/** The task ends one millisecond before the sleep. */
+const TASK_JUST_BEFORE_SLEEP: Program = {
+  body: { id: "n1", kind: "branches", nodes: [{ ...SLEEP, ms: 201 }, TASK] },
   signals: [],
   timed: true,
 };
@@ -138,6 +145,15 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       edit(NEXT_ACTION, "timer.due < event.time && timer.storedAt < event.revision", "false"),
     ],
     shownBy: { mode: "downtime", seeds: [89, 106, 111] },
+  },
+  {
+    rule: 3,
+    bug: "a timer overtakes an event that was stored a few milliseconds before it was due",
+    edits: [edit(NEXT_ACTION, "timer.due < event.time &&", "timer.due < event.time + 5 &&")],
+    shownBy: {
+      program: TASK_JUST_BEFORE_SLEEP,
+      setting: { awake: 0, downtime: { from: 50, until: 1_000 } },
+    },
   },
   {
     rule: 4,
@@ -225,6 +241,12 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     shownBy: { mode: "awake", seeds: [9, 43, 47] },
   },
   {
+    rule: 7,
+    bug: "of two branches that settle at once without a step, one with an inner race wins",
+    edits: [edit(RACE, "engine.history.followsNoStep || ", "")],
+    shownBy: { mode: "awake", seeds: [121] },
+  },
+  {
     rule: 8,
     bug: "a function starts after a cancel",
     edits: [
@@ -294,7 +316,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 12,
     bug: "a manual retry keeps the steps that were undone",
-    edits: [edit(DECISION, 'record.result === "undone"', "false")],
+    edits: [edit("src/broker/retry/ended-run.ts", 'record.result === "undone"', "false")],
     shownBy: { mode: "undo", seeds: [72] },
   },
   {

@@ -40,6 +40,7 @@ export class Mailbox {
       asks,
       stamp: this.#sim.stamp(),
       at: this.#sim.agenda.now,
+      order: this.#sim.agenda.order,
       reply,
       answer,
     };

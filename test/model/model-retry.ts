@@ -32,13 +32,16 @@ export function inputsOfMap(fact: Fact, given: readonly unknown[]): readonly unk
 
 /** Rule 12: the steps that a retry from this one forgets, and the races that it reopens. */
 function following(facts: readonly Fact[], from: Fact): Fact[] {
-  const end = from.stamp ?? Number.POSITIVE_INFINITY;
-  const races = facts.filter(({ winner, stamp = 0 }) => winner && stamp > end);
+  const [end, place] = [from.stamp ?? Infinity, from.place ?? Infinity];
+  const races = facts.filter((fact) => fact.winner && (fact.place ?? 0) > place);
+  // A task whose input is another step is requested early, and starts without the handler.
+  const isLater = ({ event, began, isChained }: Fact) =>
+    began !== undefined && (event >= place || (isChained && began > end));
   const restarts = (loser: Fact) =>
     !hasSucceeded(loser) && (loser.lostIn === undefined || races.includes(loser.lostIn));
   return [
     from,
-    ...facts.filter(({ began = 0 }) => began > end),
+    ...facts.filter(isLater),
     ...races,
     ...races.flatMap(({ losers = [] }) => losers.filter(restarts)),
   ];
@@ -63,7 +66,7 @@ export function forget(facts: Map<string, Fact>, ending: Ending, from: string | 
   for (const { cleanup, winner } of all) if (cleanup && !winner) gone.add(cleanup);
   for (const { cleanup } of gone) if (cleanup) gone.add(cleanup);
   for (const [name, fact] of facts) if (gone.has(fact)) facts.delete(name);
-  if (gone.size > 0) unplace([...facts.values()]);
+  unplace([...facts.values()]);
 }
 
 const isStepFailure = (error: unknown): boolean => Object(error).code === "STEP_FAILED";

@@ -1,8 +1,9 @@
 /** Rule 11: waiting for steps to stop, and undoing those that need it. */
 
-import type { Ending, StepOptions, Try } from "./api.ts";
+import { type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { causes } from "./model-retry.ts";
-import { type Outcome, type Place, runTries } from "./model-work.ts";
+import { type Home, Tries } from "./model-tries.ts";
+import type { Outcome } from "./model-work.ts";
 import type { Fact, Simulation, Step } from "./simulation.ts";
 
 /** An engine that polls pauses for half the time that it has waited, and at least so long. */
@@ -11,14 +12,18 @@ const POLL_MS_MIN = 50;
 /** The Beat checks this often whether the tasks of a map have ended. */
 const BEAT_MS = 1_000;
 
-const isRunning = ({ tries, child }: Fact) => tries.size > 0 || (child && !child.ending);
+const isRunning = ({ busy, child }: Fact) => busy.size > 0 || (child && !child.ending);
 
 /** Rule 8: of a child that has returned too late, all is known and undone. */
-const needsUndo = ({ result, undoIfUnsure, child }: Fact) =>
-  result !== undefined || (undoIfUnsure && !child?.hasReturnedLate && !child?.hasFailedUndo);
+const needsUndo = ({ kind, result, undoIfUnsure, hasBegun, child }: Fact) =>
+  result !== undefined ||
+  (undoIfUnsure &&
+    (kind === "function" || hasBegun) &&
+    !child?.hasReturnedLate &&
+    !child?.hasFailedUndo);
 
 /** The steps whose results came after the end. The handler gets them before its undos run. */
-export function lateResults(sim: Simulation, steps: readonly Step[]): Step[] {
+export function lateResults(steps: readonly Step[]): Step[] {
   const isReplayed = steps.some(
     ({ fact }) =>
       fact.undo && (fact.result || fact.undoIfUnsure) && !(fact.undone && "value" in fact.undone),
@@ -28,9 +33,7 @@ export function lateResults(sim: Simulation, steps: readonly Step[]): Step[] {
     ({ open, kind, fact, scope }) =>
       open && !scope.lost && fact.result && (kind === "function" || kind === "task"),
   );
-  // The end does not wait for a function without an undo, so its result may not be recorded.
-  if (late.some(({ kind, fact }) => kind === "function" && !fact.undo)) sim.agenda.ambiguous = true;
-  return late.sort((one, other) => (one.fact.resultAt ?? 0) - (other.fact.resultAt ?? 0));
+  return late.sort((one, other) => (one.fact.resultStamp ?? 0) - (other.fact.resultStamp ?? 0));
 }
 
 /** The ending once all undos have succeeded: it no longer says that one of a race has failed. */
@@ -40,25 +43,36 @@ export function afterUndos(ending: Ending): Ending {
   return isOutdated ? { state: "failed", error: new Error("stopped") } : ending;
 }
 
-/** An undo is a function that nothing stops. */
+/**
+ * An undo is a function that nothing stops. The undo of a loser `mayHold` its next try while the
+ * workflow is ending, and then continues in its turn among all undos.
+ */
 export function undoOf(
-  sim: Simulation,
-  place: Place,
+  { agenda }: Simulation,
+  { home, mayHold }: { readonly home: Home; readonly mayHold: () => boolean },
   fact: Fact,
-  { undoRetry, retry = undoRetry, timeout }: StepOptions,
+  { undo = () => {}, undoRetry, retry = undoRetry, timeout }: StepOptions,
 ): () => Promise<Outcome> {
   const options = { ...(retry && { retry: undoRetry ?? retry }), ...(timeout && { timeout }) };
-  const never = new AbortController().signal;
   return () => {
     const first = fact.givenUndo;
     const work = (one: Try) => {
       // A try that begins again with a new call of the handler would not wait for its replay.
-      const given = fact.givenUndo?.at === sim.agenda.now ? first : fact.givenUndo;
+      const given = fact.givenUndo?.at === agenda.now ? first : fact.givenUndo;
       return given?.run?.(fact.result?.value, one);
     };
-    return new Promise((resolve) =>
-      sim.whenUp(() => runTries(sim.agenda, place, work, options, never, resolve)),
-    );
+    const place = {
+      ...{ id: `undo ${fact.id}`, label: names.get(undo) as string, work, home, mayHold },
+      ...{
+        stop: new AbortController(),
+        busy: new Set<Tries>(),
+        stored: `stored ${fact.path}!undo` as const,
+      },
+      onHold: (resume: () => void) => {
+        fact.resumeUndo = resume;
+      },
+    };
+    return new Promise((resolve) => new Tries(agenda, place, options, resolve));
   };
 }
 
@@ -75,7 +89,7 @@ export async function stopped(
   if (open.length === 0 && beat === 0) return;
   const from = agenda.now;
   await sim.until(() => !open.some(isRunning));
-  await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.slack + beat - from) / 2));
+  await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.delay + beat - from) / 2));
 }
 
 /**
@@ -90,12 +104,19 @@ export async function undoAll(
   let hasFailed = false;
   for (const fact of [...facts].reverse()) {
     if (fact.undo === undefined) continue;
-    if (isRunning(fact)) await stopped(sim, [fact]);
+    if (isRunning(fact) || fact.kind === "task") await stopped(sim, [fact]);
     if (!goesOn()) return new Promise(() => {});
     hasFailed ||= fact.child?.hasFailedUndo === true;
-    if (!needsUndo(fact)) continue;
+    if (!needsUndo(fact)) {
+      if (fact.clearedAt === undefined) await sim.agenda.passing(`stored ${fact.path}!undo`);
+      fact.clearedAt ??= sim.agenda.now;
+      continue;
+    }
+    fact.resumeUndo?.();
+    fact.resumeUndo = undefined;
     fact.undoing ??= fact.undo();
     fact.undone = await fact.undoing;
+    fact.clearedAt ??= sim.agenda.now;
     hasFailed ||= "error" in fact.undone;
   }
   return hasFailed;

@@ -2,35 +2,26 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
+import { keyOfStep } from "../../src/task/step-names.ts";
 import { type Branches, type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { passedSteps } from "./bad-deploy.ts";
+import { allowedEvents, type Event, nextInHistory } from "./model-events.ts";
 import { Mailbox } from "./model-mail.ts";
+import { runMap } from "./model-map.ts";
 import { errorOf, failuresIn, forget, inputsOfMap } from "./model-retry.ts";
 import { hasRecord, Traces, unplace } from "./model-since.ts";
+import { type Home, Tries } from "./model-tries.ts";
 import { afterUndos, lateResults, stopped, undoAll, undoOf } from "./model-undo.ts";
-import {
-  Again,
-  anywhere,
-  coded,
-  type Handler,
-  type Lose,
-  type Outcome,
-  outcomeOf,
-  type Place,
-  runMap,
-  runTries,
-  type Task,
-} from "./model-work.ts";
-import { type Fact, type Letter, Scope, type Simulation, Step } from "./simulation.ts";
+import { Again, coded, type Handler, type Outcome, outcomeOf, type Task } from "./model-work.ts";
+import { type Fact, Scope, type Simulation, Step } from "./simulation.ts";
 
 const scopes = new AsyncLocalStorage<Scope>();
-/** How long the few commits take by which a workflow goes through its queue again. */
-const REQUEUE_MS = 10;
 
 /** One workflow. Its facts outlive a call of its handler; its steps do not. */
 export class Workflow {
   ending: Ending | undefined;
-  isChild = false;
+  /** Its name in the record. */
+  readonly path: string;
   /** Rule 8: it is a child with undos, and has returned after its cancel. */
   hasReturnedLate = false;
   readonly #sim: Simulation;
@@ -39,8 +30,9 @@ export class Workflow {
   readonly #since = new Map<string, boolean>();
   /** The places of the ends of races, by their names and the places of the events before them. */
   readonly #racePlaces = new Map<string, number>();
-  readonly #running = new Map<AbortSignal, Lose>();
-  readonly #undoTries = new Set<AbortSignal>();
+  /** The functions that are running, and the undos. */
+  #running = new Set<Tries>();
+  readonly #runningUndos = new Set<Tries>();
   #steps: Step[] = [];
   /** After a deploy: the steps of the call before, whose work goes on. */
   #inherited: Step[] = [];
@@ -54,6 +46,7 @@ export class Workflow {
   /** The ending that a failed undo has replaced. */
   #intended: Ending | undefined;
   #cancelled = false;
+  #cancelStamp = 0;
   /** Whether `again` has cancelled tasks. */
   #hasForgotten = false;
   #deadline: number | undefined;
@@ -61,14 +54,21 @@ export class Workflow {
   #now = 0;
   /** The place of the last event that this call has received. */
   #last = 0;
-  /** Until when an engine may not have delivered that event, for lack of a worker. */
-  #receivedBy = -1;
+  /** Whether the handler is reacting to its call or to an event, and not to I/O of its own. */
+  #isInTurn = false;
+  /** Whether a worker has called the handler for this run, or will. */
+  #call: "unseen" | "coming" | "made" = "unseen";
+  /** The end of its handler is not stored yet. */
+  #isLeaving = false;
+  /** The delivery that the agenda has, and the events of which it was chosen. */
+  #planned: { readonly choice: string; readonly callOff: () => void } | undefined;
   #earlier = new Traces([]);
   /** The failures that the handler is responding to. The end of a race only adds to them. */
   #turn: readonly unknown[] = [];
   #onEnd: (ending: Ending) => void = () => {};
 
-  constructor(sim: Simulation) {
+  constructor(sim: Simulation, path = "") {
+    this.path = path;
     this.#sim = sim;
     this.#mail = new Mailbox(sim);
     sim.workflows.push(this);
@@ -88,7 +88,7 @@ export class Workflow {
     // Rule 12: after a failed undo, a retry only runs that again.
     if (intended) return void this.#unwind(intended);
     if (ending) forget(this.#facts, ending, from);
-    this.#call();
+    this.#callHandler();
   }
 
   /** Whether it has ended without having undone all. */
@@ -122,19 +122,19 @@ export class Workflow {
       stop.abort();
       this.#facts.delete(names.get(promise) as string);
     }
-    this.#call(this.#steps);
+    this.#callHandler(this.#steps);
   }
 
-  #call(inherited: Step[] = []): void {
+  #callHandler(inherited: Step[] = []): void {
     const { agenda } = this.#sim;
     const steps: Step[] = [];
     [this.#isLive, this.#steps, this.#inherited, this.#last] = [true, steps, inherited, 0];
+    this.#plan([]);
     this.#earlier = new Traces([...this.#facts.values()]);
     this.#mail.rewind(inherited.length > 0);
     const call = async () => {
-      // A child that is stopped in the moment in which it starts may have begun, or not.
-      if (!this.#isLive) agenda.ambiguous = true;
-      if (!this.#isLive) return;
+      if (!this.#isLive || steps !== this.#steps) return;
+      [this.#call, this.#isInTurn] = ["made", true];
       this.#beganAt ??= agenda.now;
       [this.#now, this.#turn] = [this.#beganAt, []];
       const run = () => this.#handler(this.#input, this.#ctx());
@@ -144,88 +144,146 @@ export class Workflow {
       if ("value" in outcome && isCleaning()) await this.#sim.until(() => !isCleaning());
       if (steps === this.#steps && this.#isLive) this.#returned(outcome);
     };
-    if (inherited.length > 0) void call();
-    else this.#sim.whenUp(call);
+    if (inherited.length > 0) return void call();
+    const timing = { needsWorker: true, unless: () => !this.#isLive || steps !== this.#steps };
+    this.#call = agenda.find(`taken ${this.path}`, timing) ? "coming" : "unseen";
+    agenda.expect(`taken ${this.path}`, timing, call);
   }
 
   #returned(outcome: Outcome): void {
     const again = "value" in outcome && outcome.value instanceof Again ? outcome.value : undefined;
     const hasResult = "value" in outcome && !again;
-    this.hasReturnedLate = hasResult && this.isChild && this.#hasUndo && this.#cancelled;
+    this.hasReturnedLate = hasResult && this.path !== "" && this.#hasUndo && this.#cancelled;
     if (hasResult && !this.hasReturnedLate) this.#finish({ state: "succeeded", ...outcome });
     else if (this.#cancelled) this.#finish({ state: "cancelled" });
     else if ("error" in outcome) this.#finish({ state: "failed", ...outcome });
-    else void this.#startOver(again?.input);
+    else this.#startOver(again?.input);
   }
 
   /** Rule 12: only the unread signals are left. */
-  async #startOver(input: unknown): Promise<void> {
+  #startOver(input: unknown): void {
     this.#leave();
     this.#hasForgotten = this.#steps.some(({ isTask, fact }) => isTask && !fact.outcome);
     this.#facts.clear();
     this.#since.clear();
     this.#racePlaces.clear();
     // A cancel does not wait for the functions of forgotten steps.
-    this.#running.clear();
+    this.#running = new Set();
     this.#hasUndo = false;
     this.#mail.startOver();
     [this.#input, this.#beganAt] = [input, undefined];
-    await this.#sim.agenda.lag(REQUEUE_MS);
-    if (this.#cancelled) this.#end({ state: "cancelled" });
-    else this.#call();
+    this.#callHandler();
   }
 
   /** Rule 13. */
   #isNew(name: string): boolean {
     const isPassed = this.#earlier.havePassed(this.#last) || this.#mail.isReplaying;
-    if (!isPassed && this.#earlier.mayHavePassed(this.#last)) this.#sim.agenda.ambiguous = true;
     if (!this.#since.has(name)) this.#since.set(name, !isPassed);
     return this.#since.get(name) as boolean;
   }
 
   /** Rule 8: all is told to stop, and the handler is told nothing. */
   cancel(): void {
+    if (!this.#cancelled) this.#cancelStamp = this.#sim.stamp();
     this.#cancelled = true;
-    if (this.#isLive && this.#sim.agenda.now <= this.#receivedBy) this.#sim.agenda.ambiguous = true;
-    if (this.#isLive) this.#noteWaitingUndo();
     for (const step of this.#steps) this.#stop(step);
+  }
+
+  /** Its parent no longer needs it. It goes on until the cancel has reached it. */
+  cancelSoon(): void {
+    const cancel = () => this.cancel();
+    const unless = () => !this.#isLive || this.#cancelled || this.#call === "unseen";
+    const timing = { needsWorker: true, mayLead: true, unless, otherwise: cancel };
+    this.#sim.agenda.expect(`cancel ${this.path}`, timing, cancel);
   }
 
   /** Gives it a `totalTimeout`. */
   expireAt(deadline: number): void {
     this.#deadline = deadline;
-    this.#sim.agenda.at(deadline, () => {
+    this.#sim.agenda.after(deadline, () => {
       if (this.#isLive) this.#finish({ state: "failed", error: coded("ATTEMPT_TIMEOUT") });
     });
   }
 
-  /** The worker dies: returns what begins the running functions again on the next one. */
-  loseWorker(): (() => void)[] {
-    // An end that still waits for functions is not stored yet, so a replay may start them again.
-    const isEnding = !this.#isLive && !this.ending && !this.#isUnwinding;
-    if (isEnding && this.#hasUndo && this.#running.size > 0) this.#sim.agenda.ambiguous = true;
-    // The undo of a loser may begin again before an event whose delivery no record shows.
+  /** The worker dies: the running functions begin again on the next one. */
+  loseWorker(): void {
     const facts = [...this.#facts.values()];
     const { reached } = new Traces(facts);
     const isAhead = this.#isLive && facts.some(({ place = 0 }) => place > reached);
-    if (isAhead && this.#undoTries.size > 0) this.#sim.agenda.ambiguous = true;
-    return [...this.#running.values()].map((lose) => lose());
+    if (isAhead && this.#runningUndos.size > 0)
+      this.#sim.agenda.giveUp("an undo begins again after an event that no record shows");
+    for (const tries of [...this.#running, ...this.#runningUndos]) tries.lose();
+    if (!this.#isLeaving || this.#cancelled) return;
+    for (const { tries, fact } of this.#steps) if (!fact.lostIn) tries?.mayRestart();
   }
 
-  get hasEvent(): boolean {
-    return this.#isLive && this.#steps.some((step) => this.#event(step).length > 0);
-  }
-
-  /** Rule 3: delivers the one event that is next, if there is any. */
-  deliverOne(): boolean {
-    if (!this.#isLive) return false;
-    const [next] = this.#steps.flatMap((step) => this.#event(step)).sort((a, b) => a.rank - b.rank);
-    if (next === undefined) {
-      if (!this.#cancelled || this.#running.size > 0) return false;
+  /** Does what needs no engine, and returns whether it has. Otherwise plans the next delivery. */
+  advance(): boolean {
+    this.#isInTurn = false;
+    const steps = this.#isLive ? this.#steps.filter((step) => this.#mayReceive(step)) : [];
+    const recorded = nextInHistory(steps);
+    const events = recorded ? [] : this.#allowed(steps);
+    this.#plan(events);
+    if (recorded) this.#deliver({ step: recorded });
+    else if (this.#isLive && this.#cancelled && events.length === 0 && !this.#isWorking)
       this.#finish({ state: "cancelled" });
-      return true;
-    }
-    const { step, letter } = next;
+    else return false;
+    return true;
+  }
+
+  get #isWorking(): boolean {
+    return this.#running.size + this.#runningUndos.size > 0;
+  }
+
+  /** Rule 8: after a cancel, only the results of functions are delivered, and what they decide. */
+  #mayReceive({ kind, fact: { outcome } }: Step): boolean {
+    if (!this.#cancelled || kind === "race" || kind === "cleanup") return true;
+    return kind === "function" && outcome !== undefined && "value" in outcome;
+  }
+
+  /** What was stored before a cancel is delivered only if the handler was awake. */
+  #allowed(steps: readonly Step[]): Event[] {
+    const { agenda } = this.#sim;
+    const isLeftOut = ({ key, stamp }: Event) =>
+      this.#cancelled &&
+      (stamp < this.#cancelStamp || agenda.isInGap) &&
+      !this.#planned?.choice.includes(`[${key}]`) &&
+      !agenda.find(key, { needsWorker: true });
+    const events = allowedEvents(steps, this.#mail);
+    const out = events.filter(isLeftOut).map(({ step }) => step);
+    return out.length > 0 ? this.#allowed(steps.filter((step) => !out.includes(step))) : events;
+  }
+
+  /** Of the events that may be next, the engine chooses. It need not wake a handler for each. */
+  #plan(events: readonly Event[]): void {
+    const { agenda } = this.#sim;
+    const choice = events.map(({ key, stamp }) => `[${key}] ${stamp}`).join();
+    if (choice === (this.#planned?.choice ?? "")) return;
+    this.#planned?.callOff();
+    this.#planned = undefined;
+    const timing = { needsWorker: true, maySkip: true };
+    const orderOf = ({ key }: Event) => agenda.find(key, timing)?.order ?? Number.MAX_VALUE;
+    const [event] = [...events].sort((one, other) => orderOf(one) - orderOf(other));
+    if (event === undefined) return;
+    const isNew = event.step.kind !== "race" && event.step.kind !== "cleanup";
+    if (isNew && agenda.hasPassed(event.key, Math.max(event.order, event.step.order)))
+      agenda.violate(`"${event.key}" has come before its turn`);
+    const deliver = () => {
+      this.#planned = undefined;
+      const starting = this.#steps.find(({ tries }) => tries?.isStarting);
+      if (isNew && starting && !event.step.fact.wasDelivered && !agenda.isInGap)
+        agenda.violate(`"${event.key}" has come before the start of ${starting.fact.path}`);
+      this.#deliver(event);
+    };
+    // The undos of losers are no event if they have ended earlier, or a retry has forgotten them.
+    const { kind, fact } = event.step;
+    const cleans = { ...timing, unless: () => kind === "cleanup", otherwise: deliver };
+    const isOld = kind === "cleanup" && fact.wasDelivered;
+    const callOff = isOld ? agenda.after(0, deliver) : agenda.expect(event.key, cleans, deliver);
+    this.#planned = { choice, callOff };
+  }
+
+  #deliver({ step, letter }: Pick<Event, "step" | "letter">): void {
     const { fact } = step;
     if (letter) {
       const stamp = this.#sim.stamp();
@@ -237,29 +295,11 @@ export class Workflow {
     if (step.kind === "race")
       this.#racePlaces.set(`${names.get(step.promise)} ${this.#last}`, fact.place);
     this.#last = fact.place;
-    const { agenda } = this.#sim;
-    if (agenda.isInGap) this.#receivedBy = agenda.now + agenda.delay;
     this.#now = Math.max(this.#now, fact.at ?? 0);
     const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
     this.#turn = [...before, ...failuresIn(errorOf(fact))];
+    this.#isInTurn = true;
     step.deliver();
-    return true;
-  }
-
-  /** Rule 1: the history comes first. Then the winner of a race, then the rest by their stamps. */
-  #event(step: Step): { step: Step; rank: number; letter?: Letter }[] {
-    const { fact, kind } = step;
-    const outlivesCancel = kind === "function" || kind === "race" || kind === "cleanup";
-    if (!step.open || (this.#cancelled && !outlivesCancel)) return [];
-    if (fact.place !== undefined) return [{ step, rank: fact.place - 2e9 }];
-    if (step.scope.lost) return [];
-    const rank = fact.outcome ? (fact.stamp ?? 0) - (kind === "race" ? 1e9 : 0) : undefined;
-    // Rule 4: of waits with the same rank the oldest stays first, because sorting is stable.
-    const letter = step.resting ? undefined : this.#mail.oldest(step.signal);
-    if (letter && (rank === undefined || letter.stamp < rank)) {
-      return [{ step, rank: letter.stamp, letter }];
-    }
-    return rank === undefined ? [] : [{ step, rank }];
   }
 
   #leave(): void {
@@ -269,8 +309,28 @@ export class Workflow {
 
   #finish(ending: Ending): void {
     this.#leave();
+    this.#isLeaving = true;
     if (this.#hasUndo && ending.state !== "succeeded") void this.#unwind(ending);
     else this.#end(ending);
+  }
+
+  /** Resolves once the functions with undos have ended, and the workflow is stored as undoing. */
+  async #storeUndoing(): Promise<void> {
+    const { agenda } = this.#sim;
+    const facts = this.#steps.map(({ fact }) => fact);
+    const isBusy = () =>
+      this.#runningUndos.size > 0 ||
+      facts.some(({ kind, undo, busy }) => kind === "function" && undo && busy.size > 0);
+    while (this.#isLeaving) {
+      await this.#sim.until(() => !isBusy());
+      await new Promise<void>((otherwise) => {
+        const timing = { needsWorker: true, mayLead: true, unless: isBusy, otherwise };
+        agenda.expect(`undoing ${this.path}`, timing, () => {
+          [this.#isLeaving, this.#running] = [false, new Set()];
+          otherwise();
+        });
+      });
+    }
   }
 
   /** Rule 11. */
@@ -278,19 +338,10 @@ export class Workflow {
     const sim = this.#sim;
     const facts = this.#steps.map(({ fact }) => fact);
     const tasks = [...this.#facts.values()].filter(({ kind }) => kind === "task" || kind === "map");
-    const functions = facts.filter(({ kind, undo }) => kind === "function" && undo);
-    this.#noteWaitingUndo();
-    await Promise.all(this.#openUndos.map(({ undoing }) => undoing));
-    await sim.until(() => functions.every(({ tries }) => tries.size === 0));
-    await sim.agenda.lag(REQUEUE_MS);
-    const from = sim.agenda.now;
+    await this.#storeUndoing();
     await stopped(sim, tasks, this.#hasForgotten);
-    // A workflow waits for its tasks only if a step with an undo has begun.
-    const undoable = facts.filter(({ undo }) => undo);
-    const mayNotWait = undoable.length > 0 && undoable.every((f) => f.mayNotBegin && !f.result);
-    if (mayNotWait && sim.agenda.now > from) sim.agenda.ambiguous = true;
     this.#isUnwinding = true;
-    for (const step of lateResults(sim, this.#steps)) {
+    for (const step of lateResults(this.#steps)) {
       this.#now = Math.max(this.#now, step.fact.resultAt ?? 0);
       step.settle(step.fact.result as Outcome);
       await sim.agenda.lag(0);
@@ -302,31 +353,22 @@ export class Workflow {
     this.#end(hasFailed ? { state: "failed", error: coded("UNDO_FAILED") } : afterUndos(ending));
   }
 
-  get #openUndos(): Fact[] {
-    return this.#steps.map(({ fact }) => fact).filter(({ undoing, undone }) => undoing && !undone);
-  }
-
-  /** The same tie as in `#declareUndo`, for an undo that already waits for its next try. */
-  #noteWaitingUndo(): void {
-    if (this.#openUndos.length > this.#undoTries.size) this.#sim.agenda.ambiguous = true;
-  }
-
   #end(ending: Ending): void {
-    this.ending = ending;
-    this.#mail.end();
-    this.#onEnd(ending);
+    const end = () => {
+      [this.ending, this.#isLeaving, this.#running] = [ending, false, new Set()];
+      this.#mail.end();
+      this.#onEnd(ending);
+    };
+    // A child that is stopped at once may never have been created.
+    const unless = () => this.#call === "unseen" && this.#cancelled;
+    const timing = { needsWorker: true, unless, otherwise: end };
+    this.#sim.agenda.expect(`ended ${this.path}`, timing, end);
   }
 
-  #stop(step: Step): void {
+  #stop({ stop }: Step): void {
     const { agenda } = this.#sim;
-    const works = step.kind === "function" || step.isTask;
-    if (works && !step.fact.outcome && !step.stop.signal.aborted) agenda.needsQuiet(agenda.delay);
-    // A step that is stopped at once may not have begun, and then needs no undo.
-    const { undoIfUnsure, outcome, startsBy = 0 } = step.fact;
-    const isAtOnce = !outcome && agenda.now <= startsBy;
-    if (undoIfUnsure && isAtOnce) agenda.ambiguous = true;
-    if (step.isTask && !step.stop.signal.aborted) step.fact.mayNotBegin = isAtOnce;
-    step.stop.abort();
+    if (!stop.signal.aborted) stop.heardBy = agenda.now + agenda.delay;
+    stop.abort();
   }
 
   /** Rule 2: a step exists from its request, and one that has ended does not begin again. */
@@ -335,18 +377,21 @@ export class Workflow {
     name: string,
     begin: (step: Step) => void,
     undo?: StepOptions["undo"],
+    path = kind === "race" ? this.path : this.#pathOf(name, kind),
   ): Step {
     const scope = scopes.getStore() as Scope;
     const fact: Fact = this.#facts.get(name) ?? {
       id: `${this.#sim.stamp()}`,
       kind,
+      path,
       event: this.#last,
       after: this.#turn,
       results: new Map(),
-      tries: new Set(),
+      busy: new Set(),
     };
     fact.givenUndo = { run: undo, at: this.#sim.agenda.now };
     const step = new Step(fact, scope);
+    step.order = this.#sim.agenda.order;
     names.set(step.promise, name);
     if (scope.closed) return step.fail(coded("SCOPE_CLOSED"));
     if (!this.#isLive) return step;
@@ -359,31 +404,38 @@ export class Workflow {
     this.#facts.set(name, fact);
     if (kind !== "race" && kind !== "cleanup") fact.began ??= this.#sim.stamp();
     const before = this.#inherited.find((each) => each.fact === fact);
-    if (before) [step.stop, step.signal] = [before.stop, before.signal];
+    if (before)
+      Object.assign(step, { stop: before.stop, signal: before.signal, tries: before.tries });
     // Rule 6: a retry does not start a loser again.
     else if (!fact.outcome && !scope.lost && !fact.lostIn) begin(step);
     return step;
+  }
+
+  #pathOf(name: string, kind: Step["kind"]): string {
+    return `${this.path}/${keyOfStep(name, kind === "task" || kind === "map" ? "task" : "time")}`;
   }
 
   #record(step: Step, outcome: Outcome, at = this.#sim.agenda.now): void {
     // Rule 6: a map that was stopped gets no result, even if all of its tasks succeed.
     const isStoppedMap = step.kind === "map" && step.stop.signal.aborted;
     if ("value" in outcome && !this.ending && !isStoppedMap)
-      Object.assign(step.fact, { result: outcome, resultAt: at });
+      Object.assign(step.fact, { result: outcome, resultAt: at, resultStamp: this.#sim.stamp() });
     if (!step.open || !this.#isLive || step.fact.outcome) return;
     const isWork = step.kind === "function" || step.isTask;
     step.fact.passesOn = "error" in outcome && step.passesOn(outcome.error);
     if (step.fact.passesOn) step.fact.began = this.#sim.stamp();
     const wraps = "error" in outcome && isWork && !step.fact.passesOn;
     step.fact.outcome = wraps ? { error: coded("STEP_FAILED", outcome.error) } : outcome;
-    Object.assign(step.fact, { at, stamp: this.#sim.stamp() });
+    Object.assign(step.fact, { at, stamp: this.#sim.stamp(), commit: this.#sim.agenda.order });
     for (const follow of step.followers) follow(step.fact.outcome);
   }
 
   /** Rule 2: a deadline counts from the first request. */
   #timer(step: Step, ms: number): void {
     const { agenda } = this.#sim;
-    step.fact.due ??= agenda.now + ms;
+    // If its worker leaves before the deadline is stored, it counts from the replay.
+    const stored = agenda.find(`deadline ${step.fact.path}`, { needsWorker: true })?.due ?? 0;
+    step.fact.due ??= Math.min(Math.max(stored - ms, agenda.now), agenda.now + agenda.delay) + ms;
     const { due } = step.fact;
     const ring = () => this.#record(step, { value: undefined }, due);
     if (due < agenda.now) {
@@ -392,25 +444,25 @@ export class Workflow {
     } else step.stop.signal.addEventListener("abort", agenda.after(due - agenda.now, ring));
   }
 
-  /** Where the functions of a step run. */
-  #here({ id, tries }: Pick<Fact, "id" | "tries">): Place {
-    return { admit: (start) => this.#sim.whenUp(start), running: this.#running, id, tries };
-  }
-
-  /** Called when a step begins. */
-  #declareUndo(fact: Fact, options: StepOptions): void {
-    // The rules do not say when the undo of a loser is tried again if the workflow is ending.
-    const onTryEnd = (_signal: AbortSignal, outcome: Outcome) => {
-      const isEnding = (this.#cancelled || !this.#isLive) && !this.#isUnwinding;
-      if (isEnding && "error" in outcome) this.#sim.agenda.ambiguous = true;
+  /**
+   * Called when a step is to begin. Returns what to call when it has. A step that is stopped before
+   * that has an undo only if the engine has stored one.
+   */
+  #declareUndo(fact: Fact, options: StepOptions): () => void {
+    const declare = () => {
+      if (!options.undo) return;
+      const home: Home = { running: this.#runningUndos, isGone: () => false, mayDrop: () => false };
+      const mayHold = () => (this.#cancelled || !this.#isLive) && !this.#isUnwinding;
+      this.#hasUndo = true;
+      [fact.undoing, fact.undone, fact.clearedAt] = [undefined, undefined, undefined];
+      fact.undoIfUnsure = options.undoIfUnsure === true;
+      fact.undo = undoOf(this.#sim, { home, mayHold }, fact, options);
     };
-    const place = { ...this.#here({ id: `undo ${fact.id}`, tries: this.#undoTries }), onTryEnd };
-    if (!options.undo) return;
-    this.#hasUndo = true;
-    [fact.undoing, fact.undone] = [undefined, undefined];
-    fact.undoIfUnsure = options.undoIfUnsure === true;
-    fact.startsBy = this.#sim.agenda.now + this.#sim.agenda.delay;
-    fact.undo = undoOf(this.#sim, place, fact, options);
+    if (this.#sim.agenda.find(`stored ${fact.path}!undo`, { needsWorker: true })) declare();
+    return () => {
+      fact.hasBegun = true;
+      declare();
+    };
   }
 
   #ctx(): Ctx<Task> {
@@ -440,20 +492,20 @@ export class Workflow {
         this.#request("map", options.as, (step) => {
           if (!("work" in task)) throw new Error("The model has no maps of workflows.");
           const inputs = inputsOfMap(step.fact, given);
-          // Rule 3 gives an empty map no place among the events that are waiting.
-          if (inputs.length === 0 && this.hasEvent) agenda.ambiguous = true;
           // An empty map has no task whose end would move `ctx.now()`.
           const end = ended(step, inputs.length === 0 ? this.#now : undefined);
-          runMap(agenda, task, inputs, options, step.fact, step.stop.signal, end);
+          runMap(agenda, task, inputs, options, step, end);
         }).promise as Promise<never>,
       run: (task, given, options) =>
         this.#request(
           "task",
           options.as,
           (step) =>
-            step.withInput(given, ended(step), (input) =>
-              this.#runTask(step, task, input, options),
-            ),
+            step.withInput(given, ended(step), (input) => {
+              const run = () => this.#runTask(step, task, input, options);
+              if (step.fact.isChained) void agenda.passing(`stored ${step.fact.path}`).then(run);
+              else run();
+            }),
           options.undo,
         ).promise,
       race: (parts) =>
@@ -464,41 +516,58 @@ export class Workflow {
   #runFunction(step: Step, work: (one: Try) => unknown, options: StepOptions): void {
     const { agenda } = this.#sim;
     const { fact, stop } = step;
-    const onTryEnd = (signal: AbortSignal) => {
-      if (!stop.signal.aborted) fact.hasTried = true;
-      // Whether it has a result to undo or to deliver depends on when exactly its worker has died.
-      else if ((options.undo || this.#cancelled) && agenda.crashed.has(signal))
-        agenda.ambiguous = true;
+    const running = this.#running;
+    const isGone = () => running !== this.#running;
+    const home: Home = {
+      running,
+      isGone,
+      // The end does not wait for a function without an undo.
+      mayDrop: () => isGone() || (!this.#isLive && !options.undo),
+      onTried: (snoozedUntil) => Object.assign(fact, { hasTried: true, snoozedUntil }),
     };
-    const place = { ...this.#here(fact), deadline: this.#deadline, onTryEnd };
-    this.#declareUndo(fact, options);
-    runTries(agenda, place, work, options, stop.signal, (outcome) => this.#record(step, outcome));
+    const begins = this.#declareUndo(fact, options);
+    const onStart = (isFurther: boolean) => {
+      const steps = isFurther && this.#isLive ? this.#steps : [];
+      const known = allowedEvents(steps, this.#mail).find(({ at }) => at < agenda.now);
+      if (known) agenda.violate(`a further try of ${fact.path} has come before "${known.key}"`);
+      begins();
+    };
+    const place = {
+      ...{ id: fact.id, label: names.get(work) as string, work, stop, busy: fact.busy, home },
+      ...{ stored: `stored ${fact.path}` as const, onStart, deadline: this.#deadline },
+      snoozedUntil: fact.snoozedUntil,
+    };
+    step.tries = new Tries(agenda, place, options, (outcome) => this.#record(step, outcome));
   }
 
   #runTask(step: Step, task: Task, input: unknown, options: StepOptions): void {
     const { agenda } = this.#sim;
     const { fact, stop } = step;
     const { timeout: _ofTask, ...policy } = options;
-    this.#declareUndo(fact, policy);
-    if (step.isChained) fact.began = this.#sim.stamp();
+    const onStart = this.#declareUndo(fact, policy);
+    if (fact.isChained) fact.began = this.#sim.stamp();
     if ("work" in task) {
-      const end = (outcome: Outcome) => this.#record(step, outcome);
-      runTries(agenda, anywhere(fact), task.work.bind(undefined, input), options, stop.signal, end);
+      const place = {
+        ...{ id: fact.id, label: task.label(input), work: task.work.bind(undefined, input) },
+        ...{ stop, busy: fact.busy, stored: `ended ${fact.path}` as const, onStart },
+      };
+      new Tries(agenda, place, options, (outcome) => this.#record(step, outcome));
       return;
     }
     // As the guide says of a retry: with another input, a workflow begins anew.
     if (!isDeepStrictEqual(fact.input, input) && !fact.child?.hasFailedUndo) delete fact.child;
     fact.input = input;
-    fact.child ??= new Workflow(this.#sim);
+    fact.child ??= new Workflow(this.#sim, fact.path);
     const { child } = fact;
-    child.isChild = true;
-    stop.signal.addEventListener("abort", () => agenda.passDown(() => child.cancel()));
-    child.start(task.flow, input, (ending) => {
-      if (ending.state === "cancelled") return;
-      // The store accepts the end of a child only once a worker has taken the child.
-      agenda.needsWorker();
-      this.#record(step, ending);
+    const flow: Handler = (given, ctx) => {
+      if (!fact.hasBegun || !fact.undo || fact.undone) onStart();
+      return task.flow(given, ctx);
+    };
+    child.start(flow, input, (ending) => {
+      if (ending.state !== "cancelled") this.#record(step, ending);
     });
+    if (stop.signal.aborted) child.cancelSoon();
+    else stop.signal.addEventListener("abort", () => child.cancelSoon());
   }
 
   /** Rule 7: each branch has a scope; the first to settle wins, and that closes the others. */
@@ -534,18 +603,16 @@ export class Workflow {
 
   /** Rule 11: undoes the losers of a race. Their end is an event. */
   #cleanUp({ fact, scope }: Step): Promise<unknown> {
+    const { losers = [] } = fact;
     const begin = async (step: Step) => {
-      // A loser that has not begun needs no undo, so the race may settle before the next event.
-      if (this.hasEvent) this.#sim.agenda.ambiguous = true;
       const goesOn = () => this.#isLive && !this.#cancelled;
-      const { losers = [] } = fact;
-      const open = losers.filter(({ undone }) => !undone);
       const hasFailed = await undoAll(this.#sim, losers, goesOn);
-      // Unless an undo has run, no event need have moved `ctx.now()`.
-      const at = open.some(({ undone }) => undone) ? this.#sim.agenda.now : this.#now;
+      const at = Math.max(...losers.map(({ clearedAt = 0 }) => clearedAt));
       this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined }, at);
     };
-    const step = scopes.run(scope, () => this.#request("cleanup", `cleanup ${fact.id}`, begin));
+    const path = `${losers.find(({ undo }) => undo)?.path}!undo`;
+    const request = () => this.#request("cleanup", `cleanup ${fact.id}`, begin, undefined, path);
+    const step = scopes.run(scope, request);
     fact.cleanup = step.fact;
     return step.quiet;
   }
@@ -581,6 +648,10 @@ export class Workflow {
         loser.fact.lostIn ??= fact;
         this.#stop(loser);
         loser.open = false;
+        if (loser.kind !== "map") continue;
+        const echo = () =>
+          Object.assign(loser.fact, { echo: loser.fact.echo ?? this.#sim.stamp() });
+        this.#sim.agenda.when(`deliver ${loser.fact.path}`, echo);
       }
       void settled[Number(fact.winner)]?.then((outcome) => race.settle(outcome));
     };
@@ -589,12 +660,10 @@ export class Workflow {
 
   #decide(race: Step, winner: string, outcome: Outcome): void {
     if (race.fact.winner !== undefined || !race.open || race.scope.lost || !this.#isLive) return;
-    // The rules do not order two races that are decided at once.
-    const other = this.#steps.some(({ open, fact }) => open && fact.winner && !fact.place);
-    if (other) this.#sim.agenda.ambiguous = true;
     race.fact.winner = winner;
     // Rule 1: a reopened race that the same event decides again keeps its place in the history.
     race.fact.place = this.#racePlaces.get(`${names.get(race.promise)} ${this.#last}`);
-    this.#record(race, outcome, this.#now);
+    // A winner without a step takes time, which no event has recorded.
+    this.#record(race, outcome, this.#isInTurn ? this.#now : this.#sim.agenda.now);
   }
 }

@@ -12,8 +12,9 @@ import { createWorld, type World } from "../support/world.ts";
 import type { Ctx, Ending } from "./api.ts";
 import { retryPaused, runBroken } from "./bad-deploy.ts";
 import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } from "./interpret.ts";
-import { type Fate, inputOf, outcomeText } from "./play-model.ts";
+import { type Course, type Fate, inputOf, isRetried, outcomeText } from "./play-model.ts";
 import type { Program, Sending } from "./program.ts";
+import { Recorder } from "./record.ts";
 
 const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
 
@@ -28,12 +29,10 @@ export interface Setting extends Fate {
   readonly crash?: { readonly from: number; readonly skip: number; at: "before" | "after" };
 }
 
-export interface Observation {
+export interface Observation extends Course {
   readonly lines: readonly Line[];
   /** The plan of the manual retry, if there was one. */
   readonly plan: RetryPlan | undefined;
-  /** From the stop until the worker had left, or the moment of the crash. */
-  readonly gap: { readonly from: number; readonly until: number } | undefined;
 }
 
 /** Tasks without steps have a queue and a worker of their own, which nothing disturbs. */
@@ -65,6 +64,7 @@ function defineTasks(base: Omit<Host, "tasks">, breaksAt: Fate["breaksAt"]) {
 
 class Stage {
   readonly lines: Line[] = [];
+  readonly recorder: Recorder;
   round = 0;
   plan: RetryPlan | undefined;
   readonly #world: World;
@@ -80,6 +80,11 @@ class Stage {
     this.#world = world;
     this.#timed = timed;
     this.#began = world.clock.now();
+    this.recorder = new Recorder(world.clock);
+    this.recorder.onRetry = () => {
+      this.round = 1;
+    };
+    world.storage.listen(this.recorder.commit);
   }
 
   get now(): number {
@@ -87,7 +92,16 @@ class Stage {
   }
 
   note(id: string, what: Line["what"], detail: string, time = this.#world.clock.now()): void {
-    this.lines.push({ id, what, detail, at: time - this.#began, round: this.round });
+    if (what === "abort" || what === "answer")
+      this.recorder.note(what === "abort" ? `abort ${id}` : `answer ${id} ${detail}`);
+    this.lines.push({
+      id,
+      what,
+      detail,
+      at: time - this.#began,
+      seenAt: this.now,
+      round: this.round,
+    });
   }
 
   /** A process. Once it has died, nothing that it does is noted. */
@@ -114,8 +128,10 @@ class Stage {
       promiseRace: (parts) => Promise.race(parts),
       promiseAny: (parts) => Promise.any(parts),
       note: (id, what, detail, at) => isDead() || this.note(id, what, detail, at),
-      wait: async (ms, signal, heeds) => {
+      begins: (id) => isDead() || this.recorder.note(`start ${id}`),
+      wait: async (id, ms, signal, heeds) => {
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
+        if (!isDead()) this.recorder.note(`end ${id}`);
       },
     };
     const { child, all } = defineTasks(host, breaksAt);
@@ -130,6 +146,8 @@ class Stage {
     const worker = app.createWorker({ ...WORKER, awake });
     const kill = () => {
       store.away = true;
+      // A commit that is under way comes first.
+      queueMicrotask(() => this.recorder.note("worker lost"));
       return dropSessions(this.#world, worker.id);
     };
     return { worker, store, kill, exit };
@@ -138,6 +156,7 @@ class Stage {
   /** Sends a signal. Who has asked notes the answer, or the error. */
   async send(handle: TaskHandle<string>, { name, value, id, ask }: Sending): Promise<void> {
     const options = id === undefined ? {} : { id };
+    this.recorder.note(`send ${value}`);
     if (ask === undefined) return void (await handle.signal<string>({ name }, value, options));
     const answer = await handle
       .ask<string, string>({ name }, value, { ...options, timeout: ask })
@@ -164,7 +183,7 @@ class Stage {
 export async function playEngine(
   program: Program,
   setting: Setting,
-  until: (gap: Observation["gap"]) => Promise<number>,
+  until: (course: Course) => Promise<number>,
 ): Promise<Observation> {
   const world = createWorld();
   const { clock } = world;
@@ -200,22 +219,20 @@ export async function playEngine(
   }
   const limit = setting.totalTimeout === undefined ? {} : { totalTimeout: setting.totalTimeout };
   const handle = await world.drive(steady.child.delay(inputOf(program), limit));
-  const follow = async () => {
+  const follow = async (): Promise<void> => {
     const end = await handle.settle();
     const ending = end.state === "succeeded" ? { ...end, value: end.result } : (end as Ending);
     stage.note("workflow", "outcome", outcomeText(ending));
     ended = true;
+    if (stage.round > 0 || !isRetried(setting, ending)) return;
+    if (stage.now < (retryAt ?? 0)) await clock.sleep((retryAt ?? 0) - stage.now);
+    ended = false;
+    const retried = stage.retry(handle, setting);
+    await retried.then(follow, ({ message }) => stage.note("workflow", "outcome", message));
   };
   act(follow);
   for (const sending of program.signals) at(sending.at, () => stage.send(handle, sending));
   at(cancelAt, () => handle.cancel());
-  at(retryAt, async () => {
-    // If it has not ended, the comparison says so.
-    if (!ended) return;
-    [stage.round, ended] = [1, false];
-    const retried = stage.retry(handle, setting);
-    await retried.then(follow, ({ message }) => stage.note("workflow", "outcome", message));
-  });
   at(stopAt, async () => {
     const from = stage.now;
     gap = { from, until: from };
@@ -227,23 +244,26 @@ export async function playEngine(
   });
   // A graceful stop would let the running functions go on into the downtime.
   at(downtime?.from, async () => {
+    stage.recorder.note("worker down");
     await (stage.busy ? first.kill() : first.worker.stop());
     await broken?.worker.start();
   });
   at(downtime?.until, async () => {
+    stage.recorder.note("worker up");
     if (broken) await broken.worker.stop().then(() => retryPaused(steady.app));
     await second?.worker.start();
   });
 
   // A stop or a crash on the way may put off the end.
-  for (let end = await until(gap); stage.now < end; end = await until(gap)) {
+  const course = () => ({ record: [...stage.recorder.entries], gap });
+  for (let end = await until(course()); stage.now < end; end = await until(course())) {
     await clock.advance(end - stage.now);
     // A stop lasts as long as the functions that are running.
     await world.until(() => !stopping);
   }
   const patience = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < patience) await clock.advance(500);
-  const observation = { lines: [...stage.lines], plan: stage.plan, gap };
+  const observation = { lines: [...stage.lines], plan: stage.plan, ...course() };
   first.store.trouble = undefined;
   first.store.away = false;
   await world[Symbol.asyncDispose]();

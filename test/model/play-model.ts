@@ -1,7 +1,7 @@
 /** Plays a program on the model. */
 
-import { Agenda, type Lateness } from "./agenda.ts";
-import type { Ctx, Ending } from "./api.ts";
+import { Agenda, type Gap } from "./agenda.ts";
+import type { Ctx, Ending, Try } from "./api.ts";
 import type { Token } from "./interpret.ts";
 import {
   type ChildInput,
@@ -13,8 +13,9 @@ import {
   runJob,
 } from "./interpret.ts";
 import { Workflow } from "./model.ts";
-import { Again, Snooze, type Task } from "./model-work.ts";
+import { Again, type Handler, Snooze, type Task } from "./model-work.ts";
 import type { Program } from "./program.ts";
+import type { Entry, Key } from "./record.ts";
 import { promiseAny, promiseRace, Simulation } from "./simulation.ts";
 
 /** What happens to a workflow from outside, beside its signals. */
@@ -23,7 +24,7 @@ export interface Fate {
   readonly totalTimeout?: number;
   /** No worker for workflows in this time. Other tasks keep theirs. */
   readonly downtime?: { readonly from: number; readonly until: number };
-  /** A manual retry, at a time when the workflow has failed or is cancelled. */
+  /** A manual retry, as soon as this time has come and the workflow has failed or is cancelled. */
   readonly retryAt?: number;
   /** The step from which it is retried. Then it may also have succeeded. */
   readonly from?: string;
@@ -35,7 +36,10 @@ export interface Fate {
 
 export interface Prediction {
   readonly lines: readonly Line[];
-  readonly ambiguous: boolean;
+  /** What the engine has done, or left undone, against the rules. */
+  readonly violations: readonly string[];
+  /** Why and from when on the model cannot say what must happen. */
+  readonly unjudged: Agenda["unjudged"];
   readonly state: Ending["state"] | "waiting";
   /** When the last thing happens in an engine, at the latest. */
   readonly lastAt: number;
@@ -52,18 +56,24 @@ export function outcomeText(ending: Ending): string {
 
 /** Tasks of the model. A canvas is a workflow that runs its parts. */
 function tasksOf(host: () => Host): Host["tasks"] {
-  const job: Task = { work: (input, one) => runJob(host(), input as Token, one) };
-  const other: Task = { work: (input, one) => runJob(host(), input as Token, one, 1) };
+  const [job, other] = [0, 1].map((skip) => ({
+    work: (input: unknown, one: Try) => runJob(host(), input as Token, one, skip),
+    label: (input: unknown) => (input as Token).works[skip]?.id as string,
+  })) as [Task, Task];
   const flow = (run: (input: unknown, ctx: Ctx<Task>) => unknown): Task => ({ flow: run });
-  const both = (input: unknown, ctx: Ctx<Task>) =>
-    ctx.all([ctx.run(job, input, { as: "left" }), ctx.run(other, input, { as: "right" })]);
-  const first = (input: unknown, ctx: Ctx<Task>) => ctx.run(job, input, { as: "first" });
+  // The steps have the names that the engine gives them.
+  const both = (input: unknown, ctx: Ctx<Task>, prefix = "") =>
+    ctx.all([
+      ctx.run(job, input, { as: `${prefix}left.job` }),
+      ctx.run(other, input, { as: `${prefix}right.other` }),
+    ]);
+  const first = (input: unknown, ctx: Ctx<Task>) => ctx.run(job, input, { as: "1.job" });
   return {
     job,
     child: flow((input, ctx) => runFlow(host(), input as ChildInput, ctx)),
-    chain: flow((input, ctx) => ctx.run(job, first(input, ctx), { as: "second" })),
+    chain: flow((input, ctx) => ctx.run(job, first(input, ctx), { as: "2.job" })),
     group: flow(both),
-    chord: flow((input, ctx) => both(first(input, ctx), ctx)),
+    chord: flow((input, ctx) => both(first(input, ctx), ctx, "2.")),
   };
 }
 
@@ -75,107 +85,165 @@ export function inputOf({ body, laps }: Program): ChildInput {
 /** Sends the signals of a program. Who has asked notes the answer, or that none came in time. */
 function sendAll(agenda: Agenda, root: Workflow, { signals }: Program, host: Host): void {
   for (const { at, name, value, id, ask } of signals) {
-    agenda.at(at, async () => {
+    agenda.expect(`send ${value}`, { ms: at, isExact: true, maySkip: true }, () => {
       const answer = root.signal(name, value, id, ask !== undefined);
       if (ask === undefined) return;
-      let callOff = () => {};
-      const timeout = new Promise<string>((resolve) => {
-        callOff = agenda.after(ask, () => resolve("timeout"));
-      });
-      host.note(value, "answer", await Promise.race([answer, timeout]));
-      callOff();
+      let isOver = false;
+      const expect = (text: string, ms = 0) => {
+        const timing = { ms, unless: () => isOver };
+        agenda.expect(`answer ${value} ${text}`, timing, () => {
+          if (!isOver) host.note(value, "answer", text);
+          isOver = true;
+        });
+      };
+      expect("timeout", ask);
+      void answer.then(expect);
     });
   }
 }
 
+/** One play of a program. */
+class Play {
+  readonly lines: Line[] = [];
+  readonly sim: Simulation;
+  readonly root: Workflow;
+  readonly host: Host;
+  pausePoints: string[][] = [];
+  readonly #program: Program;
+  readonly #fate: Fate;
+  #round = 0;
+  #isDeployed: boolean;
+
+  constructor(program: Program, fate: Fate, agenda: Agenda) {
+    [this.#program, this.#fate, this.#isDeployed] = [program, fate, !fate.deploys];
+    this.sim = new Simulation(agenda);
+    this.root = new Workflow(this.sim);
+    this.host = {
+      tasks: tasksOf(() => this.host),
+      timed: program.timed,
+      memory: new Map(),
+      owners: program.notesIds && new Map(),
+      isDeployed: () => this.#isDeployed,
+      again: (input) => new Again(input),
+      round: () => this.#round,
+      now: () => agenda.now,
+      snooze: (ms) => new Snooze(ms),
+      promiseRace,
+      promiseAny,
+      note: (id, what, detail, at = agenda.now) => this.#note({ id, what, detail, at }),
+      wait: (id, ms, signal, heeds) =>
+        new Promise((resolve, reject) => {
+          // The engine is not watched until work has ended that nothing waits for.
+          const timing = { ms, isExact: true, maySkip: true, owner: signal };
+          const callOff = agenda.expect(`end ${id}`, timing, resolve);
+          if (!heeds) return;
+          signal?.addEventListener("abort", callOff);
+          signal?.addEventListener("abort", reject);
+        }),
+    };
+  }
+
+  start(from?: string): void {
+    const onEnd = (ending: Ending) => {
+      this.host.note("workflow", "outcome", outcomeText(ending));
+      if (this.#round === 0 && isRetried(this.#fate, ending)) this.#retry();
+    };
+    const handler: Handler = (input, ctx) => runFlow(this.host, input as ChildInput, ctx);
+    this.root.start(handler, inputOf(this.#program), onEnd, from);
+  }
+
+  loseWorker(): void {
+    for (const workflow of this.sim.workflows) workflow.loseWorker();
+    this.sim.agenda.dropMortal();
+  }
+
+  /** A downtime begins. The steps at which a bad deploy throws were chosen for another order. */
+  stop(): void {
+    const { breaksAt } = this.#fate;
+    const all = this.sim.workflows.filter(({ ending }) => !ending).map((each) => each.pausePoints);
+    this.pausePoints = all;
+    if (!breaksAt) return;
+    const allPause = all.every((points) => points.some((name) => breaksAt.includes(name)));
+    if (!allPause || !breaksAt.every((name) => all.flat().includes(name)))
+      this.sim.agenda.giveUp("a bad deploy throws at a step that this order has not reached");
+  }
+
+  deploy(): void {
+    this.#isDeployed = true;
+    for (const workflow of this.sim.workflows) workflow.replay();
+  }
+
+  #retry(): void {
+    const { agenda } = this.sim;
+    const { retryAt = 0, from } = this.#fate;
+    const ms = Math.max(0, retryAt - agenda.now);
+    if (from !== undefined && !this.root.retryPoints.includes(from)) {
+      const reason = "the step to retry from has not ended in this order";
+      return void agenda.after(ms, () => agenda.giveUp(reason));
+    }
+    agenda.expect("retry ", { ms }, () => {
+      this.#round = 1;
+      this.start(from);
+    });
+  }
+
+  #note(line: Omit<Line, "round">): void {
+    const { id, what, detail, at } = line;
+    // A step that a deploy has added moves `ctx.now()` for the code after it.
+    const mayMove = this.#fate.deploys && what === "saw";
+    const isSame = (other: Line) =>
+      other.id === id &&
+      other.what === what &&
+      other.detail === detail &&
+      (!mayMove || other.at === at);
+    if (REPEATED.includes(what) && this.lines.some(isSame)) return;
+    const { delay } = this.sim.agenda;
+    const slack = what === "finally" || what === "outcome" ? delay : 0;
+    this.lines.push({ ...line, seenAt: this.sim.agenda.now, round: this.#round, slack });
+  }
+}
+
+/** Whether a workflow that has ended so gets its manual retry. */
+export function isRetried({ retryAt, from }: Fate, { state }: Pick<Ending, "state">): boolean {
+  return retryAt !== undefined && (state !== "succeeded" || from !== undefined);
+}
+
+/** What an engine has done with a program. */
+export interface Course {
+  readonly record: readonly Entry[];
+  /** From the stop of a worker until it had left, or the moment of its crash. */
+  readonly gap?: Gap | undefined;
+}
+
+/** Follows the course of an engine. Without one, everything happens as early as it can. */
 export async function playModel(
   program: Program,
-  { cancelAt, totalTimeout, downtime, retryAt, from, deploys }: Fate = {},
-  lateness?: Lateness,
+  fate: Fate = {},
+  course?: Course,
 ): Promise<Prediction> {
-  const agenda = new Agenda(lateness);
-  const sim = new Simulation(agenda);
-  const lines: Line[] = [];
-  let round = 0;
-  let isDeployed = !deploys;
-  const host: Host = {
-    tasks: tasksOf(() => host),
-    timed: program.timed,
-    memory: new Map(),
-    owners: program.notesIds && new Map(),
-    heeding: program.heeding,
-    isDeployed: () => isDeployed,
-    again: (input) => new Again(input),
-    round: () => round,
-    now: () => agenda.now,
-    snooze: (ms) => new Snooze(ms),
-    promiseRace,
-    promiseAny,
-    note: (id, what, detail, at = agenda.now) => {
-      // A step that a deploy has added moves `ctx.now()` for the code after it.
-      const mayMove = deploys && what === "saw";
-      const isSame = (line: Line) =>
-        line.id === id &&
-        line.what === what &&
-        line.detail === detail &&
-        (!mayMove || line.at === at);
-      if (REPEATED.includes(what) && lines.some(isSame)) return;
-      // Work that ends because it was told to stop is as late as that news.
-      const told = lines.find((line) => line.id === id && line.what === "abort" && line.at === at);
-      const least = what === "end" ? (told?.slack ?? 0) : 0;
-      const slack = Math.max(least, agenda.now - at + agenda.delay);
-      lines.push({ id, what, detail, at, round, slack });
-    },
-    wait: (ms, signal, heeds) =>
-      new Promise((resolve, reject) => {
-        const callOff = agenda.after(ms, resolve, signal);
-        if (!heeds) return;
-        signal?.addEventListener("abort", callOff);
-        signal?.addEventListener("abort", reject);
-      }),
-  };
-  const root = new Workflow(sim);
-  const start = (step?: string) =>
-    root.start(
-      (input, ctx) => runFlow(host, input as ChildInput, ctx),
-      inputOf(program),
-      (ending) => host.note("workflow", "outcome", outcomeText(ending)),
-      step,
-    );
-  start();
-  sendAll(agenda, root, program, host);
-  if (cancelAt !== undefined) agenda.at(cancelAt, () => root.cancel());
+  const { cancelAt, totalTimeout, downtime, deploys } = fate;
+  const agenda = new Agenda(course?.record, downtime ?? course?.gap);
+  const play = new Play(program, fate, agenda);
+  const { root, lines } = play;
+  const at = (ms: number | undefined, key: Key, action: () => void) =>
+    ms !== undefined && agenda.expect(key, { ms, isExact: true, maySkip: true }, action);
+  play.start();
+  sendAll(agenda, root, program, play.host);
+  at(cancelAt, "cancel ", () => root.cancel());
   if (totalTimeout !== undefined) root.expireAt(totalTimeout);
-  if (retryAt !== undefined) {
-    agenda.at(retryAt, () => {
-      round = 1;
-      start(from);
-    });
-  }
-  let pausePoints: string[][] = [];
-  if (downtime) {
-    let lost: (() => void)[] = [];
-    agenda.at(downtime.from, () => {
-      sim.up = false;
-      pausePoints = sim.workflows.filter(({ ending }) => !ending).map((each) => each.pausePoints);
-      lost = sim.workflows.flatMap((workflow) => workflow.loseWorker());
-      agenda.dropMortal();
-    });
-    agenda.at(downtime.until, () => {
-      sim.resume();
-      isDeployed = true;
-      if (deploys) for (const workflow of sim.workflows) workflow.replay();
-      for (const again of lost) again();
-    });
-  }
-  await sim.run();
-  const lastAt = Math.max(0, ...lines.map(({ at, slack = 0 }) => at + slack));
+  const lost = course?.record.find(({ key }) => key === "worker lost");
+  at(downtime?.from, "worker down", () => play.stop());
+  at(course ? lost?.at : downtime?.from, "worker lost", () => play.loseWorker());
+  if (deploys) at(downtime?.until, "worker up", () => play.deploy());
+  await play.sim.run();
+  const lastAt = Math.max(0, ...lines.map(({ at }) => at));
   return {
     lines,
-    ambiguous: program.timed && agenda.ambiguous,
+    violations: agenda.violations,
+    unjudged: agenda.unjudged,
     state: root.ending?.state ?? "waiting",
     lastAt: root.ending ? lastAt : Math.max(lastAt, agenda.now),
     retryPoints: root.retryPoints,
-    pausePoints,
+    pausePoints: play.pausePoints,
   };
 }

@@ -92,8 +92,6 @@ export interface Program {
   readonly laps?: number;
   /** Whether work notes that it has got the id of an earlier step. */
   readonly notesIds?: true;
-  /** For the model: the works that heed their signals after all. */
-  readonly heeding?: ReadonlySet<string>;
 }
 
 /** The body for one lap: its steps keep their names, but the trace tells the laps apart. */

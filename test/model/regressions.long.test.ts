@@ -26,6 +26,11 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["an await without I/O does not change the answer of ctx.since", "deploy", 1729000439],
   ["ctx.since is false before an answer that its sender has got", "deploy", 1832001531],
   ["a failed input of a chunk wakes a ctx.all that waits for more", "retry", 1843000912],
+  ["a child that is cancelled while no worker is free may not get its event", "stop", 1830000818],
+  ["an empty map may overtake a sleep that is overdue", "rollback", 1830000185],
+  ["a result after a cancel may die with its worker", "crash", 1832000437],
+  ["a failure may not wait for tasks if its only undo may not have begun", "deploy", 1841000458],
+  ["the end of a map that lost a race may show that a point was passed", "deploy", 1845000541],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
@@ -53,16 +58,4 @@ test("model: a step that a deploy adds before an unrecorded answer moves ctx.now
   const { kind, report } = await checkProgram("a plain signal", program, setting);
   expect(kind, report()).toBe("same");
   expect(report(true)).toContain("f3 start");
-});
-
-const OPEN: typeof CASES = [
-  ["a child that is cancelled while no worker is free may not get its event", "stop", 1830000818],
-  ["an empty map may overtake a sleep that is overdue", "rollback", 1830000185],
-  ["a result after a cancel may die with its worker", "crash", 1832000437],
-  ["a failure may not wait for tasks if its only undo may not have begun", "deploy", 1841000458],
-  ["the end of a map that lost a race may show that a point was passed", "deploy", 1845000541],
-];
-
-test.each(OPEN)("model: %s", async (_behavior, mode, seed) => {
-  expect((await check(seed, mode)).kind).toBe("ambiguous");
 });

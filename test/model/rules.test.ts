@@ -5,6 +5,7 @@ import { compare } from "./compare.ts";
 import type { Line } from "./interpret.ts";
 import { type Fate, playModel } from "./play-model.ts";
 import type { Leaf, Node, Part, Sending, Work } from "./program.ts";
+import type { Key } from "./record.ts";
 
 const step = (id: string, ms: number, more: Partial<Work> = {}, options = {}): Leaf => ({
   id,
@@ -33,8 +34,7 @@ const broken = { fails: 9, heals: true } as const;
 
 /** The lines of some kinds, as text. */
 async function play(body: Node, kinds: string, signals: Sending[] = [], fate: Fate = {}) {
-  const { lines, ambiguous } = await playModel({ body, signals, timed: true }, fate);
-  expect(ambiguous).toBe(false);
+  const { lines } = await playModel({ body, signals, timed: true }, fate);
   return lines
     .filter(({ what }) => kinds.includes(what))
     .map(({ at, id, what, detail }) => `${at} ${what === "outcome" ? detail : `${id} ${what}`}`);
@@ -88,8 +88,8 @@ test("model: a loser stops, and its finally starts nothing (rules 6, 7)", async 
   const body = sequence(branches(loser, sleep("s1", 40)), sleep("s2", 100));
   expect(await play(body, "start abort finally outcome")).toEqual([
     "0 f1 start",
-    "40 f1 abort",
     "40 n finally",
+    "40 f1 abort",
     "140 succeeded: undefined",
   ]);
 });
@@ -154,13 +154,55 @@ test("model: after a retry, a child begins anew only if its input has changed", 
   ]);
 });
 
-test("model: a program is ambiguous if two events are closer than the latency", async () => {
-  const ambiguous = async (ms: number, latency: number) => {
-    const body = branches(sleep("s1", 250), sleep("s2", ms));
-    return (await playModel({ body, signals: [], timed: true }, {}, { latency })).ambiguous;
+/** Follows a record, with entries as "time key". Returns the outcome or the violation. */
+async function follow(body: Node, ...entries: string[]) {
+  const record = ["0 taken ", ...entries].map((entry, order) => {
+    const [, at, key] = /^(\d+) (.*)$/.exec(entry) as string[];
+    return { at: Number(at), key: key as Key, order };
+  });
+  const { lines, violations } = await playModel({ body, signals: [], timed: true }, {}, { record });
+  return violations[0] ?? lines.find(({ what }) => what === "outcome")?.detail;
+}
+
+const firstOf = (...leaves: Leaf[]): Node => ({
+  id: "n",
+  kind: "Promise.race",
+  parts: leaves.map((bare) => ({ bare })),
+});
+
+test("model: of two sleeps either may be first, but only if they tie (rule 3)", async () => {
+  const won = (ms: number) => {
+    const parts = [sleep("s1", 250), sleep("s2", ms)];
+    const all: Node = { id: "n", kind: "Promise.all", parts: parts.map((bare) => ({ bare })) };
+    return follow(all, "255 deliver /s2", "255 deliver /s1", "255 ended ");
   };
-  expect([await ambiguous(250, 0), await ambiguous(251, 0)]).toEqual([true, false]);
-  expect([await ambiguous(251, 10), await ambiguous(300, 10)]).toEqual([true, false]);
+  expect(await won(250)).toBe("succeeded: [undefined,undefined]");
+  expect(await won(251)).toBe('at 255 ms: "deliver /s2" has come before its turn');
+});
+
+test("model: results are delivered as the store has accepted them (rule 3)", async () => {
+  const won = (stored: string[], delivered: string[]) =>
+    follow(
+      firstOf(step("f1", 50), step("f2", 51)),
+      ...["0 start f1", "0 start f2", "50 end f1", "51 end f2"],
+      ...stored.map((id) => `52 stored /${id}`),
+      ...delivered.map((id) => `52 deliver /${id}`),
+      "52 ended ",
+    );
+  expect(await won(["f1", "f2"], ["f1"])).toBe("succeeded: f1");
+  expect(await won(["f2", "f1"], ["f2"])).toBe("succeeded: f2");
+  expect(await won(["f1", "f2"], ["f2"])).not.toMatch(/succeeded/);
+});
+
+test("model: it follows an engine that is a little late, and no other", async () => {
+  const startedAt = (at: number) =>
+    follow(
+      sequence(sleep("s", 100), step("f", 50)),
+      ...["100 deliver /s", `${at} start f`],
+      ...["end f", "stored /f", "deliver /f", "ended "].map((key) => `${at + 50} ${key}`),
+    );
+  expect([await startedAt(100), await startedAt(140)]).toEqual(["succeeded: f", "succeeded: f"]);
+  for (const at of [99, 141]) expect(await startedAt(at)).toBe('at 140 ms: "start f" is overdue');
 });
 
 test("model: the comparison finds what is missing, repeated, early or late", () => {

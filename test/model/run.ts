@@ -3,11 +3,12 @@
  *
  *     node --import tsx test/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
  *
- * Without a mode all modes share the runs. `--runs 1` prints the program and both traces.
+ * Without a mode all modes share the runs. `--runs 1` prints the program, both traces and the
+ * record. It fails if a program differs, or if too many of a hundred or more stay unjudged.
  */
 
 import { parseArgs } from "node:util";
-import { checkMany, MODES } from "./check.ts";
+import { checkMany, MODES, UNJUDGED_SHARE_MAX } from "./check.ts";
 
 const { values } = parseArgs({
   options: {
@@ -25,8 +26,9 @@ if (!Number.isInteger(seed) || !Number.isInteger(runs) || runs < 1 || modes.leng
 }
 
 const summary: string[] = [];
+const reasons = new Map<string, number>();
+const count = Math.ceil(runs / modes.length);
 for (const mode of modes) {
-  const count = Math.ceil(runs / modes.length);
   const before = process.cpuUsage();
   const tally = await checkMany(
     seed,
@@ -39,11 +41,17 @@ for (const mode of modes) {
     { encrypts: values.codec },
   );
   const { user, system } = process.cpuUsage(before);
-  const share = Math.round((100 * tally.ambiguous) / (count + tally.ambiguous));
   summary.push(
-    `${mode}: ${tally.different} of ${count} differ; ${tally.ambiguous} more were ambiguous ` +
-      `(${share} %); ${Math.round((user + system) / 1_000 / count)} ms of CPU each`,
+    `${mode}: ${tally.different} of ${count} differ, ${tally.unjudged} unjudged; ` +
+      `${Math.round((user + system) / 1_000 / count)} ms of CPU each`,
   );
+  for (const [reason, some] of tally.reasons)
+    reasons.set(reason, (reasons.get(reason) ?? 0) + some);
   if (tally.different > 0) process.exitCode = 1;
 }
+const total = count * modes.length;
+const unjudged = [...reasons.values()].reduce((sum, some) => sum + some, 0);
+summary.push(`Unjudged: ${unjudged} of ${total} (${((100 * unjudged) / total).toFixed(1)} %)`);
+for (const [reason, some] of reasons) summary.push(`  ${some}: ${reason}`);
+if (total >= 100 && unjudged > UNJUDGED_SHARE_MAX * total) process.exitCode = 1;
 console.log(summary.join("\n"));

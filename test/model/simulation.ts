@@ -3,6 +3,7 @@
 import type { Agenda } from "./agenda.ts";
 import type { StepOptions } from "./api.ts";
 import type { Workflow } from "./model.ts";
+import type { Stop, Tries } from "./model-tries.ts";
 import type { Outcome } from "./model-work.ts";
 
 /** `cleanup`: the undos of the losers of a race. */
@@ -12,12 +13,19 @@ export type Kind = "function" | "task" | "map" | "sleep" | "wait" | "race" | "cl
 export interface Fact {
   readonly id: string;
   readonly kind: Kind;
+  /** Its name in the record. For a race that of its workflow, for a cleanup its last undo's. */
+  readonly path: string;
   /** For a function: a try has ended, so the step has a record. */
   hasTried?: true;
   /** The place of the event after which it was requested, and the stamp of its start. */
   readonly event: number;
   began?: number;
-  readonly tries: Set<AbortSignal>;
+  /** Its input is the result of another step. */
+  isChained?: boolean;
+  /** Its work that is starting, running or being stored. */
+  readonly busy: Set<Tries>;
+  /** For a task: a worker has taken it. */
+  hasBegun?: true;
   /** What it has returned, even if it had been told to stop. */
   result?: { readonly value: unknown };
   /** It never began, because the step that was to provide its input has failed. */
@@ -28,11 +36,11 @@ export interface Fact {
   givenUndo?: { readonly run: StepOptions["undo"]; readonly at: number };
   /** Its undo also runs without a result. */
   undoIfUnsure?: boolean;
-  /** The latest time at which an engine has started it, and when it got its `result`. */
-  startsBy?: number;
-  /** It was stopped so early that an engine may not have begun it. */
-  mayNotBegin?: boolean;
+  /** Lets its undo go on, which the end of the workflow has held up. */
+  resumeUndo?: (() => void) | undefined;
+  /** When it got its `result`, and the place of that in the order of the store. */
   resultAt?: number;
+  resultStamp?: number;
   undoing?: Promise<Outcome> | undefined;
   undone?: Outcome | undefined;
   /** The signal that a wait has received. */
@@ -41,8 +49,18 @@ export interface Fact {
   /** When it ended, and its place among all that the store has accepted. */
   at?: number;
   stamp?: number;
+  /** The place in the record of the commit that has ended it. Steps may share one. */
+  commit?: number;
+  /** An earlier call of the handler has received its event, which no record need show. */
+  wasDelivered?: true;
   /** Its place in the history, once it has been delivered. */
   place?: number | undefined;
+  /** For a map that a race has cancelled: the place of its end, if the handler was awake for it. */
+  echo?: number;
+  /** For a function: the end of its snooze, which outlasts a manual retry. */
+  snoozedUntil?: number | undefined;
+  /** When its undo has ended, or has turned out to be needless. */
+  clearedAt?: number | undefined;
   /** The deadline of a sleep or a wait. */
   due?: number;
   /** The branch that has won, if this is a race. */
@@ -69,6 +87,8 @@ export interface Letter {
   readonly value: unknown;
   readonly stamp: number;
   readonly at: number;
+  /** Its place in the record. */
+  readonly order: number;
   /** Whether its sender waits for an answer. Only then is the answer recorded. */
   readonly asks: boolean;
   /** Tells those who have asked. Only the first call counts. */
@@ -108,7 +128,11 @@ export class Step {
   readonly kind: Kind;
   readonly fact: Fact;
   readonly scope: Scope;
-  stop = new AbortController();
+  stop: Stop = new AbortController();
+  /** The tries of its function. */
+  tries: Tries | undefined;
+  /** The place in the record at which it was requested. */
+  order = 0;
   /** What the handler gets. It notices who waits for it. */
   readonly promise: Promise<unknown>;
   /** The same for a race, which does not count as waiting. */
@@ -159,6 +183,7 @@ export class Step {
   /** Calls `begin` with the input. If that is another step, waits for it and shares its failure. */
   withInput(given: unknown, end: (outcome: Outcome) => void, begin: (input: unknown) => void) {
     this.#source = Step.of(given);
+    this.fact.isChained = this.#source !== undefined;
     if (this.#source === undefined) return begin(given);
     const follow = (outcome: Outcome) => ("value" in outcome ? begin(outcome.value) : end(outcome));
     const { outcome } = this.#source.fact;
@@ -169,10 +194,6 @@ export class Step {
   /** Whether other workers run it. */
   get isTask(): boolean {
     return this.kind === "task" || this.kind === "map";
-  }
-
-  get isChained(): boolean {
-    return this.#source !== undefined;
   }
 
   /** Whether this is the failure of the step that its input comes from. */
@@ -203,13 +224,10 @@ export function promiseAny(parts: readonly unknown[]): Promise<unknown> {
   return Promise.any(withRestingLosers(parts, false));
 }
 
-/** All workflows of one program, and whether they have a worker. */
+/** All workflows of one program. */
 export class Simulation {
   readonly agenda: Agenda;
   readonly workflows: Workflow[] = [];
-  /** False during a downtime: nothing is delivered, and no function or handler starts. */
-  up = true;
-  readonly #starts: (() => void)[] = [];
   readonly #stamps: number[] = [];
   readonly #conditions = new Map<() => boolean, () => void>();
 
@@ -227,38 +245,21 @@ export class Simulation {
     return this.#stamps.filter((at) => at <= due).length + due / (this.agenda.now + 1);
   }
 
-  /** Rule 5: a try starts when there is a worker, and after the events that are known. */
-  whenUp(start: () => void): void {
-    this.#starts.push(start);
-  }
-
-  /** Resolves once the condition holds, and there is a worker. */
+  /** Resolves once the condition holds. */
   until(holds: () => boolean): Promise<void> {
-    return new Promise((resolve) => this.#conditions.set(holds, resolve));
-  }
-
-  /** Ends a downtime. Nothing orders the tries of one workflow and the events of another. */
-  resume(): void {
-    this.up = true;
-    const live = this.workflows.filter(({ ending }) => !ending);
-    const due = this.#starts.length > 0 && live.some(({ hasEvent }) => hasEvent);
-    if (due && live.length > 1) this.agenda.ambiguous = true;
+    return new Promise((resolve) => this.#conditions.set(() => holds(), resolve));
   }
 
   /** Runs until nothing more can happen. Rule 3: handlers come to rest between two events. */
   async run(): Promise<void> {
     for (;;) {
       await new Promise((resolve) => setImmediate(resolve));
-      // Nothing orders the events of different workflows.
-      const due = this.up ? this.workflows.filter(({ hasEvent }) => hasEvent) : [];
-      if (due.length > 1) this.agenda.ambiguous = true;
-      if (this.up && this.workflows.some((workflow) => workflow.deliverOne())) continue;
-      const met = this.up ? [...this.#conditions].find(([holds]) => holds()) : undefined;
+      if (this.workflows.some((workflow) => workflow.advance())) continue;
+      const met = [...this.#conditions].find(([holds]) => holds());
       if (met) {
         this.#conditions.delete(met[0]);
         met[1]();
-      } else if (this.up && this.#starts.length > 0) this.#starts.shift()?.();
-      else if (!this.agenda.next()) return;
+      } else if (!this.agenda.next()) return;
     }
   }
 }

@@ -1,0 +1,119 @@
+/**
+ * The order in which things have happened in the engine. It says only when, never what follows from
+ * it: the model takes from it the choices that the rules leave open.
+ */
+
+import type { WatchBatch } from "../../src/store/store.ts";
+import { ownKey } from "../../src/task/forgotten-steps.ts";
+import { isFinal, type TaskState } from "../../src/task/records/state.ts";
+import type { RaceRecord } from "../../src/task/step-record.ts";
+import { UNDO } from "../../src/task/undo.ts";
+import { Workflow } from "../../src/worker/steps/engine/workflow.ts";
+
+/**
+ * What has happened, and to what. Work has the id from its program. A task or a step has a path:
+ * `` is the workflow, `/pay` its step, and `/pay!undo` the undo of that.
+ */
+export type Key = `${Verb} ${string}`;
+
+type Verb =
+  /** Seen by the work itself: a try begins, its signal aborts, or its time has passed. */
+  | ("start" | "abort" | "end")
+  /** Accepted by the store: a task's states, its cancel, a step's record, and a wait's deadline. */
+  | ("taken" | "undoing" | "ended" | "cancel" | "stored" | "deadline")
+  /** A handler receives an event. */
+  | "deliver"
+  /** Done or seen from outside. */
+  | ("send" | "answer" | "retry" | "worker");
+
+export interface Entry {
+  readonly key: Key;
+  /** Milliseconds since the workflow was enqueued. */
+  readonly at: number;
+  /** Its place in the order. The entries of one commit share it. */
+  readonly order: number;
+  /** For a deadline: when it is due. */
+  readonly due?: number;
+}
+
+interface Clock {
+  now(): number;
+}
+
+const recorders = new WeakMap<Clock, Recorder>();
+
+const pathOf = (id: string, step?: string): string =>
+  [...id.split("/").slice(1), ...(step === undefined ? [] : [step])]
+    .map((key) => `/${ownKey(key)}`)
+    .join("");
+
+// The store does not show when a handler receives the end of a function or a task.
+const { deliver } = Workflow.prototype;
+Workflow.prototype.deliver = function (this: Workflow, step, event) {
+  const { host, journal } = this;
+  const { result } = journal.get(step.key)?.record ?? {};
+  const path = pathOf(host.attempt.id, step.kind === "race" ? undefined : step.key);
+  const race = step.kind === "race" ? ` race ${(result as RaceRecord).winner}` : "";
+  const signal = step.kind === "signal" && result !== undefined ? " signal" : "";
+  recorders.get(host.runtime.clock)?.note(`deliver ${path}${race}${signal}`);
+  return deliver.call(this, step, event);
+};
+
+/** Notes what happens in one world. */
+export class Recorder {
+  readonly entries: Entry[] = [];
+  readonly #clock: Clock;
+  readonly #began: number;
+  /** Called in the commit by which the workflow is retried. */
+  onRetry = (): void => {};
+  #order = 0;
+  #hasEnded = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#began = clock.now();
+    recorders.set(clock, this);
+  }
+
+  note(key: Key): void {
+    this.#order += 1;
+    this.#add(key);
+  }
+
+  /** Notes a commit. */
+  readonly commit = ({ events }: WatchBatch): void => {
+    this.#order += 1;
+    for (const event of events) {
+      const [, id, part] = /^(?:task|step|mail)\/(.*)#(?:\/~race\/)?([^/]*)$/.exec(event.key) ?? [];
+      if (event.type !== "put" || id === undefined || part === undefined) continue;
+      const read = () => JSON.parse(new TextDecoder().decode(event.entry.value));
+      if (!event.key.startsWith("task/")) this.#step(pathOf(id, part), read());
+      else if (part === "state") this.#state(pathOf(id), read());
+      else if (part === "cancel") this.#add(`cancel ${pathOf(id)}`);
+    }
+  };
+
+  #step(path: string, { kind, done, until }: { kind?: string; done?: 1; until?: number }): void {
+    const isDeadline = (kind === "time" || kind === "signal") && !done && until !== undefined;
+    if (isDeadline) this.#add(`deadline ${path}`, { due: until - this.#began });
+    else this.#add(`stored ${path}`);
+  }
+
+  #state(path: string, { state, undo }: { state: TaskState; undo?: number }): void {
+    if (path === "" && this.#hasEnded && !isFinal(state)) {
+      this.#add("retry ");
+      this.onRetry();
+    }
+    if (path === "") this.#hasEnded = isFinal(state);
+    const isUndoing = undo === UNDO.running && state === "pending";
+    // The cancel of a task that is not running is no request: it takes effect in its commit.
+    if (state === "cancelled" || isUndoing) this.#add(`cancel ${path}`);
+    if (isUndoing) this.#add(`undoing ${path}`);
+    if (state === "running") this.#add(`taken ${path}`);
+    if (isFinal(state)) this.#add(`ended ${path}`);
+  }
+
+  #add(key: Key, more?: { readonly due: number }): void {
+    this.entries.push({ key, at: this.#clock.now() - this.#began, order: this.#order, ...more });
+  }
+}
