@@ -410,6 +410,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "debounced",
           "due",
           "due-later",
+          "earlier-steps",
           "expired",
           "failed",
           "held-back",
