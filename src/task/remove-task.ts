@@ -1,6 +1,7 @@
 /** Removes a task on request. Retention has its own way, which reads less (`beat/sweep.ts`). */
 
 import { requireKnownKeys } from "../base/values/options.ts";
+import type { Write } from "../store/part.ts";
 import { del, type Part } from "../store/part.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
@@ -70,12 +71,15 @@ export async function removeTask(
 /**
  * Removes an ended top-level task with all its steps. Returns a revision as of which it is gone,
  * whichever process has finished that; `undefined` if it stays, because it or a step is active.
+ * `also` is written with the first commit.
  */
 export async function removeWorkflow(
   store: Store,
   task: StoredTask,
+  also: readonly Write[] = [],
 ): Promise<Revision | undefined> {
-  const isEmpty = await removeSteps(store, removalOf(task));
+  const { intent = [], ...removal } = removalOf(task);
+  const isEmpty = await removeSteps(store, { ...removal, intent: [...intent, ...also] });
   const [result] = isEmpty ? await store.commit([removePart(task)]) : [];
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);

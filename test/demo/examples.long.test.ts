@@ -10,6 +10,7 @@ const TIMEOUT_MS = 120_000;
 /** What each small example says at its end. */
 const SAYS: Readonly<Record<string, RegExp>> = {
   "recovery.ts": /^shipped with ch_81; charges: 1$/,
+  "run-again.ts": /^100 payouts to 100 people$/,
   "failure.ts": /^cancel: requested, then cancelled$/,
   "isolation.ts": /^78498 primes, and worker [0-9a-f]+ still works$/,
   "derive.ts": /^3 articles$/,

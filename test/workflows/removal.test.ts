@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { defineTask, FinalError } from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { troubledApp } from "../support/troubled-store.ts";
+import { troubledApp, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld } from "../support/world.ts";
 
 test.each([2, 300])("the Beat finishes the removal of %i steps", async (count) => {
@@ -46,4 +46,22 @@ test.each([2, 300])("the Beat finishes the removal of %i steps", async (count) =
     const { entries } = await world.store.range(prefixRange(prefix));
     expect(entries.map(({ key }) => key).filter((key) => !key.endsWith("/~"))).toEqual([]);
   }
+});
+
+test("an erasure that is cut off has not deleted the signals of a task that stays", async () => {
+  await using world = createWorld();
+  const plain = defineTask({ name: "plain", tags: ["customer"], run: () => {} });
+  const { app, store } = await troubledApp(world, [plain]);
+  const handle = await plain.delay(undefined, { id: "p" });
+  await app.tasks.signal("p", "note", 1, { id: "event" });
+  await handle.cancel();
+  const error = new StoreUnavailableError("The caller has died.", "no");
+  store.trouble = (parts) =>
+    writtenKeys(parts).includes("task/p#spec") ? { at: "before", error } : undefined;
+  await expect(world.drive(app.erase({ tag: "customer" }))).rejects.toThrow();
+  const mail = async () => (await world.store.range(prefixRange("mail/p#"))).entries;
+  expect(await mail()).toHaveLength(2);
+  store.trouble = undefined;
+  expect(await world.drive(app.erase({ tag: "customer" }))).toMatchObject({ complete: true });
+  expect(await mail()).toEqual([]);
 });

@@ -2,6 +2,8 @@
 
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { deleteRange } from "../../store/delete-range.ts";
+import { PART_OPS_MAX } from "../../store/limits.ts";
+import type { Write } from "../../store/part.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -19,6 +21,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { DELETIONS_MAX } from "../../task/remove-steps.ts";
 import { removePart, removeWorkflow } from "../../task/remove-task.ts";
 import { readRaces } from "../../task/step-record.ts";
 import { ownTags } from "../../task/tags.ts";
@@ -54,7 +57,8 @@ export async function whyKept(
 
 /**
  * Removes an ended task if it is still as it was read. The task goes last, so that a repetition
- * finds the rest. Returns the removed tasks that have tags, for `cleanUpTrees`.
+ * finds the rest. What a retry would miss goes with the commit that rules a retry out. Returns the
+ * removed tasks that have tags, for `cleanUpTrees`.
  */
 export async function eraseTask(
   store: Store,
@@ -62,26 +66,38 @@ export async function eraseTask(
   calls: Calls,
 ): Promise<[id: string, at: Revision][]> {
   const guards = taskAsRead(root);
-  const parts = await claimDeletes(store, root);
+  const outdated = await claimDeletes(store, root);
+  const needed = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
   const tagged: string[] = [];
   for await (const task of treeOf(store, root)) {
     const { id, spec } = task;
     if (ownTags(spec).length > 0) tagged.push(id);
     for (const { agent } of calls.get(id) ?? []) {
-      parts.push({ guards, writes: [del(acceptanceKey(agent, id)), del(restartKey(agent, id))] });
+      needed.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
+    const mail = await looseMail(store, task);
     const writes = task === root ? [] : deadlineDeletes(task);
-    if (await hasLooseMail(store, task)) {
-      await deleteRange(store, mailRange(id), guards);
-      writes.push(del(bellKey(id)));
-    }
-    if (spec.signalsRead !== undefined) writes.push(del(unreadKey(id)));
-    if (writes.length > 0) parts.push({ guards, writes });
+    if (mail.length > 0) (task === root ? needed : writes).push(del(bellKey(id)));
+    if (task === root && mail.length < PART_OPS_MAX) needed.push(...mail.map(del));
+    else if (mail.length > 0) await deleteRange(store, mailRange(id), guards);
+    if (writes.length > 0) outdated.push({ guards, writes });
   }
-  if (parts.length > 0) await commitEach(store, parts);
-  const [result] = root.state?.steps === 1 ? [] : await store.commit([removePart(root)]);
-  const goneAt = result ? result.applied && result.revision : await removeWorkflow(store, root);
-  return goneAt ? tagged.map((id) => [id, goneAt]) : [];
+  const goneAt = await removeWith(store, root, outdated, needed);
+  return goneAt === undefined ? [] : tagged.map((id) => [id, goneAt]);
+}
+
+/** Commits `first`, and then removes the task together with as many of `writes` as fit. */
+async function removeWith(store: Store, root: StoredTask, first: Part[], writes: Write[]) {
+  const own = root.state?.steps === 1 ? undefined : removePart(root);
+  const rest = writes.splice(own ? Math.max(0, PART_OPS_MAX - own.writes.length) : DELETIONS_MAX);
+  const before = [
+    ...first,
+    ...rest.map((write) => ({ guards: taskAsRead(root), writes: [write] })),
+  ];
+  if (before.length > 0) await commitEach(store, before);
+  if (!own) return removeWorkflow(store, root, writes);
+  const [result] = await store.commit([{ ...own, writes: [...own.writes, ...writes] }]);
+  return result?.applied ? result.revision : undefined;
 }
 
 async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTask, void> {
@@ -91,10 +107,11 @@ async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTas
 }
 
 /** The signals of a task without steps would stay until the Beat checks them. */
-async function hasLooseMail(store: Store, { id, state, readRevision }: StoredTask) {
-  if (state?.steps === 1) return false;
-  const { entries } = await new StoreSince(store, readRevision).range(mailRange(id), { limit: 1 });
-  return entries.length > 0;
+async function looseMail(store: Store, { id, state, readRevision }: StoredTask) {
+  if (state?.steps === 1) return [];
+  const since = new StoreSince(store, readRevision);
+  const { entries } = await since.range(mailRange(id), { limit: PART_OPS_MAX });
+  return entries.map(({ key }) => key);
 }
 
 /** The key of a throttle or debounce outlives its task, and may name a person. */

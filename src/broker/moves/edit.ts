@@ -186,8 +186,7 @@ export function resolveReschedule(
 }
 
 function dueAfter(waits: StateRecord, wanted: number | undefined, now: number): number | undefined {
-  if (wanted === undefined)
-    return waits.state === "scheduled" ? (waits.deferred ?? waits).dueAt : undefined;
+  if (wanted === undefined) return waits.asleep ? waits.dueAt : ownDueAt(waits);
   return wanted > now ? wanted : undefined;
 }
 

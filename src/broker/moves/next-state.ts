@@ -10,19 +10,28 @@ export const DEFERRED_CHECK_MS = 10_000;
  * not count from `at`. A deferred run stays deferred, and only notes that time.
  */
 export function waitingState(
-  { dueAt: _before, dated: _then, asleep, calls, ...state }: StateRecord,
+  { dueAt: _before, dated: _then, asleep, calls, deferred, ...state }: StateRecord,
   dueAt: number | undefined,
   at: number,
   dated = false,
 ): StateRecord {
-  if (state.deferred) {
-    const deferred = { ...(state.deferred.loop && { loop: 1 }), ...(dueAt && { dueAt }) };
-    const checkAt = Math.max(dueAt ?? 0, at + DEFERRED_CHECK_MS);
-    return { ...state, state: "scheduled", at, dueAt: checkAt, deferred };
+  if (deferred && state.state === "scheduled") {
+    return deferredState({ ...state, at, deferred }, dueAt, at + DEFERRED_CHECK_MS);
   }
   if (dueAt === undefined) return { ...state, state: "pending", at };
   const until = { ...(dated && { dated: 1 }), ...(asleep && { asleep }), ...(calls && { calls }) };
   return { ...state, state: "scheduled", at, dueAt, ...until };
+}
+
+/** A deferred state with the run's own due time. The Beat checks it at the later of both times. */
+export function deferredState(
+  state: StateRecord,
+  dueAt: number | undefined,
+  check: number,
+): StateRecord {
+  const checkAt = Math.max(dueAt ?? 0, check);
+  const deferred = { checkAt, ...(dueAt && { dueAt }), ...(state.deferred?.loop && { loop: 1 }) };
+  return { ...state, dueAt: checkAt, deferred };
 }
 
 /** The state of an ended task. */

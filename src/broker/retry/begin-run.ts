@@ -4,6 +4,7 @@
  * The part is guarded by the spec and the state as they were read. So if several callers try, one
  * succeeds, and the others find that the task has not ended. A refused part has changed nothing.
  */
+
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyAbsent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -16,9 +17,9 @@ import { removingKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, editionOf } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { isBeingRemoved } from "../../task/remove-steps.ts";
-import { isOtherInput } from "../moves/change-spec.ts";
+import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
@@ -64,6 +65,7 @@ export async function beginRun(
     hasOpenSteps: hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
     discardsSignals: isAnew && (await discardedSignals(store, id, since, since)).entries.length > 0,
     isAnew,
+    barsSteps: way.is !== "retry" || way.edit.dueAt !== undefined || keepsPermit(task.spec),
   };
   const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
   const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps });
@@ -82,6 +84,10 @@ export async function beginRun(
       ...parts.flatMap(({ writes }) => writes),
     ],
   });
+}
+
+function keepsPermit(spec: SpecRecord): boolean {
+  return withOwnLimits(spec).limits?.some(({ kind }) => kind === "unfinished") === true;
 }
 
 const NOTHING: Part = { guards: [], writes: [] };

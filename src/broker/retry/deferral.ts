@@ -22,11 +22,12 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import { overWrite } from "../../task/over.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { ownDueAt } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
-import { DEFERRED_CHECK_MS, waitingState } from "../moves/next-state.ts";
+import { DEFERRED_CHECK_MS, deferredState, waitingState } from "../moves/next-state.ts";
 
 const CHECK_MS_MAX = 3_600_000;
 
@@ -63,7 +64,8 @@ const OPEN_MAX = 100;
 
 function startPart(task: StoredTask, at: number): Part {
   const { deferred = {}, waitsFor: _steps, ...last } = task.state as StateRecord;
-  const dueAt = deferred.dueAt !== undefined && deferred.dueAt > at ? deferred.dueAt : undefined;
+  const wanted = ownDueAt(task.state as StateRecord) ?? at;
+  const dueAt = wanted > at ? wanted : undefined;
   const state = waitingState(last, dueAt, at, true);
   const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
@@ -81,5 +83,5 @@ export async function stayDeferredPart(store: Store, task: StoredTask, now: numb
   const waitedMs = Math.min(Math.max(now - state.at, DEFERRED_CHECK_MS), CHECK_MS_MAX);
   const over = await getSince(store, overKey(task.id), task.readRevision);
   const also = over ? [] : [overWrite(task.id, now)];
-  return move(task, { ...state, dueAt: now + waitedMs }, { also });
+  return move(task, deferredState(state, ownDueAt(state), now + waitedMs), { also });
 }

@@ -81,7 +81,7 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
   const spec = nextSpec(task, way, Math.max(wanted, at));
   const state: StateRecord = {
     ...nextCounts(task, way, spec),
-    state: "pending",
+    state: hasOpenSteps ? "scheduled" : "pending",
     at,
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),

@@ -1,7 +1,7 @@
 /**
  * New runs during a deploy. Workers and Beats before 0.5.0 delete `over/{id}` beside a task that
  * has not ended, start a deferred run after a few seconds, and ignore `signalsAfter`. While one of
- * them is live, a run only begins if it needs none of these.
+ * them is live, a run only begins if it is at least as safe as one that they would begin.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -23,6 +23,8 @@ export interface RunNeeds {
   /** It has another input, so it must not start beside any old task. */
   readonly isAnew: boolean;
   readonly discardsSignals: boolean;
+  /** It is a restart, or has to wait for a time or a permit, so no old task may start. */
+  readonly barsSteps: boolean;
 }
 
 /** Whether a Beat leads that starts deferred runs; `undefined` if none leads. */
@@ -41,7 +43,7 @@ export async function prepareBesideOlder(
   store: Store,
   clock: Clock,
   task: StoredTask,
-  { hasOpenSteps, isAnew, discardsSignals }: RunNeeds,
+  { hasOpenSteps, isAnew, discardsSignals, barsSteps }: RunNeeds,
 ): Promise<boolean> {
   const { id, spec, stateRevision } = task;
   // They also take the steps of a chunk's second round for forgotten.
@@ -55,13 +57,13 @@ export async function prepareBesideOlder(
         "Retry it after the deploy; nothing was changed.",
     );
   }
-  const open = await openSteps(store, id, stateRevision, Number.POSITIVE_INFINITY);
-  const ids = open.map((step) => step.id);
-  const left = new Set(await cancelBelow(store, { clock }, task, ids));
-  const isSafe = ({ state }: StoredTask) =>
-    !isAnew && (state?.state === "running" || isUndoing(state));
-  const step = open.find((each) => left.has(each.id) && !isSafe(each));
-  if (!step) return left.size > 0;
+  const readOpen = () => openSteps(store, id, stateRevision, Number.POSITIVE_INFINITY);
+  const ids = (await readOpen()).map((step) => step.id);
+  await cancelBelow(store, { clock }, task, ids);
+  const left = await readOpen();
+  const mayStart = ({ state }: StoredTask) => state?.state !== "running" && !isUndoing(state);
+  const step = left.find((each) => isAnew || (barsSteps && mayStart(each)));
+  if (!step) return left.length > 0;
   throw new TaskNotEndedError(
     `Task ${id} cannot run again yet: its step ${step.id} is still stopping, and ${older} is ` +
       "older than 0.5.0 and would not wait for that. Try again after that step has ended.",

@@ -58,7 +58,9 @@ export function isDeferred(state: StateRecord | undefined): boolean {
 /** The time for which a task waits, unless its `dueAt` only says when the Beat checks it. */
 export function ownDueAt(state: StateRecord): number | undefined {
   if (state.state !== "scheduled" || state.calls) return undefined;
-  return state.asleep ? state.asleep.until : (state.deferred ?? state).dueAt;
+  const { asleep, deferred, dueAt } = state;
+  if (asleep) return asleep.until;
+  return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;
 }
 
 /** The round of a loop as people count it: from 1, since it was last given an input. */

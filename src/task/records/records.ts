@@ -435,7 +435,9 @@ export interface ResolvedRecord {
 
 /** The fields of {@link DeferredRecord}. */
 export const DEFERRED = {
-  /** The run's own due time. That of its state only says when the Beat checks it. */
+  /** The `dueAt` of its state, unless a release before 0.5.0 has rescheduled the run. */
+  checkAt: "number?",
+  /** The run's own due time. */
   dueAt: "number?",
   /** 1: it is the next round of a loop, so its total timeout keeps counting. */
   loop: "number?",
