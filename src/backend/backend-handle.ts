@@ -30,11 +30,10 @@ import {
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import { requestedId, requestedIdSoon } from "../task/read/requested-task.ts";
-import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { isBeingRemoved, joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import { isBeingRemoved } from "../task/remove-steps.ts";
 import { type JoiningCall, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";

@@ -9,11 +9,11 @@ import { readBelongings } from "../task/belongings.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { startKey } from "../task/keys/signal-keys.ts";
-import { readOr, readRecords, readTask } from "../task/read/task-reader.ts";
+import { isBeingRemoved, readOr, readRecords, readTask } from "../task/read/task-reader.ts";
 import { readStartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { decodeState } from "../task/records/decode.ts";
 import { isFinal } from "../task/records/state.ts";
-import { DELETIONS_MAX, hidingWrites, isBeingRemoved, removeSteps } from "../task/remove-steps.ts";
+import { DELETIONS_MAX, hidingWrites, removeSteps } from "../task/remove-steps.ts";
 
 /**
  * Most deletions in one commit, as many writes as other large commits have. Other writers wait for

@@ -25,6 +25,7 @@ import { overWrite } from "./over.ts";
 import { progressWrite } from "./progress.ts";
 import { tasksBelow } from "./read/steps-of.ts";
 import type { StoredTask } from "./read/task-reader.ts";
+import { isBeingRemoved } from "./read/task-reader.ts";
 import { currentState } from "./records/current.ts";
 import { WITH_STEPS } from "./records/form.ts";
 import { failedEntry } from "./records/index-entries.ts";
@@ -44,11 +45,6 @@ export interface EndedTask {
   readonly guards: readonly Guard[];
   /** Further writes of the first commit. */
   readonly intent?: readonly Write[];
-}
-
-/** Whether the removal of a task has begun. Such a task counts as gone for its users. */
-export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean {
-  return progress?.removing === stateRevision;
 }
 
 /**

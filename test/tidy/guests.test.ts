@@ -81,7 +81,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   broker: [
     "limits/limit-view",
-    "moves/retry-plan",
+    "retry/plan",
     "nodes/details",
     "nodes/list",
     "queues/dead-letters",

@@ -29,14 +29,18 @@ import {
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
 import { LoopHold } from "../../task/loop-hold.ts";
-import { readRecords, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
+import {
+  isBeingRemoved,
+  readRecords,
+  type StoredTask,
+  type TaskRecords,
+} from "../../task/read/task-reader.ts";
 import type { StartSignals } from "../../task/read/unread-signals.ts";
 import { readStartSignals } from "../../task/read/unread-signals.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { isBeingRemoved } from "../../task/remove-steps.ts";
 import { removeWorkflow } from "../../task/remove-task.ts";
 import { idTakenError } from "../../task/same-name.ts";
 import { requireSameTags } from "../../task/tags.ts";

@@ -44,6 +44,11 @@ export interface StoredTask {
   readonly readRevision: Revision;
 }
 
+/** Whether the removal of a task has begun. Such a task counts as gone for its users. */
+export function isBeingRemoved({ progress, stateRevision }: StoredTask): boolean {
+  return progress?.removing === stateRevision;
+}
+
 /**
  * Reads one task; `undefined` when it does not exist or its records are damaged, which is reported.
  */
