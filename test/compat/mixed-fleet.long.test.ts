@@ -1,5 +1,7 @@
 /** New runs during a deploy from 0.4.0, and during its rollback. */
 import { beforeAll, describe, expect, test } from "vitest";
+import { del } from "../../src/store/part.ts";
+import { overKey } from "../../src/task/keys/step-keys.ts";
 import { buildRelease } from "../support/releases.ts";
 import { type Fleet, type Member, openFleet, type Release } from "./mixed-fleet.ts";
 import { endFirstRun, FIRST, ID, requestRun, WAYS, type Way } from "./new-runs.ts";
@@ -116,6 +118,35 @@ test.each([
   expect(fleet.judge({ isBeside: true })).toMatchObject({ findings: [], shared: 1 });
 });
 
+test("a new worker reruns a child whose steps are open, although an old one is live", async () => {
+  await using fleet = await openFleet();
+  const { drive } = fleet.world;
+  const { app } = fleet.callers.old;
+  await drive(app.createWorker({ queues: ["other"] }).start());
+  await fleet.become(["new worker"]);
+  await endFirstRun(fleet, "retry", "old");
+  await drive(app.tasks.cancel(`${ID}/site`));
+  expect(await requestRun(fleet, "retry", "old")).toBe("accepted");
+  await fleet.world.clock.advance(100);
+  await fleet.become(NEW);
+  await expectEnd(fleet);
+});
+
+test("the Beat goes on cancelling old steps after an old worker has deleted over/", async () => {
+  await using fleet = await openFleet();
+  const { world, callers } = fleet;
+  await begin(fleet, "from", [["new worker"], [], "new", NEW]);
+  await fleet.become(["new Beat"]);
+  await world.until(
+    async () => (await callers.new.app.tasks.get(`${ID}/site`))?.state === "cancelled",
+  );
+  // As a worker of 0.4.0 does when it is refused a step.
+  await world.drive(world.store.commit([{ guards: [], writes: [del(overKey(ID))] }]));
+  await fleet.become(["new Beat", "old worker"]);
+  await world.clock.advance("8s");
+  expect(await callers.new.app.tasks.get(ID)).toMatchObject({ state: "succeeded" });
+});
+
 describe("a caller of 0.4.0 and a deferred run", () => {
   /** A retry with another input that waits for old steps, while nothing else runs. */
   async function openDeferred(): Promise<Fleet> {
@@ -152,6 +183,16 @@ describe("a caller of 0.4.0 and a deferred run", () => {
     await fleet.become(NEW);
     await expectEnd(fleet, "cancelled");
     expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+  });
+
+  test("it keeps the time to which the caller postpones it", async () => {
+    await using fleet = await openDeferred();
+    const { world, callers } = fleet;
+    await world.drive(callers.old.app.tasks.edit(ID, { in: "1m" }));
+    await fleet.become(NEW);
+    await world.clock.advance("59s");
+    expect(await callers.new.app.tasks.get(ID)).toMatchObject({ state: "scheduled" });
+    await expectEnd(fleet);
   });
 
   test("it ends if the caller starts it at once", async () => {
