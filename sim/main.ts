@@ -19,7 +19,7 @@ import { runFleet } from "./fleet/run-fleet.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
-import { nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
+import { addCounts, nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
 import { minimise } from "./world/minimise.ts";
 import { type Plan, planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
@@ -84,6 +84,7 @@ async function many(first: number, runs: number): Promise<void> {
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
   say(`${all.tasks} orders, ${all.takes} attempts, ${all.ends} ends`);
+  if (!fleet) say(`played: ${textOf(all.played)}`);
   say(`went wrong: ${textOf(all.faults)}`);
   say(
     `${all.runs} seeds at ${commit()} in ${seconds.toFixed(1)} s ` +
@@ -173,9 +174,8 @@ function sumOf(answers: readonly SeedsAnswer[]): SeedsAnswer {
     sum.ends += answer.ends;
     sum.virtualMs += answer.virtualMs;
     sum.failures.push(...answer.failures);
-    for (const [fault, count] of Object.entries(answer.faults)) {
-      sum.faults[fault] = (sum.faults[fault] ?? 0) + count;
-    }
+    addCounts(sum.faults, Object.entries(answer.faults));
+    addCounts(sum.played, Object.entries(answer.played));
   }
   sum.failures.sort((one, other) => one.seed - other.seed);
   return sum;

@@ -31,6 +31,7 @@ export interface SeedsAnswer {
   ends: number;
   virtualMs: number;
   readonly faults: Record<string, number>;
+  readonly played: Record<string, number>;
   readonly failures: Failure[];
 }
 
@@ -60,7 +61,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
 /** Sums without any run. */
 export function nothing(): SeedsAnswer {
   const sums = { runs: 0, events: 0, revisions: 0, tasks: 0, takes: 0, ends: 0, virtualMs: 0 };
-  return { ...sums, faults: {}, failures: [] };
+  return { ...sums, faults: {}, played: {}, failures: [] };
 }
 
 const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as const;
@@ -68,9 +69,13 @@ const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as c
 function add(answer: SeedsAnswer, report: Counts): void {
   answer.runs += 1;
   for (const sum of SUMS) answer[sum] += report[sum];
-  for (const [fault, count] of report.faults) {
-    answer.faults[fault] = (answer.faults[fault] ?? 0) + count;
-  }
+  addCounts(answer.faults, report.faults);
+  addCounts(answer.played, report.played ?? []);
+}
+
+/** Adds counts to their sums. */
+export function addCounts(sums: Record<string, number>, counts: Iterable<[string, number]>): void {
+  for (const [what, count] of counts) sums[what] = (sums[what] ?? 0) + count;
 }
 
 function failureOf(seed: number, { findings }: Counts): Failure | undefined {

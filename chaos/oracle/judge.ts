@@ -1,5 +1,5 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
-import type { Finding, Invariant } from "../../sim/oracle/finding.ts";
+import type { Finding, Invariant, SagaInvariant } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
@@ -162,7 +162,7 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15";
 
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
-type CommonInvariant = Exclude<Invariant, "C1" | "P1" | "P2" | OperatorInvariant>;
+type CommonInvariant = Exclude<Invariant, "C1" | "P1" | "P2" | OperatorInvariant | SagaInvariant>;
 
 /** The title of each invariant in the report, and the name of its violations. */
 const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?: string]>> = {

@@ -7,12 +7,14 @@ import type { Invariant } from "../oracle/finding.ts";
 import type { Plan } from "../world/plan.ts";
 import { ATTEMPT_MUTATIONS } from "./attempt-mutations.ts";
 import { BLAME_MUTATIONS } from "./blame-mutations.ts";
+import { CARRY_MUTATIONS } from "./carry-mutations.ts";
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts";
 import { FLOW_MUTATIONS } from "./flow-mutations.ts";
 import { IDLE_MUTATIONS } from "./idle-mutations.ts";
 import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
 import { MAP_MUTATIONS } from "./map-mutations.ts";
 import { OVER_MUTATIONS } from "./over-mutations.ts";
+import { RESTART_MUTATIONS } from "./restart-mutations.ts";
 import { START_MUTATIONS } from "./start-mutations.ts";
 import { STEP_MUTATIONS } from "./step-mutations.ts";
 import { STORE_MUTATIONS } from "./store-mutations.ts";
@@ -52,6 +54,8 @@ export const MUTATIONS: readonly Mutation[] = [
   ...STEP_MUTATIONS,
   ...MAP_MUTATIONS,
   ...OVER_MUTATIONS,
+  ...RESTART_MUTATIONS,
+  ...CARRY_MUTATIONS,
   ...LIMIT_MUTATIONS,
   ...IDLE_MUTATIONS,
   ...START_MUTATIONS,

@@ -1,6 +1,6 @@
 import { all, beat, definePlan, first, flow, worker } from "../world/define-plan.ts";
 import type { Part } from "../world/flows.ts";
-import type { Mutation } from "./mutations.ts";
+import type { Edit, Mutation } from "./mutations.ts";
 import { NO_AUDIT } from "./no-audit.ts";
 
 /** More steps than a worker runs at once. */
@@ -13,6 +13,20 @@ const FIVE: readonly Part[] = Array.from({ length: 5 }, () => ({
 const CAST = [worker("worker"), beat("beat", { from: 12_000 })];
 
 const CANCEL = { at: 2_000, act: { kind: "cancel", id: "t1", graceMs: 0 } } as const;
+
+/** A retry as in 0.4.0, which lets the remaining steps start again. R4 would report that. */
+const OLDER_RETRY: readonly Edit[] = [
+  {
+    file: "src/broker/retry/begin-run.ts",
+    find: "sequence, hasOpenSteps });",
+    replace: "sequence, hasOpenSteps: false });",
+  },
+  {
+    file: "sim/sagas/old-work-check.ts",
+    find: "new Set(this.#lineage.below(id))",
+    replace: "new Set()",
+  },
+];
 
 /** Bugs in the handling of steps whose task has ended. */
 export const OVER_MUTATIONS: readonly Mutation[] = [
@@ -56,30 +70,23 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "over for ever",
-    bug: "A workflow is retried right after its cancel, and steps that had not started never do.",
+    bug: "A workflow is retried right after its cancel, and its new run never starts.",
     source: "considered during development",
     edits: [
       {
-        file: "src/broker/retry/retry.ts",
-        find: "      ...(ended.steps === 1 ? [del(overKey(id))] : []),",
-        replace: "      ...(ended.steps === -1 ? [del(overKey(id))] : []),",
-      },
-      {
-        file: "src/broker/moves/over.ts",
-        find: "  if (!task || hasClosed(currentState(task.spec, task.state))) return read;",
-        replace: "  if (!task || currentState(task.spec, task.state)) return read;",
+        file: "src/beat/leftovers.ts",
+        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task);",
+        replace: "",
       },
     ],
     caughtBy: ["I15"],
-    when: "A workflow with three waiting tasks is cancelled and retried at once.",
+    when: "A workflow whose task ignores its signal is cancelled and retried at once.",
     plan: definePlan({
-      cast: CAST,
       steps: [
-        { at: 500, act: flow(1, [all(...FIVE)]) },
+        { at: 500, act: flow(1, [all({ kind: "task", moves: ["ignore the signal"] })]) },
         CANCEL,
         { at: 2_100, act: { kind: "retry", id: "t1" } },
       ],
-      busyMs: 15_000,
     }),
   },
   {
@@ -88,6 +95,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       NO_AUDIT,
+      ...OLDER_RETRY,
       {
         file: "src/broker/moves/take.ts",
         find: "  if (record.parent || entry.permits) guards.push(...refused);",
@@ -95,7 +103,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
       },
     ],
     caughtBy: ["I15"],
-    when: "A take arrives twice: while its workflow is cancelled, and after the workflow was retried.",
+    when: "A take arrives twice: while its workflow is cancelled, and after 0.4.0 has retried the workflow.",
     plan: definePlan({
       cast: [...CAST, worker("other", { queues: ["b"] })],
       steps: [

@@ -234,14 +234,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; BullMQ #3362 (removal of tasks that are still needed)",
     edits: [
       {
-        file: "src/broker/retry/retry.ts",
-        find: "  const kept = ended.steps === 1 ?",
-        replace: "  const kept = ended.steps === -1 ?",
-      },
-      {
-        file: "src/broker/retry/retry.ts",
-        find: "  if (ended.steps === 1 && !anew &&",
-        replace: "  if (ended.steps === -1 && !anew &&",
+        file: "src/broker/retry/begin-run.ts",
+        find: "hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;",
+        replace: "NOTHING;",
       },
     ],
     caughtBy: ["W7"],
@@ -294,9 +289,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
       {
         file: "src/task/remove-steps.ts",
         find: `    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
-    else if (!(await remove(keys))) return false;`,
-        replace: `    if (below.task.state?.steps === 1) await forget(below.task.id);
-    if (!(await remove(keys))) return false;`,
+    else yield keys;`,
+        replace: `    if (below.task.state?.steps === 1) yield* storedSteps(source, below.task.id);
+    yield keys;`,
       },
     ],
     caughtBy: ["W7"],

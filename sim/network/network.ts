@@ -19,6 +19,8 @@ export interface Process extends Life {
   /** Until this time nothing that is sent to it arrives. */
   deafUntil: number;
   readonly watches: Set<OpenWatch>;
+  /** Number of its commits of which it does not know whether they were applied. */
+  doubts?: number;
 }
 
 /** A watch of a process. */

@@ -16,6 +16,7 @@ import type {
 import {
   StoreClosedError,
   StoreDeniedError,
+  StoreError,
   StoreFullError,
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
@@ -161,11 +162,16 @@ export class SimStore implements Store {
         if (this.#underWay === 0) this.#idle?.();
         answer();
       };
+      const fail = (error: unknown) => {
+        const isUnsure = error instanceof StoreError && error.applied === "unknown";
+        if (isUnsure) life.doubts = (life.doubts ?? 0) + 1;
+        reject(error);
+      };
       const lost = () =>
-        settle(() => reject(new StoreUnavailableError("No answer.", writes ? "unknown" : "no")));
+        settle(() => fail(new StoreUnavailableError("No answer.", writes ? "unknown" : "no")));
       const giveUp = scheduler.after(CALL_MS_MAX, lost, { life, what: `gave up: ${what}` });
       this.#send({ what, writes, act }, (answered) => {
-        const reply = () => settle(() => answerWith(answered(), resolve, reject));
+        const reply = () => settle(() => answerWith(answered(), resolve, fail));
         const asked = { process: life, what: `${ANSWER}${what}` };
         scheduler.after(this.#network.delayMs("slow", asked), reply, { life, what: asked.what });
       });

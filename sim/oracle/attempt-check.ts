@@ -18,7 +18,7 @@ import type { Ledger, Run } from "../world/ledger.ts";
 import { DECLARED } from "../world/limits.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
-import { isNoted, type TaskStep } from "./task-step.ts";
+import { beginsUndo, isNoted, type TaskStep } from "./task-step.ts";
 
 /** The attempt that holds a task. */
 interface Holder {
@@ -97,10 +97,10 @@ export class AttemptCheck {
     else this.#wanted.delete(parsed.id);
   }
 
-  /** A running task with a pending cancel must not wait again. */
+  /** A running task with a pending cancel must not wait again, except for its undo. */
   #checkWish({ revision, id, before, next }: TaskStep): void {
     const waits = next?.state === "pending" || next?.state === "scheduled";
-    if (before?.state !== "running" || !waits) return;
+    if (before?.state !== "running" || !waits || beginsUndo(before, next)) return;
     this.#find("I3", revision, id, "it waits again although somebody wants it cancelled");
   }
 
@@ -136,7 +136,8 @@ export class AttemptCheck {
     const parsed = parseTaskKey(key);
     if (parsed?.part === "progress") {
       const progress = decodeProgress(entry.value);
-      if (this.#movesLateResult(parsed.id, progress)) return;
+      // The mark of a removal is no report.
+      if (progress.removing !== undefined || this.#movesLateResult(parsed.id, progress)) return;
       const { attempt, detail, bySteps } = progress;
       // While the task sleeps, its progress is written by those who end its steps.
       if (bySteps && this.#asleep.has(parsed.id)) return;
@@ -185,7 +186,8 @@ export class AttemptCheck {
     }
     const text = next.error?.message ?? next.waitsFor ?? "";
     const [, fence, attempt] = SAYS.exec(text) ?? [];
-    if (fence !== undefined && next.error !== before.error) {
+    // The failure of a step quotes the attempt of that step.
+    if (fence !== undefined && next.error !== before.error && next.error?.code !== "STEP_FAILED") {
       const own = Number(fence) === holder.fence && Number(attempt) === holder.attempt;
       if (!own) find("I5", `attempt ${attempt} (fence ${fence}) ended attempt ${holder.attempt}`);
     }

@@ -4,13 +4,14 @@
  * start after its end.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
+import { isForgotten } from "../../src/task/forgotten-steps.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
-import { isNoted, type TaskStep } from "./task-step.ts";
+import { isNoted, type TaskStep, undoes } from "./task-step.ts";
 
 /**
  * How long a step may continue after its task has ended, without faults: the grace period of a
@@ -43,7 +44,7 @@ export class FamilyCheck {
       else if (parseTaskKey(event.key)?.part === "spec") this.#begin(event, at);
     }
     for (const step of steps) {
-      if (step.next?.state === "running" && !isNoted(step)) this.#start(step);
+      if (step.next?.state === "running" && !isNoted(step) && !undoes(step.next)) this.#start(step);
       this.#judge(step, at);
     }
   }
@@ -84,7 +85,7 @@ export class FamilyCheck {
       if (!parent) return;
       this.#parents.set(id, parent.id);
       setIn(this.#steps, parent.id).add(id);
-      if (this.#hasEnded(parent.id)) this.#orphans.set(id, at);
+      if (this.#hasEnded(parent.id) && event.entry.version === 1) this.#orphans.set(id, at);
       return;
     }
     const parent = this.#parents.get(id);
@@ -95,9 +96,13 @@ export class FamilyCheck {
     this.#lose(parent, event.modRevision, id);
   }
 
-  /** Something that belongs to a task is removed; the task must have ended and be removed, too. */
+  /**
+   * Something that belongs to a task is removed. Unless it is forgotten, the task must have ended
+   * and be removed, too.
+   */
   #lose(owner: string, revision: number, what: string): void {
-    if (!this.#history.tasks.get(owner)?.spec) return;
+    const { spec } = this.#history.tasks.get(owner) ?? {};
+    if (!spec || isForgotten(spec, stepOf(owner, what))) return;
     if (this.#hasEnded(owner)) this.#torn.add(owner);
     else this.#find("W7", revision, what, "it was removed before its task had ended");
   }
@@ -117,14 +122,20 @@ export class FamilyCheck {
     }
     if (isFinal(next.state)) {
       this.#orphans.delete(id);
-      const open = [...steps].filter((step) => !this.#hasEnded(step));
+      const open = [...steps].filter((step) => !this.#hasEnded(step) && !this.#undoes(step));
       for (const step of open) this.#orphans.set(step, this.#orphans.get(step) ?? at);
       return;
     }
+    // An undo takes as long as it needs.
+    if (undoes(next)) this.#orphans.delete(id);
     for (const step of steps) this.#orphans.delete(step);
     if (this.#torn.delete(id)) {
       this.#find("W7", revision, id, "it continues although some of its steps were removed");
     }
+  }
+
+  #undoes(id: string): boolean {
+    return undoes(this.#history.tasks.get(id)?.state);
   }
 
   #hasEnded(id: string): boolean {
@@ -140,6 +151,12 @@ export class FamilyCheck {
 /** The task to which a key belongs, if it has steps. */
 function ownerOf(key: string): string | undefined {
   return /^(?:step|mail|bell)\/([^#]+)/.exec(key)?.[1];
+}
+
+/** The step of a task to which a record or a child belongs. */
+function stepOf(owner: string, what: string): string {
+  if (what.includes("#")) return what.slice(what.indexOf("#") + 1);
+  return what.slice(owner.length + 1).replace(/\.\d{5}$/, "");
 }
 
 function setIn(sets: Map<string, Set<string>>, id: string): Set<string> {

@@ -32,6 +32,7 @@ export type Invariant =
   | "W11"
   | "W12"
   | "W13"
+  | SagaInvariant
   | "A1"
   | "A2"
   | "A3"
@@ -49,6 +50,9 @@ export type Invariant =
   | "A15"
   | "P1"
   | "P2";
+
+/** Those that only the simulation checks, in `sim/sagas`. */
+export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
 
 /** A violation of an invariant. */
 export interface Finding {

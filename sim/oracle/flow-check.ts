@@ -5,6 +5,7 @@
  * has something to do, who has started which step, what is remembered, and what handlers were told.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
+import { currentKey } from "../../src/task/forgotten-steps.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
@@ -14,7 +15,7 @@ import type { Row } from "../world/flows.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
-import { isNoted, type TaskStep } from "./task-step.ts";
+import { beginsUndo, isNoted, type TaskStep, undoes } from "./task-step.ts";
 
 /** Checks how tasks with steps proceed. */
 export class FlowCheck {
@@ -24,6 +25,8 @@ export class FlowCheck {
   readonly #steps = new Map<string, StepRecord>();
   /** The fences of running attempts. */
   readonly #fences = new Map<string, number>();
+  /** The round of each task at its last change. */
+  readonly #rounds = new Map<string, number>();
   /** Unread signals by `id#name`. */
   readonly #mail = new Map<string, Set<string>>();
   /** When tasks were created, and when their unread signals were sent. */
@@ -47,7 +50,7 @@ export class FlowCheck {
     const read = events.filter(({ type, key }) => type === "delete" && key.startsWith("mail/"));
     for (const event of events) {
       if (event.key.startsWith("step/")) this.#remember(event, read);
-      else if (parseTaskKey(event.key)?.part === "spec") this.#begin(revision, event);
+      else if (parseTaskKey(event.key)?.part === "spec") this.#begin(revision, event, steps);
     }
     for (const event of events) if (event.key.startsWith("mail/")) this.#deliver(event);
     for (const id of this.#asleep) this.#checkSleep(revision, id);
@@ -58,18 +61,24 @@ export class FlowCheck {
    * Only its own attempt may make a running task wait, or somebody who knows that attempt. A wake
    * that does so comes from somebody who saw the task asleep, and restores that state.
    */
-  #checkWake({ revision, id, before, next }: TaskStep): void {
+  #checkWake({ revision, id, before, next, task }: TaskStep): void {
+    const { round = 1 } = task.spec ?? {};
+    const startsOver = round > (this.#rounds.get(id) ?? round);
+    this.#rounds.set(id, round);
+    // A new round forgets the attempt, whose handler must have returned.
+    if (startsOver && this.#ledger.lastRun(id, this.#fences.get(id) ?? 0)?.result) return;
     const waits = next?.state === "pending" || next?.state === "scheduled";
+    if (beginsUndo(before, next)) return;
     if (before?.state !== "running" || !waits || attemptIn(before) === attemptIn(next)) return;
     this.#find("W5", revision, id, `it was woken while attempt ${before.attempt} ran`);
   }
 
   /** A handler that waits for several steps together continues when the first one fails. */
   #checkTogether(step: TaskStep): void {
-    const { revision, id, next } = step;
+    const { revision, id, next, task } = step;
     const waitsFor = this.#ledger.together.get(`${id}@${this.#fences.get(id)}`) ?? [];
     for (const name of next?.asleep ? waitsFor : []) {
-      const state = this.#history.tasks.get(`${id}/${name}`)?.state;
+      const state = this.#history.tasks.get(`${id}/${currentKey(task.spec ?? {}, name)}`)?.state;
       if (!state || !isFinal(state.state) || state.state === "succeeded") continue;
       this.#find("W4", revision, id, `it falls asleep although ${name} has failed`);
     }
@@ -110,7 +119,8 @@ export class FlowCheck {
     if (before?.done !== 1) return;
     const { generation = 1 } = this.#history.tasks.get(id)?.state ?? {};
     // A failed step is repeated after somebody has retried the task.
-    if ((before.error || before.failed) && generation > (before.generation ?? 0)) return;
+    if ((before.error || before.failed || next.resolved) && generation > (before.generation ?? 0))
+      return;
     this.#find("W2", modRevision, key, "a finished step is written again");
   }
 
@@ -150,13 +160,15 @@ export class FlowCheck {
   }
 
   /** Only the parent may start a step. */
-  #begin(revision: number, event: WatchEvent): void {
+  #begin(revision: number, event: WatchEvent, steps: readonly TaskStep[]): void {
     if (event.type === "delete") {
       this.#ledger.forget(parseTaskKey(event.key)?.id ?? "");
       return;
     }
     const { id, parent } = decodeSpec(event.entry.value);
     if (event.entry.version === 1) this.#since.set(id, revision);
+    // A step changes its own spec when it starts over or undoes, and anybody may retry its undo.
+    else if (!steps.some((step) => step.id === id && runsAgain(step))) return;
     const state = parent && this.#history.tasks.get(parent.id)?.state;
     if (!parent || state?.state === "running") return;
     if (state?.asleep?.next?.some(({ spec }) => spec.id === id)) return;
@@ -191,6 +203,10 @@ export class FlowCheck {
   #find(invariant: Invariant, revision: number, subject: string, what: string): void {
     this.findings.push({ invariant, revision, subject, what });
   }
+}
+
+function runsAgain({ before, next }: TaskStep): boolean {
+  return !!before && isFinal(before.state) && !!next && !isFinal(next.state) && !undoes(next);
 }
 
 /** Identifies the attempt behind a state; for a waiting task, its last attempt. */

@@ -26,7 +26,7 @@ import { decodeQueue } from "../../src/task/records/queue-record.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal, mayFollow } from "../../src/task/records/state.ts";
 import type { Finding, Invariant } from "./finding.ts";
-import { isNoted, type TaskNow, type TaskStep } from "./task-step.ts";
+import { isNoted, type TaskNow, type TaskStep, undoes } from "./task-step.ts";
 
 /**
  * Replays a storage's history revision by revision and reports violations of a task's life cycle:
@@ -45,12 +45,19 @@ export class HistoryCheck {
   readonly #readyIds = new Map<string, string>();
   /** The tasks listed by each shared expire entry. */
   readonly #listings = new Map<string, readonly string[]>();
+  /** The tasks whose removal has begun. */
+  readonly #removing = new Set<string>();
   readonly #nonces = new Set<string>();
   /** The tasks of which an agent has ever accepted a call. */
   readonly #atNodes = new Set<string>();
   /** The task that holds a key under `unique/`, and the key that a task holds. */
   readonly #holders = new Map<string, string>();
   readonly #held = new Map<string, string>();
+  /**
+   * The running tasks whose spec this revision writes, and whether that starts them over or begins
+   * their undo. Then it must end their attempt, too.
+   */
+  readonly #rewritten = new Map<string, boolean>();
 
   /** Replays the whole history. */
   run(log: readonly WatchBatch[]): void {
@@ -65,6 +72,11 @@ export class HistoryCheck {
       for (const id of this.#apply(event, steps)) touched.add(id);
     }
     for (const step of steps.values()) this.#checkStep(step);
+    for (const [id, isLast] of this.#rewritten) {
+      if (isLast && this.#task(id).state?.state !== "running") continue;
+      this.#find("I3", revision, id, "its spec was written while it ran");
+    }
+    this.#rewritten.clear();
     for (const id of touched) this.#checkIndex(revision, id);
     // Changes are judged by the workers and pauses before the revision.
     for (const event of events) this.#applyToAll(event);
@@ -112,6 +124,9 @@ export class HistoryCheck {
       else if (taskKey.part === "state") this.#applyState(event, taskKey.id, steps);
       return [taskKey.id];
     }
+    if (key.startsWith("removing/")) {
+      this.#removing[event.type === "put" ? "add" : "delete"](key.slice("removing/".length));
+    }
     if (key.startsWith("ready/")) return this.#applyReady(event);
     if (key.startsWith("unique/")) return this.#applyUnique(event);
     if (key.startsWith("due/")) return this.#applyIndex(event, idOfDueKey(key), "due");
@@ -145,12 +160,13 @@ export class HistoryCheck {
   #applySpec(event: WatchEvent, id: string): void {
     const task = this.#task(id);
     // The worker that applies a definition does so as it gives the task back.
-    const isDefined =
-      event.type === "put" && task.spec?.byName && !decodeSpec(event.entry.value).byName;
-    if (event.type === "put" && task.state?.state === "running" && !isDefined) {
-      this.#find("I3", event.modRevision, id, "its spec was written while it ran");
+    const next = event.type === "put" ? decodeSpec(event.entry.value) : undefined;
+    const isDefined = task.spec?.byName && !next?.byName;
+    if (next && task.state?.state === "running" && !isDefined) {
+      const isLast = (next.round ?? 1) > (task.spec?.round ?? 1) || next.ending !== undefined;
+      this.#rewritten.set(id, isLast);
     }
-    task.spec = event.type === "put" ? decodeSpec(event.entry.value) : undefined;
+    task.spec = next;
   }
 
   #applyState(event: WatchEvent, id: string, steps: Map<string, TaskStep>): void {
@@ -293,7 +309,10 @@ export class HistoryCheck {
     // A step is removed together with its parent.
     const own = spec?.parent ? 0 : 1;
     if (entries !== (ended ? own : 0)) find(`${entries} expire entries`);
-    if (failed.size !== (name === "failed" ? own : 0)) find(`${failed.size} dead letters`);
+    // A failed undo needs a person, even in a step.
+    const letters = name === "failed" ? Number(own === 1 || undoes(state)) : 0;
+    const isHidden = failed.size === 0 && this.#removing.has(id);
+    if (failed.size !== letters && !isHidden) find(`${failed.size} dead letters`);
     if (name === "removed" && state) find("it has a state");
     this.#checkUnique(revision, id);
     for (const { revision: written, attempt } of ready.values()) {

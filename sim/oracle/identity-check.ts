@@ -85,6 +85,8 @@ export class IdentityCheck {
       return;
     }
     const { n } = input as Input;
+    // `signalOrStart` may create its task any number of times.
+    if (n === 0) return void this.#orderOf.delete(id);
     const count = (this.#byOrder.get(n) ?? 0) + 1;
     this.#byOrder.set(n, count);
     this.#idOf.set(n, id);

@@ -13,6 +13,7 @@ import { formOf } from "../../src/task/records/form.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
+import { SAGAS } from "../sagas/program.ts";
 import type { Ledger, Run } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
@@ -288,7 +289,8 @@ export class LimitCheck {
     const permits = [...(state.permits ?? []), ...(state.kept ?? [])];
     const lent: string[] = [];
     for (const limit of limits) {
-      if (limit.kind === "ready") continue;
+      // A budget has no permits.
+      if (limit.kind === "ready" || limit.cost !== undefined) continue;
       const pool = poolOf(limit);
       if (limit.kind === "running" && !permits.some((key) => parsePermitKey(key)?.pool === pool)) {
         lent.push(pool);
@@ -303,13 +305,14 @@ export class LimitCheck {
       if (!its) this.#find("W8", revision, id, `it was taken without a permit of ${pool}`);
     }
     const { worker = "", kept = [] } = state;
+    const stands = ["flow", ...SAGAS].includes(task.spec?.name ?? "");
+    // A workflow pays to a budget only once in each run.
     const starts = limits
-      .filter(({ kind }) => kind === "starts")
+      .filter(({ kind, cost }) => kind === "starts" && !(stands && cost !== undefined))
       .map((limit) => {
         const since = this.#numbers.changedAt(limit);
         return { ...limit, ...this.#numbers.of(limit), since };
       });
-    const stands = task.spec?.name === "flow";
     const take = { id, fence: revision, worker, lent, permits, kept, limits, stands, starts };
     this.#takes.set(`${id}@${revision}`, take);
     this.#lastTake.set(id, take);
@@ -382,8 +385,8 @@ export class LimitCheck {
     const pool = `${poolOf(limit)} since ${limit.since}`;
     const starts = this.#starts.get(pool) ?? [];
     this.#starts.set(pool, starts);
-    starts.push(at);
-    const { count, perMs = 0 } = limit;
+    const { count, perMs = 0, cost = 1 } = limit;
+    starts.push(...Array<number>(cost).fill(at));
     const from = at - perMs + this.#now.skewMs + ROUNDING_MS;
     const within = starts.filter((start) => start > from).length;
     if (within <= count || from >= at) return;

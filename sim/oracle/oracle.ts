@@ -15,7 +15,7 @@ import { OrderCheck } from "./order-check.ts";
 import { ScheduleCheck } from "./schedule-check.ts";
 import { StartCheck } from "./start-check.ts";
 import { TagCheck } from "./tag-check.ts";
-import type { TaskNow } from "./task-step.ts";
+import type { TaskNow, TaskStep } from "./task-step.ts";
 import { TimeCheck } from "./time-check.ts";
 import { TurnCheck } from "./turn-check.ts";
 import { WatchCheck } from "./watch-check.ts";
@@ -65,14 +65,14 @@ export class Oracle {
   /**
    * Checks one revision. `skewMs` is the largest difference between clocks until then; `rangeMs`
    * the largest difference between any two readings, even of one clock at two times; `beatMs` the
-   * same for a Beat.
+   * same for a Beat. Returns the changes of states.
    */
   step(
     batch: WatchBatch,
     when: Moment,
     skewMs: number,
     { rangeMs, beatMs } = { rangeMs: skewMs, beatMs: skewMs },
-  ): void {
+  ): readonly TaskStep[] {
     this.#identity.before(batch, when);
     const steps = this.history.step(batch);
     this.attempts.step(batch, steps);
@@ -91,6 +91,7 @@ export class Oracle {
     }
     for (const { next } of steps) if (next && isFinal(next.state)) this.#ends += 1;
     this.collect();
+    return steps;
   }
 
   /** Checks what can only be judged at the end. */

@@ -35,12 +35,26 @@ export interface TaskStep {
 }
 
 /**
- * Whether a running attempt has only recorded that its task has steps, has begun, or is left at a
- * node.
+ * Whether a running attempt has only recorded that its task has steps or an undo, has begun, or is
+ * left at a node.
  */
 export function isNoted({ before, next, isAtNode }: TaskStep): boolean {
   if (before?.state !== "running" || next?.state !== "running") return false;
   if (next.takenAt !== before.takenAt || next.worker !== before.worker) return false;
   if (next.steps === 1 && before.steps !== 1) return true;
+  if (next.undo === 1 && before.undo === undefined) return true;
   return next.hand === before.hand && (next.began !== before.began || isAtNode === true);
+}
+
+/** Whether a task does nothing but undo its steps, or has ended because an undo failed. */
+export function undoes(state: StateRecord | undefined): boolean {
+  return state?.undo === 2;
+}
+
+/** Whether a task puts off its end, to undo its steps first. */
+export function beginsUndo(
+  before: StateRecord | undefined,
+  next: StateRecord | undefined,
+): boolean {
+  return undoes(next) && !undoes(before);
 }

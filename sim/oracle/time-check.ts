@@ -6,7 +6,7 @@ import { decodeSpec } from "../../src/task/records/decode.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./task-step.ts";
+import { beginsUndo, type TaskStep } from "./task-step.ts";
 
 /** Only for rounding to whole milliseconds. */
 const ROUNDING_MS = 1;
@@ -34,12 +34,14 @@ export class TimeCheck {
     const at = EPOCH_MS + now;
     for (const { id, before, next, task } of steps) {
       const waited = task.spec ? currentState(task.spec, before) : before;
-      const { dueAt } = waited ?? {};
+      // A deferred run has an own time, or none; its `dueAt` is that of the next check.
+      const { dueAt } = waited?.deferred ?? waited ?? {};
       if (waited?.state !== "scheduled" || next?.state !== "pending" || dueAt === undefined)
         continue;
       // A task that sleeps between two steps is woken by them, and one that waits for an agent by
       // that agent.
       if (this.#ledger.moved.has(id) || waited.asleep || waited.calls) continue;
+      if (beginsUndo(before, next)) continue;
       const early = dueAt - at - beatMs;
       if (early > ROUNDING_MS) {
         const what = `it was made ready ${Math.round(early)} ms before its time`;

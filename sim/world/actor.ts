@@ -19,6 +19,7 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import { lifeClock } from "../engine/life-clock.ts";
 import type { Network, Process } from "../network/network.ts";
 import { SimStore } from "../network/sim-store.ts";
+import { defineSagas } from "../sagas/handlers.ts";
 import { defineFlows } from "./flows.ts";
 import { aroundFor, defineTasks } from "./handlers.ts";
 import type { Ledger } from "./ledger.ts";
@@ -37,6 +38,8 @@ export interface ActorWorld {
   readonly ledger: Ledger;
   /** Whether the processes define the kind `DECLARED`, and so store its limits. */
   readonly declares?: boolean;
+  /** Whether they define sagas, whose budgets need the newer layout of the store. */
+  readonly sagas?: boolean;
   /** The codec of each life, if there is one. */
   codecOf?(life: SimLife): Codec | undefined;
   /** Other tasks than the usual ones, and what to do with each new app. */
@@ -68,7 +71,8 @@ export function beginLife(
   return { process, clock, random, store };
 }
 
-function usualTasks({ process, clock }: SimLife, { ledger, declares }: ActorWorld): BaseTask[] {
+function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] {
+  const { ledger, declares, sagas } = world;
   const around = aroundFor(process.name, clock, ledger);
   const plain = defineTasks(clock, ledger, around) as BaseTask[];
   const limit = [
@@ -81,6 +85,7 @@ function usualTasks({ process, clock }: SimLife, { ledger, declares }: ActorWorl
       ? plain.slice(0, 1).map((task) => task.derive({ name: DECLARED, limit } as never))
       : []),
     ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
+    ...(sagas ? defineSagas(clock, ledger, around) : []),
   ];
 }
 

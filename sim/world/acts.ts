@@ -16,6 +16,8 @@ import { requestOf } from "../../src/task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../src/task/define/enqueuer.ts";
 import type { SendSignalOptions } from "../../src/task/define/steps.ts";
 import type { Chance } from "../engine/chance.ts";
+import { type OperatorAct, operate } from "../sagas/operations.ts";
+import { type Visit, visit } from "../sagas/visits.ts";
 import { type Means, planStages, SIGNAL } from "./flows.ts";
 import { type Input, KINDS, MOVES } from "./handlers.ts";
 import type { Ledger, Order, Sighting } from "./ledger.ts";
@@ -54,7 +56,9 @@ export type Act =
       readonly since?: Revision;
     }
   | { readonly kind: "watch"; readonly ms: number }
-  | LimitAct;
+  | LimitAct
+  | OperatorAct
+  | Visit;
 
 /** An action on a limit. */
 export type LimitAct =
@@ -198,6 +202,10 @@ export interface Doer {
   note(what: string): void;
   /** Starts another act in parallel. */
   also(act: Act): void;
+  /** Kills the process. It starts again a moment later. */
+  die?(): void;
+  /** Number of the process's commits of which it does not know whether they were applied. */
+  doubts?(): number;
 }
 
 /** Executes an act. Refusals of the queue and unanswered requests are expected. */
@@ -259,6 +267,12 @@ async function performs(act: Act, doer: Doer): Promise<void> {
       return void (await app.limits.resume(act.limit, act.options));
     case "forget limit":
       return void (await app.limits.remove(act.limit));
+    case "operate":
+      return operate(act, doer, (order) =>
+        enqueue({ ...order, kind: "enqueue", wait: false }, doer),
+      );
+    default:
+      return visit(act, doer);
   }
 }
 

@@ -202,7 +202,7 @@ async function play(
 }
 
 /** Requests the steps of a stage. `turn` is one character that depends on the winner of a race. */
-async function waitFor(
+export async function waitFor(
   ctx: TaskContext,
   waits: Stage["waits"],
   requests: readonly (() => Promise<unknown>)[],

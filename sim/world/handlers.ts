@@ -69,7 +69,8 @@ export interface Pace {
   readonly hang: number;
 }
 
-const PACE: Pace = { work: 300, dawdle: 3_000, deaf: 5_000, late: 1_500, hang: 16_000 };
+/** The durations in a simulated world. */
+export const PACE: Pace = { work: 300, dawdle: 3_000, deaf: 5_000, late: 1_500, hang: 16_000 };
 
 /** The kinds of tasks. */
 export const KINDS: readonly string[] = ["plain", "patient", "bounded", "batched"];

@@ -1,5 +1,6 @@
 /** What the processes themselves know: their requests, the answers, and their handler calls. */
 import type { Revision } from "../../src/store/store.ts";
+import { Diary } from "../sagas/diary.ts";
 import type { Input } from "./handlers.ts";
 
 /** A request to create a task. `n` is in its input, so the task can be identified. */
@@ -58,6 +59,7 @@ export interface Sighting {
 
 /** Records what processes know. */
 export class Ledger {
+  readonly diary: Diary = new Diary();
   readonly orders: Order[] = [];
   readonly runs: Run[] = [];
   readonly waits: Wait[] = [];

@@ -5,6 +5,7 @@
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
+import { withSagas } from "../sagas/plan-sagas.ts";
 import type { Role } from "./actor.ts";
 import { type Act, planAct, type Uses } from "./acts.ts";
 import { withByName, withLimits } from "./limits.ts";
@@ -99,7 +100,7 @@ export function planOf(seed: number): Plan {
   const queues = chance.happens(0.5) ? QUEUES : QUEUES.slice(0, 1);
   const cast = planCast(chance, queues, chanceFor(seed, "awake"));
   const calm = chance.happens(0.07);
-  return {
+  return withSagas({
     seed,
     cast,
     rates: calm ? NO_FAULTS : planRates(chance),
@@ -107,7 +108,7 @@ export function planOf(seed: number): Plan {
     incidents: calm ? [] : planIncidents(chance, cast, busyMs),
     busyMs,
     clean: chance.happens(0.3),
-  };
+  });
 }
 
 /** Whether it has no faults, and nobody takes tasks by id. */

@@ -17,6 +17,8 @@ import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
+import { hasSagas } from "../sagas/plan-sagas.ts";
+import { RunsOracle } from "../sagas/runs-oracle.ts";
 import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
 import { codecFor, decodedBatch, plainKeysIn } from "./codec.ts";
@@ -41,6 +43,8 @@ export interface Report {
   readonly ends: number;
   readonly virtualMs: number;
   readonly faults: ReadonlyMap<string, number>;
+  /** How often each operation on sagas has taken effect. */
+  readonly played?: ReadonlyMap<string, number>;
 }
 
 const PEACE_MS_MAX = 400_000;
@@ -69,6 +73,12 @@ const LASTING = [
 /** The time after the last accident until everything is back to normal. */
 const SETTLED_MS = 5_000;
 
+/** The time until a caller that has died in an operation starts again. */
+const REBIRTH_MS = 300;
+
+/** The Beat finishes a removal that its caller has left within this time. */
+const REMOVAL_MS_MAX = 90_000;
+
 /** The longest lease, including its delay. */
 const LEASE_MS_MAX = 40_000;
 
@@ -91,6 +101,7 @@ class World {
   readonly #network: Network;
   readonly #ledger = new Ledger();
   readonly #oracle: Oracle;
+  readonly #runs: RunsOracle;
   readonly #actors = new Map<string, Actor>();
   readonly #incidents: Incidents;
   /** Acts under way except waits, by the life that executes them. */
@@ -107,11 +118,13 @@ class World {
     this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     this.#network = new Network(this.#scheduler, chanceFor(seed, "network"));
-    this.#network.hasTags = hasTags(plan);
+    this.#runs = new RunsOracle(this.#oracle, this.#ledger.diary, this.#network);
+    const sagas = hasSagas(plan);
+    this.#network.hasTags = hasTags(plan) || sagas;
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
     const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);
     const codecOf = (life: SimLife) => (plan.codec ? codecFor(life, hasFaults) : undefined);
-    const world = { seed, network: this.#network, ledger: this.#ledger, declares, codecOf };
+    const world = { seed, network: this.#network, ledger: this.#ledger, declares, sagas, codecOf };
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
     this.#network.storage.listen((stored) => {
@@ -119,12 +132,14 @@ class World {
       const batch = plan.codec ? decodedBatch(stored) : stored;
       const when = { at: this.#scheduler.now, late: this.#network.writer?.late === true };
       const { skewMsMax, skewRangeMs, beatSkewMsMax } = this.#incidents;
-      this.#oracle.step(batch, when, skewMsMax, { rangeMs: skewRangeMs, beatMs: beatSkewMsMax });
+      const skews = { rangeMs: skewRangeMs, beatMs: beatSkewMsMax };
+      this.#runs.step(batch, this.#oracle.step(batch, when, skewMsMax, skews));
     });
     this.#ledger.isCompacted = (revision) => revision < this.#network.storage.compactRevision;
     this.#ledger.onRun = (run) => {
       this.#oracle.attempts.started(run);
       this.#oracle.limits.started(run);
+      this.#runs.started(run);
     };
     this.#ledger.onOtherwise = (id, what) => this.fail("W3", id, what);
   }
@@ -147,12 +162,14 @@ class World {
       ends: this.#oracle.ends,
       virtualMs: this.#scheduler.now,
       faults: this.#network.faults,
+      played: this.#ledger.diary.played,
     };
   }
 
   async run(): Promise<void> {
     await this.#busy();
     if (!this.#over()) await this.#peace();
+    if (!this.#over()) await this.#removals();
     if (!this.#over() && this.#plan.clean) await this.#clean();
     if (!this.#over()) this.#oracle.finish();
   }
@@ -198,6 +215,12 @@ class World {
       ledger: this.#ledger,
       note: (what) => this.#scheduler.note(`${process.name} ${what}`),
       also: (more) => this.#begin(more, doer),
+      die: () => {
+        this.#ledger.diary.count("dead caller");
+        actor?.kill();
+        this.#scheduler.after(REBIRTH_MS, () => actor?.start());
+      },
+      doubts: () => process.doubts ?? 0,
     };
     this.#begin(act, doer);
   }
@@ -279,6 +302,14 @@ class World {
     const hasDead = faults.has("kill") && this.#scheduler.now < this.#peaceAt + LEASE_MS_MAX;
     if (faults.has("watchSilent") || hasDead) return [];
     return this.#oracle.limits.stuck(this.#scheduler.now);
+  }
+
+  /** A forgotten step may stay half removed until its workflow runs again, or is removed. */
+  async #removals(): Promise<void> {
+    const begun = [...this.#runs.removing].filter((id) => !id.includes("/"));
+    const left = () => begun.filter((id) => this.#runs.removing.has(id));
+    await this.#until(REMOVAL_MS_MAX, () => left().length === 0);
+    for (const id of left()) this.fail("R3", id, "nobody finishes its removal");
   }
 
   async #clean(): Promise<void> {

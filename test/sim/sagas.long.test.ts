@@ -1,0 +1,27 @@
+import { expect, test } from "vitest";
+import { findingText } from "../../sim/oracle/finding.ts";
+import { hasSagas } from "../../sim/sagas/plan-sagas.ts";
+import { planOf } from "../../sim/world/plan.ts";
+import { runPlan } from "../../sim/world/run.ts";
+
+const WORLDS = 80;
+
+/** A refused operation shows little, so each of these must take effect in some world. */
+const PLAYED = [
+  ...["retry", "retry from", "retry rerun", "retry input", "retry in", "retry by the parent"],
+  ...["resolve step", "edit input", "edit in", "remove", "erase", "dead caller"],
+  ...["again", "restart by the caller", "restart by the worker", "restart by the Beat"],
+  ...["undo", "nested undo", "failed undo", "run beside old work", "why of a waiting run"],
+  ...["ask", "callback", "stream"],
+];
+
+test(`sagas: ${WORLDS} worlds play every operation, and break no invariant`, async () => {
+  const played = new Set<string>();
+  const plans = Array.from({ length: 3 * WORLDS }, (_, at) => planOf(1_001 + at));
+  for (const plan of plans.filter(hasSagas).slice(0, WORLDS)) {
+    const report = await runPlan(plan);
+    expect(report.findings.map((each) => `seed ${plan.seed}: ${findingText(each)}`)).toEqual([]);
+    for (const what of report.played?.keys() ?? []) played.add(what);
+  }
+  expect(PLAYED.filter((what) => !played.has(what))).toEqual([]);
+}, 300_000);
