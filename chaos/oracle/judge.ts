@@ -1,7 +1,8 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
 import type { Finding, Invariant, SagaInvariant } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
-import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
+import { removingKey } from "../../src/task/keys/step-keys.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-model.ts";
 import type { Heard } from "../observer.ts";
@@ -70,7 +71,7 @@ export function judge(run: Case): Verdict {
     if (each.fence <= last) oracle.attempts.started(each);
   }
   oracle.finish();
-  findings.push(...oracle.findings);
+  findings.push(...oracle.findings.filter((each) => !isOlderRetry(each, run)));
   // A late request may create a task again after its removal; the new one has its own story.
   const again = madeAgain(history);
   const own = evidence.otherwise.filter(({ subject }) => !again.has(subject.replace(/#.*/, "")));
@@ -103,6 +104,18 @@ function rerunRows(run: Case): Row[] {
       `${n(keys.pieces)}, ${keys.shared} in two releases`,
     ),
   ];
+}
+
+/**
+ * Whether a finding only says that a workflow continues without its steps, after a retry of 0.4.0
+ * with another input. That removes them first, and deletes `removing/{id}` as the new run begins.
+ */
+function isOlderRetry({ invariant, revision, subject }: Finding, run: Case): boolean {
+  if (!run.isBeside || invariant !== "W7") return false;
+  const { events = [] } = run.history.find((each) => each.revision === revision) ?? {};
+  const has = (type: string, key: string) =>
+    events.some((it) => it.type === type && it.key === key);
+  return has("delete", removingKey(subject)) && has("put", taskKey(subject, "spec"));
 }
 
 /** The ids of tasks that were created more than once. */
