@@ -54,7 +54,9 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     name: "a key that outlives its workflow",
     bug: "A cart's second purchase gets the idempotency key of the first one, and is not charged.",
     source: "an earlier etask, in which the id of a child was its key",
-    edits: [{ file: KEYS, find: "[id, createdAt, sequence];", replace: "[id];" }],
+    edits: [
+      { file: KEYS, find: "[spec.id, spec.createdAt, spec.sequence];", replace: "[spec.id];" },
+    ],
     caughtBy: ["R6"],
     when: "No fault: a workflow with a child is removed, and its id is used again.",
     plan: definePlan({
