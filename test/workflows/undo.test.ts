@@ -132,6 +132,28 @@ test.each(["2s", "1m"])(
   },
 );
 
+test.each([0, 3_000])(
+  "undo: totalTimeout takes no try from the undo of a loser that fails after %i ms",
+  async (ms) => {
+    let tries = 0;
+    await using t = await started(
+      async (ctx, { book, sleep }) => {
+        const undo = async () => (++tries < 3 ? sleep(ms).then(fail("busy")) : undefined);
+        await ctx.race({
+          room: () =>
+            book(ctx, "room", { undo, undoRetry: { attempts: 3, delay: "5m" } }).then(() =>
+              ctx.waitFor(go),
+            ),
+          late: () => ctx.sleep("late", 100),
+        });
+      },
+      { totalTimeout: "2s" },
+    );
+    expect(await t.end()).toMatchObject({ state: "failed", error: { code: "ATTEMPT_TIMEOUT" } });
+    expect(tries).toBe(3);
+  },
+);
+
 test("undo: one that fails is loud, the others run, and a retry resumes it", async () => {
   let isBroken = true;
   await using t = await started(async (ctx, { book, did }) => {

@@ -264,7 +264,8 @@ export class Executor {
       patienceMs: patienceOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),
-      verdict: (end, tries, retry) => stepOutcome(run, this.#deps, end, { tries, retry }),
+      verdict: (end, tries, retry, isUndo = false) =>
+        stepOutcome(run, this.#deps, end, { tries, retry, isUndo }),
     });
   }
 

@@ -123,9 +123,9 @@ function hostOf(
     },
     policy: {
       timeout: task.timeout === undefined ? undefined : resolveTimeout(task.timeout),
-      judge: async (end, tries, retry) => {
+      judge: async (end, tries, retry, isUndo) => {
         const facts = { attempt, spec, task, settings: {}, now: clock.now(), chance: 0.5 };
-        return stepVerdict({ ...facts, step: { tries, retry } }, end, false);
+        return stepVerdict({ ...facts, step: { tries, retry, isUndo } }, end, false);
       },
       claimTry: () => true,
       timedOut: nothing,

@@ -25,7 +25,7 @@ export function stepOutcome(
   end: unknown,
   step: NonNullable<Judged["step"]>,
 ): Outcome {
-  const timedOut = run.aborted === "timeout" && !run.overall;
+  const timedOut = run.aborted === "timeout" && (!run.overall || step.isUndo);
   if (run.aborted !== undefined && !timedOut) return unfinished(run, deps, end);
   // A function is timed by itself; the inputs of a chunk share the attempt's time.
   return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);

@@ -48,7 +48,12 @@ export interface Judged {
   /** A random number in [0, 1). */
   readonly chance: number;
   /** For a step that is a function: its number of failures, and its own retry policy, if any. */
-  readonly step?: { readonly tries: number; readonly retry: RetryRecord | undefined };
+  readonly step?: {
+    readonly tries: number;
+    readonly retry: RetryRecord | undefined;
+    /** `totalTimeout` does not apply to it (rule 11). */
+    readonly isUndo: boolean;
+  };
 }
 
 /** These facts about an attempt, as of now. */
@@ -157,8 +162,8 @@ export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
 /** Most times in a row that an agent may stop while it has a task; then the task may be why. */
 const STOPS_MAX = 3;
 
-function isOverAfter({ spec, now }: Judged, delayMs: number): boolean {
-  return spec?.deadlineAt !== undefined && now + delayMs >= spec.deadlineAt;
+function isOverAfter({ spec, now, step }: Judged, delayMs: number): boolean {
+  return !step?.isUndo && spec?.deadlineAt !== undefined && now + delayMs >= spec.deadlineAt;
 }
 
 function again(

@@ -21,9 +21,14 @@ export class AttemptPolicy implements HostPolicy {
     return this.#run.timeout;
   }
 
-  async judge(end: unknown, tries: number, retry: RetryRecord | undefined): Promise<Outcome> {
+  async judge(
+    end: unknown,
+    tries: number,
+    retry: RetryRecord | undefined,
+    isUndo: boolean,
+  ): Promise<Outcome> {
     await this.pausesLimit(end);
-    return this.#options.verdict(end, tries, retry);
+    return this.#options.verdict(end, tries, retry, isUndo);
   }
 
   /** Pauses the limit of the task if an error asks for it. Returns true if it did. */

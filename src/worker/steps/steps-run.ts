@@ -66,7 +66,7 @@ export interface StepsOptions {
   /** A place in the queue for the next task that it starts. */
   nextSequence(): string;
   /** The outcome after `tries` failures, by the policy of a step or else that of the task. */
-  verdict(end: unknown, tries: number, retry: RetryRecord | undefined): Outcome;
+  verdict(end: unknown, tries: number, retry: RetryRecord | undefined, isUndo?: boolean): Outcome;
   /** Wakes the task, whose next call of the handler is to stay awake for `awakeMs`. */
   wake(awakeMs: number): void;
 }

@@ -82,7 +82,12 @@ export interface HostPolicy {
   /** The task's time limits. */
   readonly timeout: TimeoutRecord | undefined;
   /** Applies the retry policy, of the step or else of the task, to what a try has thrown. */
-  judge(end: unknown, tries: number, retry: RetryRecord | undefined): Promise<Outcome>;
+  judge(
+    end: unknown,
+    tries: number,
+    retry: RetryRecord | undefined,
+    isUndo: boolean,
+  ): Promise<Outcome>;
   /** Whether the limits allow a retry now. `isSameAttempt`: the step failed in this attempt. */
   claimTry(isSameAttempt: boolean): boolean;
   /** A function has exceeded the task's time limit. */

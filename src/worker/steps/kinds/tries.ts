@@ -158,7 +158,7 @@ export class Tries {
     }
     const end =
       why === "timeout" ? this.#timeoutError(thrown === call ? undefined : thrown) : thrown;
-    const outcome = await host.policy.judge(end, call.attempt, this.retry);
+    const outcome = await host.policy.judge(end, call.attempt, this.retry, call.isUndo);
     this.count = call.attempt;
     const at = host.runtime.clock.now();
     if (outcome.kind === "failed") {
