@@ -55,6 +55,7 @@ export class Agenda {
   readonly mortal = new WeakSet<object>();
   /** Without a record, everything happens as early as it can. */
   readonly #record: Map<Key, Entry[]> | undefined;
+  readonly #runs: readonly Entry[];
   readonly #gap: Gap | undefined;
   readonly #taken = new Set<Entry>();
   #items: Item[] = [];
@@ -68,6 +69,7 @@ export class Agenda {
     for (const entry of record ?? []) {
       this.#record?.set(entry.key, [...(this.#record.get(entry.key) ?? []), entry]);
     }
+    this.#runs = record?.filter(({ key }) => key.startsWith("run ")) ?? [];
     this.#gap = gap;
   }
 
@@ -93,7 +95,21 @@ export class Agenda {
     const fits = (entry: Entry) =>
       entry.at >= from && (mayLead || entry.order >= this.#order) && !this.#taken.has(entry);
     const entry = this.#record?.get(key)?.find(fits);
-    return entry && entry.at <= until ? entry : undefined;
+    return entry && entry.at <= until && (isExact || !this.#isOfLaterRun(entry))
+      ? entry
+      : undefined;
+  }
+
+  /** The steps of a new run have the names of the old ones, but start only after these. */
+  #isOfLaterRun({ key, order }: Entry): boolean {
+    const [, verb, about = ""] = /^(\w+) (.*)$/s.exec(key) ?? [];
+    const isBelow = (path: string) =>
+      verb === "start"
+        ? path === ""
+        : about.startsWith(`${path}/`) || about.startsWith(`${path} race`);
+    return this.#runs.some(
+      (run) => run.order > this.#order && run.order < order && isBelow(run.key.slice(4)),
+    );
   }
 
   /** Whether the record has this key after that place, and before the present. */
@@ -123,7 +139,9 @@ export class Agenda {
   /** Calls `action` at the next entry with this key, however late, if there is one. */
   when(key: Key, action: () => void): () => void {
     const entry = this.#record?.get(key)?.find(({ order }) => order > this.#order);
-    return entry ? this.#add({ at: entry.at, order: entry.order, action }) : () => {};
+    return entry && !this.#isOfLaterRun(entry)
+      ? this.#add({ at: entry.at, order: entry.order, action })
+      : () => {};
   }
 
   /** Something that no record shows. It comes first in its millisecond. */

@@ -13,11 +13,14 @@ const FATES = ["long", "awake", "asleep", "stop", "cancel", "downtime", "crash",
 type Fated = (typeof FATES)[number];
 
 const TWISTS = [...FATES, "totalTimeout", "cancel and retry", "retry from", "deploy"] as const;
-type Twist = (typeof TWISTS)[number] | "bad deploy";
+type Twist = (typeof TWISTS)[number] | "bad deploy" | "retry with input";
 
 const SOME: Shares = { undo: 0.25, again: 0.15, since: 0.05, ask: 0.08 };
 
-/** The modes for rules 11 to 14. Each uses all their features, and one of them most. */
+/**
+ * The modes for rules 11 to 14. Each uses all their features, and one of them most. In `hurry` and
+ * `input`, a new run mostly begins without a pause, while tasks of the old one are still stopping.
+ */
 const FEATURES = {
   undo: { shares: { ...SOME, undo: 0.7 }, fates: [...TWISTS, "cancel", "retry"] },
   again: { shares: { ...SOME, again: 1 }, fates: TWISTS },
@@ -25,6 +28,11 @@ const FEATURES = {
   deploy: { shares: { ...SOME, since: 0.4 }, fates: ["deploy"] },
   ask: { shares: { ...SOME, ask: 0.45 }, fates: TWISTS },
   rollback: { shares: { ...SOME, undo: 0.5 }, fates: ["bad deploy"] },
+  hurry: {
+    shares: { ...SOME, undo: 0.6, again: 0.25 },
+    fates: ["retry", "cancel and retry", "cancel and retry", "retry from", "long"],
+  },
+  input: { shares: { ...SOME, undo: 0.5, ask: 0.15 }, fates: ["retry with input"] },
 } as const satisfies Record<string, { shares: Shares; fates: readonly Twist[] }>;
 type Feature = keyof typeof FEATURES;
 
@@ -94,7 +102,11 @@ async function caseOfFate(seed: number, mode: Fated): Promise<Case> {
 }
 
 /** The setting for a mode of rules 11 to 14. */
-async function twistOf(fate: Twist, program: Program, next: () => number) {
+async function twistOf(
+  fate: Twist,
+  program: Program,
+  next: () => number,
+): Promise<Setting | undefined> {
   const pick = picker(next);
   const play = (setting = {}) => playModel(program, setting);
   const calm = await play();
@@ -111,6 +123,13 @@ async function twistOf(fate: Twist, program: Program, next: () => number) {
       const [retryAt, from] = [calm.lastAt + pick([700, 2_000]), pick(calm.retryPoints)];
       return calm.state === "waiting" || !from ? undefined : { awake, retryAt, from };
     }
+    case "retry with input":
+      return {
+        awake,
+        ...(pick([true, false]) && { cancelAt }),
+        retryAt: calm.lastAt,
+        input: "new",
+      };
     case "deploy":
       return { ...(settingOf("downtime", calm, next) as Setting), deploys: true as const };
     case "bad deploy": {
@@ -130,8 +149,11 @@ async function caseOfFeature(seed: number, mode: Feature): Promise<Case> {
   const fate = picker(random.next)<Twist>(fates);
   // The rules do not say how long work may ignore a `totalTimeout`.
   const failing = fate.includes("retry") || fate === "totalTimeout";
-  const program = generate(random, { plain: false, timed: true, failing, shares });
-  return { program, setting: await twistOf(fate, program, random.next) };
+  const lingering = mode === "hurry" || mode === "input";
+  const program = generate(random, { plain: false, timed: true, failing, lingering, shares });
+  const setting = await twistOf(fate, program, random.next);
+  const hurries = lingering && setting?.retryAt !== undefined && random.next() < 0.8;
+  return { program, setting: hurries ? { ...setting, retryAt: 0 } : setting };
 }
 
 const isFeature = (mode: Mode): mode is Feature => mode in FEATURES;
@@ -189,10 +211,12 @@ export async function judge(
   // For a program that is not timed, a downtime is no more than a crash.
   const downAt = program.timed ? undefined : setting.downtime?.from;
   const crashAt = setting.crash ? engine.gap?.from : downAt;
+  // Another input repeats all laps, and a plan knows only the last one.
+  const plan = setting.input && program.laps ? undefined : engine.plan;
   const differences = [
     ...model.violations,
     ...compare(judged(model), judged(engine), { timed: program.timed, crashAt }),
-    ...(engine.plan ? checkPlan(program, engine.lines, engine.plan) : []),
+    ...(plan ? checkPlan(program, engine.lines, plan) : []),
   ];
   const record = engine.record.map(({ at, order, key }) => `${at} ms, no. ${order}: ${key}`);
   const section = (name: string, lines: readonly string[]) => [name, ...lines].join("\n  ");

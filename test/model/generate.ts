@@ -24,6 +24,11 @@ export interface Flavour {
   readonly timed: boolean;
   /** For a manual retry: more failures, and no work that outlives its workflow. */
   readonly failing: boolean;
+  /**
+   * Tasks outlive the run that has started them: there are more children, their work may ignore its
+   * signal, and most undos are theirs, so that the workflow ends without waiting for them.
+   */
+  readonly lingering?: boolean;
   readonly shares?: Shares;
 }
 
@@ -72,14 +77,14 @@ class Generator {
   }
 
   work(id = this.id("w"), failShare = 0.12): Work {
-    const { failing, timed } = this.#flavour;
+    const { failing, timed, lingering } = this.#flavour;
     const fails = timed && this.chance(failShare * (failing ? 2 : 1));
     return {
       id,
       ms: this.chance(0.1) ? 0 : this.ms(),
       ...(fails && { fails: this.pick([1, 1, 2, 9]) }),
       ...(fails && failing && this.chance(0.8) && { heals: true }),
-      ...(!failing && this.chance(0.2) && { stubborn: true }),
+      ...((!failing || lingering) && this.chance(0.2) && { stubborn: true }),
     };
   }
 
@@ -97,6 +102,7 @@ class Generator {
   /** Its id begins with "f", because it is a function. */
   undo(step: string): { undo?: Undo } {
     if (!this.uses("undo")) return {};
+    if (this.#flavour.lingering && !this.#inChild && this.chance(0.85)) return {};
     const work = this.work(`fu${step}`, this.#flavour.failing ? 0.1 : 0.15);
     const { retry } = this.tryOptions(work);
     // Draws no number, so that a seed keeps the rest of its program.
@@ -152,7 +158,10 @@ class Generator {
       return !without.includes(kind) && (kind !== "child" || depth > 0);
     });
     const undoable = this.uses("undo") && this.chance(0.5);
-    const kind = this.pick(undoable ? (["step", "step", "run"] as const) : kinds);
+    const isChild = this.#flavour.lingering && kinds.includes("child") && this.chance(0.4);
+    const kind = isChild
+      ? "child"
+      : this.pick(undoable ? (["step", "step", "run"] as const) : kinds);
     const id = this.id(kind === "step" ? "f" : "s");
     const base = { id, name: this.chance(0.1) ? `${this.pick(ODD_NAMES)}${id}` : id };
     const works = (min: number, max: number) => this.some(min, max, () => this.work());

@@ -338,6 +338,24 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     shownBy: { program: INSTALL_ON_A_VM, setting: { awake: 0, retryAt: 2_000 } },
   },
   {
+    rule: 12,
+    bug: "a retry does not wait for the tasks of the old run",
+    edits: [
+      edit(
+        "src/broker/retry/begin-run.ts",
+        "sequence, hasOpenSteps }",
+        "sequence, hasOpenSteps: false }",
+      ),
+    ],
+    shownBy: { mode: "hurry", seeds: [2, 11] },
+  },
+  {
+    rule: 12,
+    bug: "the next round does not wait for the tasks of the last one",
+    edits: [edit("src/worker/run/start-over.ts", "state.steps === 1 &&", "false &&")],
+    shownBy: { mode: "again", seeds: [1, 25] },
+  },
+  {
     rule: 13,
     bug: "since is true wherever the old code has been",
     edits: [edit(WORKFLOW, "!history.hasPassed(", "true || history.hasPassed(")],
@@ -353,7 +371,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 14,
     bug: "a workflow that starts over leaves its senders waiting",
     edits: [edit(WORKFLOW, "this.answers.refuseRest();", ";")],
-    shownBy: { mode: "again", seeds: [28, 40] },
+    shownBy: { mode: "again", seeds: [40] },
   },
   {
     rule: 14,

@@ -28,25 +28,13 @@ export class Mailbox {
     isOpen: boolean,
   ): Promise<string> {
     const known = this.#byId.get(`${name} ${id}`);
-    if (known) return known.answer;
+    if (known?.answer !== undefined) return Promise.resolve(known.answer);
     if (!isOpen) return Promise.resolve("TASK_ENDED");
-    let reply: Letter["reply"] = () => {};
-    const answer = new Promise<string>((resolve) => {
-      reply = resolve;
-    });
-    const letter = {
-      name,
-      value,
-      asks,
-      stamp: this.#sim.stamp(),
-      at: this.#sim.agenda.now,
-      order: this.#sim.agenda.order,
-      reply,
-      answer,
-    };
+    const { now: at, order } = this.#sim.agenda;
+    const letter = known ?? { name, value, asks, stamp: this.#sim.stamp(), at, order, senders: [] };
     if (id !== undefined) this.#byId.set(`${name} ${id}`, letter);
-    this.#unread.push(letter);
-    return answer;
+    if (!known) this.#unread.push(letter);
+    return new Promise((resolve) => letter.senders.push(resolve));
   }
 
   oldest(name: string | undefined): Letter | undefined {
@@ -77,14 +65,33 @@ export class Mailbox {
     const [, letter] = waits.filter(([, each]) => each.name === name).at(-1) ?? [];
     if (!letter || this.#answered.has(letter)) throw coded("STEP_MISUSED");
     this.#answered.add(letter);
-    letter.reply(value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
+    reply(letter, value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
   }
 
-  startOver(): void {
-    for (const { reply } of this.#read) reply("SIGNAL_REFUSED");
+  /** Rule 14: refuses what was received by a wait that is forgotten. */
+  refuseAllBut(kept: readonly (Letter | undefined)[]): void {
+    for (const letter of this.#read) if (!kept.includes(letter)) reply(letter, "SIGNAL_REFUSED");
   }
 
+  /** Rule 12: another input discards the unread signals with their ids, but no question. */
+  discardUnread(): void {
+    const discarded = this.#unread.filter(({ asks }) => !asks);
+    for (const [id, letter] of this.#byId) if (discarded.includes(letter)) this.#byId.delete(id);
+    for (const letter of discarded) this.#unread.splice(this.#unread.indexOf(letter), 1);
+  }
+
+  /** The senders stop waiting. After a manual retry, their signals can still get an answer. */
   end(): void {
-    for (const { reply } of [...this.#read, ...this.#unread]) reply("TASK_ENDED");
+    for (const letter of [...this.#read, ...this.#unread]) tell(letter, "TASK_ENDED");
   }
+}
+
+function tell({ senders }: Letter, answer: string): void {
+  for (const sender of senders.splice(0)) sender(answer);
+}
+
+/** Only the first answer counts. */
+function reply(letter: Letter, answer: string): void {
+  letter.answer ??= answer;
+  tell(letter, letter.answer);
 }

@@ -143,6 +143,8 @@ export class Tries {
     this.#enter("running");
     onStart?.(this.#next.isFurther);
     if (home) this.#agenda.mortal.add(own.signal);
+    else if (this.#agenda.now > (stop.heardBy ?? Number.POSITIVE_INFINITY))
+      this.#agenda.violate(`${this.#place.label} has started after it was barred`);
     if (limits) {
       const giveUp = () => finish({ error: new Error("timeout") });
       this.#abort({ ms: limits.soft });

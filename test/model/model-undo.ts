@@ -77,16 +77,11 @@ export function undoOf(
 }
 
 /** Resolves once these steps, which have been told to stop, have ended. */
-export async function stopped(
-  sim: Simulation,
-  facts: readonly Fact[],
-  needsBeat = false,
-): Promise<void> {
+export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<void> {
   const { agenda } = sim;
   const open = facts.filter((fact) => !fact.result);
-  const beat =
-    needsBeat || facts.some(({ kind, result }) => kind === "map" && !result) ? BEAT_MS : 0;
-  if (open.length === 0 && beat === 0) return;
+  const beat = open.some(({ kind }) => kind === "map") ? BEAT_MS : 0;
+  if (open.length === 0) return;
   const from = agenda.now;
   await sim.until(() => !open.some(isRunning));
   await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.delay + beat - from) / 2));

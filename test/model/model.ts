@@ -16,6 +16,8 @@ import { Again, coded, type Handler, type Outcome, outcomeOf, type Task } from "
 import { type Fact, Scope, type Simulation, Step } from "./simulation.ts";
 
 const scopes = new AsyncLocalStorage<Scope>();
+/** How long the Beat may take to notice that the tasks of an earlier run have ended. */
+const DEFERRAL_MS = 1_000;
 
 /** One workflow. Its facts outlive a call of its handler; its steps do not. */
 export class Workflow {
@@ -37,7 +39,9 @@ export class Workflow {
   /** After a deploy: the steps of the call before, whose work goes on. */
   #inherited: Step[] = [];
   #handler: Handler = () => {};
+  /** The input of this round, and of the first one. */
   #input: unknown;
+  #given: unknown;
   /** Whether the handler is running. It is not while its steps are undone. */
   #isLive = false;
   #isUnwinding = false;
@@ -47,8 +51,8 @@ export class Workflow {
   #intended: Ending | undefined;
   #cancelled = false;
   #cancelStamp = 0;
-  /** Whether `again` has cancelled tasks. */
-  #hasForgotten = false;
+  /** The steps of all its runs that are tasks or maps. */
+  readonly #tasks: Step[] = [];
   #deadline: number | undefined;
   #beganAt: number | undefined;
   #now = 0;
@@ -56,8 +60,6 @@ export class Workflow {
   #last = 0;
   /** Whether the handler is reacting to its call or to an event, and not to I/O of its own. */
   #isInTurn = false;
-  /** Whether a worker has called the handler for this run, or will. */
-  #call: "unseen" | "coming" | "made" = "unseen";
   /** The end of its handler is not stored yet. */
   #isLeaving = false;
   /** The delivery that the agenda has, and the events of which it was chosen. */
@@ -80,15 +82,56 @@ export class Workflow {
     [this.ending, this.#intended, this.#cancelled] = [undefined, undefined, false];
     [this.#handler, this.#onEnd, this.#beganAt] = [handler, onEnd, undefined];
     this.hasReturnedLate &&= intended !== undefined;
-    if (!ending) this.#input = input;
+    const isAnother = ending !== undefined && !isDeepStrictEqual(input, this.#given);
+    if (!ending || (isAnother && !intended)) [this.#input, this.#given] = [input, input];
     for (const fact of intended ? this.#facts.values() : []) {
       if (fact.undone && "error" in fact.undone)
         [fact.undoing, fact.undone] = [undefined, undefined];
     }
     // Rule 12: after a failed undo, a retry only runs that again.
-    if (intended) return void this.#unwind(intended);
-    if (ending) forget(this.#facts, ending, from);
-    this.#callHandler();
+    if (intended) {
+      const undo = () =>
+        this.#sim.agenda.passing(`run ${this.path}`).then(() => this.#unwind(intended));
+      void (this.#openTasks.length > 0 ? this.#oldTasksEnded().then(undo) : undo());
+      return;
+    }
+    if (isAnother) {
+      this.#forgetAll();
+      this.#mail.discardUnread();
+    } else if (ending) forget(this.#facts, ending, from);
+    this.#beginRun();
+  }
+
+  #beginRun(): void {
+    const steps: Step[] = [];
+    const call = () => this.#isLive && steps === this.#steps && this.#callHandler();
+    [this.#isLive, this.#steps] = [true, steps];
+    if (this.#openTasks.length === 0) call();
+    else void this.#oldTasksEnded().then(call);
+  }
+
+  /** Rule 12: no task of an earlier run starts any more, and the new run waits for their ends. */
+  async #oldTasksEnded(): Promise<void> {
+    const { agenda } = this.#sim;
+    for (const { stop } of this.#openTasks) stop.heardBy = agenda.now;
+    await this.#sim.until(() => this.#openTasks.length === 0);
+    await agenda.lag(DEFERRAL_MS);
+  }
+
+  /** The steps below it whose tasks have not ended, at any depth. */
+  get #openTasks(): Step[] {
+    return this.#tasks.flatMap((step) => {
+      const { busy, child } = step.fact;
+      const isOpen = busy.size > 0 || (child && !child.ending);
+      return [...(isOpen ? [step] : []), ...(child ? child.#openTasks : [])];
+    });
+  }
+
+  #forgetAll(): void {
+    this.#facts.clear();
+    this.#since.clear();
+    this.#racePlaces.clear();
+    this.#hasUndo = false;
   }
 
   /** Whether it has ended without having undone all. */
@@ -134,8 +177,9 @@ export class Workflow {
     this.#mail.rewind(inherited.length > 0);
     const call = async () => {
       if (!this.#isLive || steps !== this.#steps) return;
-      [this.#call, this.#isInTurn] = ["made", true];
+      this.#isInTurn = true;
       this.#beganAt ??= agenda.now;
+      this.#mail.refuseAllBut([...this.#facts.values()].map(({ letter }) => letter));
       [this.#now, this.#turn] = [this.#beganAt, []];
       const run = () => this.#handler(this.#input, this.#ctx());
       const outcome = await scopes.run(new Scope(), () => outcomeOf(run));
@@ -146,7 +190,6 @@ export class Workflow {
     };
     if (inherited.length > 0) return void call();
     const timing = { needsWorker: true, unless: () => !this.#isLive || steps !== this.#steps };
-    this.#call = agenda.find(`taken ${this.path}`, timing) ? "coming" : "unseen";
     agenda.expect(`taken ${this.path}`, timing, call);
   }
 
@@ -162,17 +205,19 @@ export class Workflow {
 
   /** Rule 12: only the unread signals are left. */
   #startOver(input: unknown): void {
+    const startOver = () => {
+      // A cancel does not wait for the functions of forgotten steps.
+      [this.#isLeaving, this.#running] = [false, new Set()];
+      [this.#input, this.#beganAt] = [input, undefined];
+      this.#forgetAll();
+      this.#beginRun();
+    };
     this.#leave();
-    this.#hasForgotten = this.#steps.some(({ isTask, fact }) => isTask && !fact.outcome);
-    this.#facts.clear();
-    this.#since.clear();
-    this.#racePlaces.clear();
-    // A cancel does not wait for the functions of forgotten steps.
-    this.#running = new Set();
-    this.#hasUndo = false;
-    this.#mail.startOver();
-    [this.#input, this.#beganAt] = [input, undefined];
-    this.#callHandler();
+    this.#isLeaving = true;
+    this.#mail.refuseAllBut([]);
+    const otherwise = () => this.#finish({ state: "cancelled" });
+    const timing = { needsWorker: true, unless: () => this.#cancelled, otherwise };
+    this.#sim.agenda.expect(`again ${this.path}`, timing, startOver);
   }
 
   /** Rule 13. */
@@ -192,7 +237,7 @@ export class Workflow {
   /** Its parent no longer needs it. It goes on until the cancel has reached it. */
   cancelSoon(): void {
     const cancel = () => this.cancel();
-    const unless = () => !this.#isLive || this.#cancelled || this.#call === "unseen";
+    const unless = () => !this.#isLive || this.#cancelled;
     const timing = { needsWorker: true, mayLead: true, unless, otherwise: cancel };
     this.#sim.agenda.expect(`cancel ${this.path}`, timing, cancel);
   }
@@ -339,7 +384,7 @@ export class Workflow {
     const facts = this.#steps.map(({ fact }) => fact);
     const tasks = [...this.#facts.values()].filter(({ kind }) => kind === "task" || kind === "map");
     await this.#storeUndoing();
-    await stopped(sim, tasks, this.#hasForgotten);
+    await stopped(sim, tasks);
     this.#isUnwinding = true;
     for (const step of lateResults(this.#steps)) {
       this.#now = Math.max(this.#now, step.fact.resultAt ?? 0);
@@ -359,15 +404,12 @@ export class Workflow {
       this.#mail.end();
       this.#onEnd(ending);
     };
-    // A child that is stopped at once may never have been created.
-    const unless = () => this.#call === "unseen" && this.#cancelled;
-    const timing = { needsWorker: true, unless, otherwise: end };
-    this.#sim.agenda.expect(`ended ${this.path}`, timing, end);
+    this.#sim.agenda.expect(`ended ${this.path}`, { needsWorker: true }, end);
   }
 
   #stop({ stop }: Step): void {
     const { agenda } = this.#sim;
-    if (!stop.signal.aborted) stop.heardBy = agenda.now + agenda.delay;
+    stop.heardBy ??= agenda.now + agenda.delay;
     stop.abort();
   }
 
@@ -402,6 +444,12 @@ export class Workflow {
       return step;
     }
     this.#facts.set(name, fact);
+    if (step.isTask) this.#tasks.push(step);
+    // A result counts even if it has arrived after the end of an earlier run.
+    if (kind !== "map" && fact.result && !fact.outcome && !fact.lostIn && !scope.lost) {
+      const { result: outcome, resultAt: at, resultStamp: stamp } = fact;
+      Object.assign(fact, { outcome, at, stamp, commit: 0, wasDelivered: true });
+    }
     if (kind !== "race" && kind !== "cleanup") fact.began ??= this.#sim.stamp();
     const before = this.#inherited.find((each) => each.fact === fact);
     if (before)
@@ -411,6 +459,11 @@ export class Workflow {
     return step;
   }
 
+  /** Whether this call of the handler has requested it, or has taken over its work. */
+  #isCurrent({ stop }: Step): boolean {
+    return [...this.#steps, ...this.#inherited].some((step) => step.stop === stop);
+  }
+
   #pathOf(name: string, kind: Step["kind"]): string {
     return `${this.path}/${keyOfStep(name, kind === "task" || kind === "map" ? "task" : "time")}`;
   }
@@ -418,9 +471,9 @@ export class Workflow {
   #record(step: Step, outcome: Outcome, at = this.#sim.agenda.now): void {
     // Rule 6: a map that was stopped gets no result, even if all of its tasks succeed.
     const isStoppedMap = step.kind === "map" && step.stop.signal.aborted;
-    if ("value" in outcome && !this.ending && !isStoppedMap)
+    if ("value" in outcome && !isStoppedMap)
       Object.assign(step.fact, { result: outcome, resultAt: at, resultStamp: this.#sim.stamp() });
-    if (!step.open || !this.#isLive || step.fact.outcome) return;
+    if (!step.open || !this.#isLive || step.fact.outcome || !this.#isCurrent(step)) return;
     const isWork = step.kind === "function" || step.isTask;
     step.fact.passesOn = "error" in outcome && step.passesOn(outcome.error);
     if (step.fact.passesOn) step.fact.began = this.#sim.stamp();
@@ -554,20 +607,23 @@ export class Workflow {
       new Tries(agenda, place, options, (outcome) => this.#record(step, outcome));
       return;
     }
-    // As the guide says of a retry: with another input, a workflow begins anew.
-    if (!isDeepStrictEqual(fact.input, input) && !fact.child?.hasFailedUndo) delete fact.child;
-    fact.input = input;
-    fact.child ??= new Workflow(this.#sim, fact.path);
-    const { child } = fact;
+    const child = fact.child ?? new Workflow(this.#sim, fact.path);
     const flow: Handler = (given, ctx) => {
       if (!fact.hasBegun || !fact.undo || fact.undone) onStart();
       return task.flow(given, ctx);
     };
-    child.start(flow, input, (ending) => {
-      if (ending.state !== "cancelled") this.#record(step, ending);
-    });
-    if (stop.signal.aborted) child.cancelSoon();
-    else stop.signal.addEventListener("abort", () => child.cancelSoon());
+    const start = () => {
+      fact.child = child;
+      child.start(flow, input, (ending) => {
+        if (ending.state !== "cancelled") this.#record(step, ending);
+      });
+      if (stop.signal.aborted) child.cancelSoon();
+      else stop.signal.addEventListener("abort", () => child.cancelSoon());
+    };
+    // A child that is stopped at once may never be created, or never be retried.
+    const timing = { needsWorker: true, unless: () => stop.signal.aborted };
+    if (agenda.find(`taken ${fact.path}`, timing)) start();
+    else agenda.expect(`taken ${fact.path}`, timing, start);
   }
 
   /** Rule 7: each branch has a scope; the first to settle wins, and that closes the others. */

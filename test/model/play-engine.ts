@@ -92,8 +92,8 @@ class Stage {
   }
 
   note(id: string, what: Line["what"], detail: string, time = this.#world.clock.now()): void {
-    if (what === "abort" || what === "answer")
-      this.recorder.note(what === "abort" ? `abort ${id}` : `answer ${id} ${detail}`);
+    if (what === "abort" || what === "end") this.recorder.note(`${what} ${id}`);
+    if (what === "answer") this.recorder.note(`answer ${id} ${detail}`);
     this.lines.push({
       id,
       what,
@@ -131,7 +131,7 @@ class Stage {
       begins: (id) => isDead() || this.recorder.note(`start ${id}`),
       wait: async (id, ms, signal, heeds) => {
         if (ms > 0) await clock.sleep(ms, heeds ? signal : undefined);
-        if (!isDead()) this.recorder.note(`end ${id}`);
+        if (!signal) this.recorder.note(`end ${id}`);
       },
     };
     const { child, all } = defineTasks(host, breaksAt);
@@ -165,8 +165,10 @@ class Stage {
   }
 
   /** Notes the plan, and retries. */
-  async retry(handle: TaskHandle<string>, { from }: Setting): Promise<void> {
-    const options = from === undefined ? {} : { from };
+  async retry(
+    handle: TaskHandle<string>,
+    options: { from?: string; input?: ChildInput },
+  ): Promise<void> {
     this.plan = await handle.retry({ ...options, dryRun: true });
     await handle.retry(options);
   }
@@ -227,7 +229,13 @@ export async function playEngine(
     if (stage.round > 0 || !isRetried(setting, ending)) return;
     if (stage.now < (retryAt ?? 0)) await clock.sleep((retryAt ?? 0) - stage.now);
     ended = false;
-    const retried = stage.retry(handle, setting);
+    const { from, input } = setting;
+    const mayChange = input !== undefined && Object(ending).error?.code !== "UNDO_FAILED";
+    const options = {
+      ...(from !== undefined && { from }),
+      ...(mayChange && { input: inputOf(program, input) }),
+    };
+    const retried = stage.retry(handle, options);
     await retried.then(follow, ({ message }) => stage.note("workflow", "outcome", message));
   };
   act(follow);

@@ -28,6 +28,8 @@ export interface Fate {
   readonly retryAt?: number;
   /** The step from which it is retried. Then it may also have succeeded. */
   readonly from?: string;
+  /** It is retried with another input, unless an undo has failed. It may have succeeded, too. */
+  readonly input?: string;
   /** The `since` nodes are new: only the worker after the downtime has them. */
   readonly deploys?: true;
   /** During the downtime, a worker has code that throws in place of these steps. */
@@ -78,8 +80,8 @@ function tasksOf(host: () => Host): Host["tasks"] {
 }
 
 /** The input of the workflow. */
-export function inputOf({ body, laps }: Program): ChildInput {
-  return { body, text: "input", ...(laps && { laps }) };
+export function inputOf({ body, laps }: Program, text = "input"): ChildInput {
+  return { body, text, ...(laps && { laps }) };
 }
 
 /** Sends the signals of a program. Who has asked notes the answer, or that none came in time. */
@@ -90,7 +92,7 @@ function sendAll(agenda: Agenda, root: Workflow, { signals }: Program, host: Hos
       if (ask === undefined) return;
       let isOver = false;
       const expect = (text: string, ms = 0) => {
-        const timing = { ms, unless: () => isOver };
+        const timing = { ms, needsWorker: ms === 0, unless: () => isOver };
         agenda.expect(`answer ${value} ${text}`, timing, () => {
           if (!isOver) host.note(value, "answer", text);
           isOver = true;
@@ -135,21 +137,26 @@ class Play {
         new Promise((resolve, reject) => {
           // The engine is not watched until work has ended that nothing waits for.
           const timing = { ms, isExact: true, maySkip: true, owner: signal };
-          const callOff = agenda.expect(`end ${id}`, timing, resolve);
-          if (!heeds) return;
-          signal?.addEventListener("abort", callOff);
-          signal?.addEventListener("abort", reject);
+          const callOff = agenda.expect(`end ${id}`, timing, () => {
+            signal?.removeEventListener("abort", stop);
+            resolve();
+          });
+          const stop = () => {
+            callOff();
+            agenda.expect(`end ${id}`, { ...timing, ms: 0 }, reject);
+          };
+          if (heeds && ms > 0) signal?.addEventListener("abort", stop);
         }),
     };
   }
 
-  start(from?: string): void {
+  start({ from, input }: Fate = {}): void {
     const onEnd = (ending: Ending) => {
       this.host.note("workflow", "outcome", outcomeText(ending));
       if (this.#round === 0 && isRetried(this.#fate, ending)) this.#retry();
     };
     const handler: Handler = (input, ctx) => runFlow(this.host, input as ChildInput, ctx);
-    this.root.start(handler, inputOf(this.#program), onEnd, from);
+    this.root.start(handler, inputOf(this.#program, input), onEnd, from);
   }
 
   loseWorker(): void {
@@ -183,7 +190,7 @@ class Play {
     }
     agenda.expect("retry ", { ms }, () => {
       this.#round = 1;
-      this.start(from);
+      this.start(this.#fate);
     });
   }
 
@@ -204,8 +211,11 @@ class Play {
 }
 
 /** Whether a workflow that has ended so gets its manual retry. */
-export function isRetried({ retryAt, from }: Fate, { state }: Pick<Ending, "state">): boolean {
-  return retryAt !== undefined && (state !== "succeeded" || from !== undefined);
+export function isRetried(
+  { retryAt, from, input }: Fate,
+  { state }: Pick<Ending, "state">,
+): boolean {
+  return retryAt !== undefined && (state !== "succeeded" || (from ?? input) !== undefined);
 }
 
 /** What an engine has done with a program. */

@@ -17,14 +17,16 @@ import { Workflow } from "../../src/worker/steps/engine/workflow.ts";
 export type Key = `${Verb} ${string}`;
 
 type Verb =
-  /** Seen by the work itself: a try begins, its signal aborts, or its time has passed. */
+  /** Seen by the work itself: a try begins, its signal aborts, or it ends. */
   | ("start" | "abort" | "end")
   /** Accepted by the store: a task's states, its cancel, a step's record, and a wait's deadline. */
   | ("taken" | "undoing" | "ended" | "cancel" | "stored" | "deadline")
+  /** The commit that begins a new run, and the first take of that run. */
+  | ("retry" | "again" | "run")
   /** A handler receives an event. */
   | "deliver"
   /** Done or seen from outside. */
-  | ("send" | "answer" | "retry" | "worker");
+  | ("send" | "answer" | "worker");
 
 export interface Entry {
   readonly key: Key;
@@ -55,7 +57,11 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
   const path = pathOf(host.attempt.id, step.kind === "race" ? undefined : step.key);
   const race = step.kind === "race" ? ` race ${(result as RaceRecord).winner}` : "";
   const signal = step.kind === "signal" && result !== undefined ? " signal" : "";
-  recorders.get(host.runtime.clock)?.note(`deliver ${path}${race}${signal}`);
+  const { clock } = host.runtime;
+  // This comes directly before the turn in which the handler gets it.
+  clock.nextTurn(
+    () => this.isClosed || recorders.get(clock)?.note(`deliver ${path}${race}${signal}`),
+  );
   return deliver.call(this, step, event);
 };
 
@@ -68,6 +74,9 @@ export class Recorder {
   onRetry = (): void => {};
   #order = 0;
   #hasEnded = false;
+  /** The rounds of workflows by id, and the paths of those whose new run has not been taken yet. */
+  readonly #rounds = new Map<string, number>();
+  readonly #renewed = new Set<string>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -89,6 +98,7 @@ export class Recorder {
       const read = () => JSON.parse(new TextDecoder().decode(event.entry.value));
       if (!event.key.startsWith("task/")) this.#step(pathOf(id, part), read());
       else if (part === "state") this.#state(pathOf(id), read());
+      else if (part === "spec") this.#spec(id, read());
       else if (part === "cancel") this.#add(`cancel ${pathOf(id)}`);
     }
   };
@@ -99,9 +109,18 @@ export class Recorder {
     else this.#add(`stored ${path}`);
   }
 
+  #spec(id: string, { round = 1 }: { round?: number }): void {
+    if (round > (this.#rounds.get(id) ?? 1)) {
+      this.#add(`again ${pathOf(id)}`);
+      this.#renewed.add(pathOf(id));
+    }
+    this.#rounds.set(id, round);
+  }
+
   #state(path: string, { state, undo }: { state: TaskState; undo?: number }): void {
     if (path === "" && this.#hasEnded && !isFinal(state)) {
       this.#add("retry ");
+      this.#renewed.add(path);
       this.onRetry();
     }
     if (path === "") this.#hasEnded = isFinal(state);
@@ -109,6 +128,7 @@ export class Recorder {
     // The cancel of a task that is not running is no request: it takes effect in its commit.
     if (state === "cancelled" || isUndoing) this.#add(`cancel ${path}`);
     if (isUndoing) this.#add(`undoing ${path}`);
+    if (state === "running" && this.#renewed.delete(path)) this.#add(`run ${path}`);
     if (state === "running") this.#add(`taken ${path}`);
     if (isFinal(state)) this.#add(`ended ${path}`);
   }

@@ -91,9 +91,9 @@ export interface Letter {
   readonly order: number;
   /** Whether its sender waits for an answer. Only then is the answer recorded. */
   readonly asks: boolean;
-  /** Tells those who have asked. Only the first call counts. */
-  readonly reply: (answer: string) => void;
-  readonly answer: Promise<string>;
+  /** Those who wait for its answer. */
+  readonly senders: ((answer: string) => void)[];
+  answer?: string;
 }
 
 /** The workflow, or a branch of a race. */
