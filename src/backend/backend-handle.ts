@@ -416,7 +416,7 @@ async function* watchOnce(
   const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
   const view = (): TaskView => {
     const task = joinTask([...known.values()], after);
-    if (!task) throw new TaskNotFoundError(id);
+    if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(id);
     return viewOf(task);
   };
   yield view();

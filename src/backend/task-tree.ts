@@ -20,7 +20,7 @@ import { stepOfTask, takeForgotten } from "../task/forgotten-steps.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
-import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
@@ -115,7 +115,7 @@ interface Node {
 /** Reads a task with its steps; `undefined` if it does not exist. */
 export async function readTree(store: Store, id: string): Promise<WholeTree | undefined> {
   const task = await readTask(store, id);
-  if (!task) return undefined;
+  if (!task || isBeingRemoved(task)) return undefined;
   const revision = Math.max(task.readRevision, await currentRevision(store));
   const root: Node = { stored: task, below: [], steps: new Map(), passed: {}, unread: [] };
   const nodes = new Map([[id, root]]);

@@ -27,8 +27,9 @@ import {
 } from "../task/keys/keyspace.ts";
 import { prefixOf, type RootFilter, rootTestOf } from "../task/query/filter.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import { joinTask } from "../task/read/task-reader.ts";
+import { joinTask, readOr } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
+import { decodeProgress } from "../task/records/entry-records.ts";
 
 const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 4_096;
@@ -200,6 +201,9 @@ function kindOf(event: WatchEvent, part: TaskPart | "attempt"): ChangeKind | und
       return event.entry.version === 1 ? "enqueued" : "edited";
     case "cancel":
       return "edited";
+    // The mark of a removal is reported when the task is gone.
+    case "progress":
+      return readOr(event.entry, decodeProgress)?.removing ? undefined : part;
     // Written together with a state.
     case "attempt":
       return "progress";

@@ -58,7 +58,7 @@ interface Tree {
   left?: readonly string[] | undefined;
   pollMs?: number;
   /** Removes them in the same way. */
-  removal?: AsyncGenerator<void, boolean>;
+  removal?: AsyncGenerator<void, boolean> | undefined;
   /** Time of its next turn, on the monotonic clock. */
   dueAt: number;
 }
@@ -156,8 +156,10 @@ class Leftovers implements ActingSink {
       return;
     }
     const { done, value: isEmpty } = await tree.removal.next();
-    if (done && isEmpty) await store.commit([removePart(task)]);
-    if (done) this.#forget(tree);
+    if (!done) return;
+    tree.removal = undefined;
+    const [result] = isEmpty ? await store.commit([removePart(task)]) : [];
+    if (result?.applied) this.#forget(tree);
   }
 
   /** Keeps a newer entry, in case the task was retried and has ended again. */

@@ -7,6 +7,7 @@ import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
 import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
+import { TaskCancellingError } from "../task/cancelling.ts";
 import { claimOf } from "../task/claim.ts";
 import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
@@ -18,6 +19,8 @@ import {
   type EnqueuedKind,
   type Middleware,
 } from "../task/define/middleware.ts";
+import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
+import { removeWorkflow } from "../task/remove-task.ts";
 import {
   type BeginNew,
   EnqueuedTally,
@@ -229,7 +232,24 @@ export class Producer {
       act({ store, one: (encoded) => this.#enqueue(encoded, store) }),
     );
 
+  /** The id of a task whose removal has begun is free, so that removal is finished first. */
   async #enqueue(
+    encoded: EncodedSpec,
+    store: BoundedStore,
+    signal?: SentSignal,
+  ): Promise<EnqueueReceipt> {
+    try {
+      return await this.#enqueueOnce(encoded, store, signal);
+    } catch (error) {
+      const { id } = encoded.spec;
+      if (!(error instanceof TaskCancellingError) || error.holder !== id) throw error;
+      const task = await readTask(store, id);
+      if (task && !(isBeingRemoved(task) && (await removeWorkflow(store, task)))) throw error;
+      return this.#enqueueOnce(encoded, store, signal);
+    }
+  }
+
+  async #enqueueOnce(
     encoded: EncodedSpec,
     store: BoundedStore,
     signal?: SentSignal,

@@ -6,6 +6,7 @@
  * whose version therefore counts the actions. The oldest records are deleted after the commit; if
  * that fails, the next action deletes them.
  */
+
 import { digestOf } from "../base/values/digest.ts";
 import { deleteRange } from "../store/delete-range.ts";
 import { PART_OPS_MAX } from "../store/limits.ts";
@@ -14,11 +15,12 @@ import { afterKey, prefixRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
 import { changeTask, type Decided, type Decision } from "./change.ts";
 import { cleanupWrite } from "./cleanup.ts";
+import { TaskNotFoundError } from "./failure.ts";
 import type { IfRevision } from "./if-revision.ts";
 import { actionKey, actionsPrefix } from "./keys/action-keys.ts";
 import { cleanupKey } from "./keys/cleanup-keys.ts";
 import { taskKey } from "./keys/keyspace.ts";
-import { readOr, type StoredTask } from "./read/task-reader.ts";
+import { isBeingRemoved, readOr, type StoredTask } from "./read/task-reader.ts";
 import { type TaskView, viewOf } from "./read/view.ts";
 import { COMMON, type Decoder, decoder } from "./records/record-members.ts";
 import { encodeRecord } from "./records/records.ts";
@@ -60,9 +62,13 @@ export async function actOnTask<T>(
   store: Store,
   id: string,
   action: ActionRecord,
-  decide: (task: StoredTask) => Promise<Decision<T>>,
+  act: (task: StoredTask) => Promise<Decision<T>>,
   seen?: IfRevision,
 ): Promise<Decided<T>> {
+  const decide = (task: StoredTask) => {
+    if (isBeingRemoved(task)) throw new TaskNotFoundError(id);
+    return act(task);
+  };
   if ((action.by ?? action.reason) === undefined) return changeTask(store, id, decide, seen);
   const list = action.action === "signal" ? "signals" : "changes";
   let rest: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;

@@ -1,9 +1,10 @@
 /** Entries by which the Beat checks a task at a given time, see `beat/deadlines.ts`. */
+
 import { del, put, type Write } from "../store/part.ts";
 import { deadlineKeyAt } from "./keys/keyspace.ts";
 import type { StoredTask } from "./read/task-reader.ts";
 import { type Form, formOf } from "./records/form.ts";
-import type { SpecRecord } from "./records/records.ts";
+import type { SpecRecord, StateRecord } from "./records/records.ts";
 
 /** The entries by which the Beat finds a task that has not started or ended in time. */
 export function deadlineWrites(spec: SpecRecord, form?: Form): Write[] {
@@ -12,8 +13,14 @@ export function deadlineWrites(spec: SpecRecord, form?: Form): Write[] {
   return [...times].map((at) => deadlineWrite(at, spec.id, form ?? formOf(spec)));
 }
 
-/** The writes that replace some entries by others. */
-export function deadlinesMoved(old: readonly Write[], next: readonly Write[]): Write[] {
+type Records = readonly [spec: SpecRecord, state: StateRecord];
+
+/** The writes that replace the entries of a task whose deadlines or form change. */
+export function deadlinesMoved(from: Records, to: Records): Write[] {
+  const [old, next] = [
+    deadlineWrites(from[0], formOf(...from)),
+    deadlineWrites(to[0], formOf(...to)),
+  ];
   const stale = old.filter(({ key }) => !next.some((write) => write.key === key));
   return [...next, ...stale.map(({ key }) => del(key))];
 }

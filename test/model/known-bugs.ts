@@ -370,7 +370,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 14,
     bug: "a workflow that starts over leaves its senders waiting",
-    edits: [edit(WORKFLOW, "this.answers.refuseRest();", ";")],
+    edits: [
+      edit("src/task/open-asks.ts", "readOr(sent, decodeSent)?.answer) return;", "sent) return;"),
+    ],
     shownBy: { mode: "again", seeds: [40] },
   },
   {

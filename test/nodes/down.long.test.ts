@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { readAcceptance } from "../../src/task/acceptances.ts";
+import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { readRestart } from "../../src/task/read/live-agents.ts";
 import { listNodePermits } from "../../src/task/read/node-permits.ts";
@@ -9,6 +10,7 @@ import { type AgentOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };
+const go = defineSignal("go");
 const SLOW = { timeout: 90_000 };
 
 /** Two nodes and a worker. Each fleet has its own definitions, so that tests can overlap. */
@@ -31,7 +33,18 @@ async function openFleet(ofNodeA: Partial<AgentOptions> = {}) {
     name: "rollout",
     run: async (_input: Input, ctx) => void (await ctx.map(reboot, [{ node: "a" }, { node: "b" }])),
   });
-  const tasks = { reboot, once, renew, rack, rollout };
+  /** Gives its node up, and restarts for a signal with another key. */
+  const moving = defineTask({
+    name: "moving",
+    limit: { key: ({ node }: Input) => (node === "c" ? "r2" : "r1"), unfinished: 1 },
+    run: async (input: Input, ctx): Promise<void> => {
+      if (input.node === "a") await ctx.waitFor(go, { timeout: 1 });
+      if (input.node !== "c") await ctx.run(once, input).catch(() => {});
+      const move = () => moving.signalOrStart({ node: "c" }, go, undefined, { id: "a" });
+      if (input.node === "a") await ctx.step("move", async () => void (await move()));
+    },
+  });
+  const tasks = { reboot, once, renew, rack, rollout, moving };
   const cluster = await openCluster(Object.values(tasks));
   const { app } = cluster;
   const [a] = await Promise.all([cluster.startAgent("a", ofNodeA), cluster.startAgent("b")]);
@@ -58,6 +71,21 @@ async function openFleet(ofNodeA: Partial<AgentOptions> = {}) {
     },
   };
 }
+
+test.concurrent(
+  "a restart with another key leaves the old permit with the node",
+  SLOW,
+  async () => {
+    await using fleet = await openFleet();
+    await fleet.start("moving", "a");
+    await fleet.goDown("1s");
+    await fleet.start("moving", "b");
+    await fleet.reaches("a", "succeeded");
+    expect(await fleet.app.tasks.get("a")).toMatchObject({ input: { node: "c" } });
+    expect((await fleet.reason("b", "limit")).text).toContain("etask agents forget a");
+    expect(fleet.nodesCalled()).toEqual(["a"]);
+  },
+);
 
 for (const name of ["reboot", "rack"] as const) {
   test.concurrent(`${name}: a dead node keeps the permit until it is forgotten`, SLOW, async () => {

@@ -176,3 +176,52 @@ test("a chunk with a corrected input starts over, and keeps its new steps", asyn
   expect(await world.drive(again.result())).toEqual(["good", "a"]);
   expect(ran.filter((row) => row === "good")).toHaveLength(1);
 });
+
+test("a restart by the worker is one start, and keeps a permit whose key stays", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const ending = createDeferred<void>();
+  const chat = defineTask({
+    name: "chat",
+    limit: [
+      { across: "all", starts: "3/1h" },
+      { across: "user", unfinished: 1, key: (text: string) => text.slice(0, 1) },
+    ],
+    run: async (text: string, ctx) => {
+      await ctx.waitFor(go);
+      ran.push(text);
+      await ending.promise;
+    },
+  });
+  const app = await world.app([chat]);
+  await app.createWorker().start();
+  await chat.signalOrStart("a1", go, 1, { id: "first" });
+  await world.until(() => ran.length > 0);
+  await chat.signalOrStart("a3", go, 1, { id: "other" });
+  await chat.signalOrStart("a2", go, 1, { id: "first" });
+  ending.resolve();
+  await world.clock.advance(5_000);
+  expect(ran).toEqual(["a1", "a2", "a3"]);
+});
+
+test("after another input, each attempt pays its budget until it has run a step", async () => {
+  await using world = createWorld();
+  const calls: number[] = [];
+  const call = defineTask({
+    name: "call",
+    limit: { starts: "1000/1h", cost: (tokens: number) => tokens },
+    retry: { attempts: 6, delay: "1s", backoff: "constant" },
+    run: async (tokens: number, ctx) => {
+      if (tokens === 1) return ctx.step("one", () => 1);
+      calls.push(tokens);
+      throw new Error("The model is busy.");
+    },
+  });
+  const app = await world.app([call]);
+  await app.createWorker().start();
+  const handle = await call.delay(1);
+  await world.drive(handle.result());
+  await handle.retry({ input: 400 });
+  await world.clock.advance(20_000);
+  expect(calls).toEqual([400, 400]);
+});

@@ -99,7 +99,7 @@ test.each(WAYS)("%s: the new run waits for old tasks and their undos", async (wa
   expect(log).toEqual([]);
   expect(await app.tasks.get("w")).toMatchObject({ state: "scheduled", dueAt: undefined });
   const permits = await world.store.range(prefixRange("permit/whole/"));
-  expect(permits.entries).toHaveLength(way === "again" ? 1 : 0);
+  expect(permits.entries).toHaveLength(way === "again" || way === "restart by the worker" ? 1 : 0);
   const [why] = (await world.drive(app.tasks.why("w"))).reasons;
   expect(why.code).toBe("earlier-steps");
   expect(why.text).toContain("w/site/vm is undoing its steps");
@@ -213,7 +213,9 @@ test("a failed undo outlives the run that has started it, at any depth", async (
   await app.createWorker().start();
   const handle = await outer.delay("a", { id: "w" });
   await world.drive(handle.settle());
-  expect(await world.drive((await handle.retry({ input: "b" })).result())).toBe(1);
+  const retried = await handle.retry({ input: "b" });
+  expect(retried.warnings).toEqual([expect.stringContaining("w/middle/inner could not be undone")]);
+  expect(await world.drive(retried.result())).toBe(1);
   const { items: letters } = await app.tasks.failed();
   expect(letters.map(({ id }) => id)).toEqual(["w/middle/inner"]);
 });

@@ -356,3 +356,26 @@ test("retry answers: a new answer reruns no handled failure", async () => {
   expect((await plan()).reruns).toEqual(["pay"]);
   expect((await plan({ rerun: ["approve"] })).reruns).toEqual(["approve"]);
 });
+
+test("retry answers: so is the token of a callback that is still open", async () => {
+  await using world = createWorld();
+  const { shop, quote, mail, pay, start } = createShop(world);
+  const flow = await start(async (ctx) => {
+    const price = await quote(ctx);
+    const approval = await ctx.callback("approve");
+    await mail(ctx, approval.token);
+    await approval.result();
+    await pay(ctx, price);
+  });
+  await flow.task.cancel();
+  expect(await flow.end()).toBe("cancelled");
+  expect((await flow.plan()).warnings).toContainEqual(
+    expect.stringMatching(
+      /keeps the token of "approve", which came after "quote".*--rerun approve/,
+    ),
+  );
+  await flow.retry({ rerun: ["approve", "mail"] });
+  await expect(flow.complete(shop.mails[0])).rejects.toMatchObject({ code: "CALLBACK_CLOSED" });
+  expect(await flow.complete()).toBe("succeeded");
+  expect(shop.paid).toEqual([200]);
+});

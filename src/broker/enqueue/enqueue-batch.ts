@@ -3,7 +3,7 @@ import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
-import { isOtherRequest, TaskCancellingError } from "../../task/cancelling.ts";
+import { mayRefuseJoin, TaskCancellingError } from "../../task/cancelling.ts";
 import { claimOf } from "../../task/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
@@ -126,8 +126,8 @@ export class EnqueueBatch {
     else this.#unknown.delete(index);
     // The holder of the claim is found when the task is sent by itself.
     if (!result.applied && !result.reads[0] && claimOf(spec) !== undefined) return undefined;
-    // So is whether the task with its id is being cancelled.
-    if (isOtherRequest(spec, result.reads[0])) return undefined;
+    // So is whether the task with its id is being cancelled or removed.
+    if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
       const receipt = receiptOf(spec, result);
       this.#receipts.set(index, receipt);

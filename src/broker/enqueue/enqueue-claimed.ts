@@ -46,7 +46,7 @@ export async function enqueueClaimed(
     copyInFlight ||= resent;
     const [same, entry] = reads;
     if (same) requireSameName(spec, same);
-    if (same) await requireJoinableById(store, spec, same);
+    if (same) await requireJoinableById(store, spec, reads);
     if (applied || same) return { id: spec.id, revision, created: applied };
     if ((entry?.modRevision ?? 0) === seen) throw nearlyFull(spec.id);
     const joined = entry && (await join(store, clock.now(), encoded, { entry, revision }));

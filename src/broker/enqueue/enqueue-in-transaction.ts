@@ -6,6 +6,7 @@
  * request instead (`broker/requests/`), as do all later calls. If the id was taken meanwhile, the
  * store keeps the spec under `refused/`, and the Beat decides what that means (`settleDeposit`).
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
 import {
@@ -18,11 +19,12 @@ import {
 } from "../../store/inbox.ts";
 import { del, keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
-import { ID_ADVICE, isOtherRequest, requireNotCancelling } from "../../task/cancelling.ts";
+import { ID_ADVICE, mayRefuseJoin, requireNotCancelling } from "../../task/cancelling.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { failureOf } from "../../task/failure.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import { removingKey } from "../../task/keys/step-keys.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
@@ -79,15 +81,15 @@ export async function depositTasks(
   tasks: readonly DepositedSpec[],
 ): Promise<EnqueueReceipt[]> {
   const named = tasks.filter(({ spec }) => spec.sequence !== undefined);
-  const keys = named.map(({ spec }) => taskKey(spec.id, "spec"));
+  const keys = named.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
   const found =
     keys.length > 0 ? await store.until(() => inbox.read(tx, [...keys, REQUEST_PREFIX])) : [];
   const known = new Map(found.map((each) => [each.key, unwritten(each)]));
   if (known.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
   for (const { spec } of named) {
     const there = known.get(taskKey(spec.id, "spec"));
-    if (!there || !isOtherRequest(spec, there)) continue;
-    const own = [taskKey(spec.id, "state"), taskKey(spec.id, "cancel")];
+    if (!there || !mayRefuseJoin(spec, [there, known.get(removingKey(spec.id))])) continue;
+    const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
     const records = (await store.until(() => inbox.read(tx, own))).map((each) => unwritten(each));
     requireNotCancelling(joinTask([there, ...records], 0), ID_ADVICE);
   }

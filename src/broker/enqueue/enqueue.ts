@@ -13,6 +13,7 @@ import { requireJoinableById } from "../../task/cancelling.ts";
 import { deadlineWrites } from "../../task/deadline-entries.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { removingKey } from "../../task/keys/step-keys.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { type JoiningCall, requireSameName } from "../../task/same-name.ts";
@@ -60,6 +61,7 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);
   otherwise.push(...claim.otherwise);
+  if (spec.sequence !== undefined && !spec.parent) otherwise.push(removingKey(spec.id));
   if (spec.agent !== undefined && spec.dueAt === undefined) {
     for (const expected of expectedEntry(spec, undefined))
       writes.push(put(expected.key, expected.value()));
@@ -95,7 +97,7 @@ export async function joinById(
 ): Promise<EnqueueReceipt> {
   try {
     const receipt = receiptOf(spec, refusal);
-    await requireJoinableById(store, spec, refusal.reads[0]);
+    await requireJoinableById(store, spec, refusal.reads);
     return receipt;
   } catch (error) {
     // The first copy of a part that was sent again may still arrive, and then be applied.

@@ -17,7 +17,7 @@ import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
-import { requireNotCancelling, TaskCancellingError } from "../../task/cancelling.ts";
+import { beingRemoved, requireNotCancelling, TaskCancellingError } from "../../task/cancelling.ts";
 import { taskAsRead } from "../../task/change.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import {
@@ -39,6 +39,7 @@ import type { StartSignals } from "../../task/read/unread-signals.ts";
 import { readStartSignals } from "../../task/read/unread-signals.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf, WITH_STEPS } from "../../task/records/form.ts";
+import type { StartRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeWorkflow } from "../../task/remove-task.ts";
@@ -46,7 +47,7 @@ import { idTakenError } from "../../task/same-name.ts";
 import { requireSameTags } from "../../task/tags.ts";
 import { withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
-import { inputByName } from "../moves/new-input.ts";
+import { inputByName, keepsLimits } from "../moves/new-input.ts";
 import { keyOfSent, readSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
 import { beginRun } from "../retry/begin-run.ts";
 import type { Way } from "../retry/next-run.ts";
@@ -95,9 +96,11 @@ export async function signalOrStart(
   const send = async () => {
     const read = await readRecords(store, id);
     const { task } = read;
+    // The removal has taken some of its signals and their ids already.
+    if (task && isBeingRemoved(task)) throw beingRemoved(id);
     if (task) requireAddressee(spec, task);
     const before = await readSent(store, sent, task ?? read);
-    if (task && before && before.modRevision >= task.createRevision && !isBeingRemoved(task)) {
+    if (task && before && before.modRevision >= task.createRevision) {
       return { id, revision: before.modRevision, created: false };
     }
     if (task) requireNotCancelling(task, "Send the signal again when it has ended.");
@@ -114,7 +117,7 @@ export async function signalOrStart(
       writes: [
         ...base.writes,
         ...signalWrites(read, state, signal, { at, sequence }).writes,
-        put(startKey(id), WITH_STEPS.encode({ value: spec.input, at })),
+        put(startKey(id), WITH_STEPS.encode(startRecord(spec, at))),
         put(signalCheckKey(id, at, FIRST_CHECK_MS), new Uint8Array()),
       ],
       witness: sent,
@@ -169,13 +172,13 @@ async function restartPart(
   call: SpecRecord,
   signalsRead: number,
 ): Promise<Part | undefined> {
-  const way = { is: "restart", input: { value: call.input }, signalsRead, call } as const;
+  const way = { is: "restart", signalsRead, call } as const;
   try {
     return await beginRun(store, task, way, { clock, sequence: call.sequence as string });
   } catch (error) {
     if (error instanceof TaskNotEndedError) throw new TaskCancellingError(task.id, error.message);
     if (!(error instanceof TaskNotFoundError)) throw error;
-    // The removal has taken some of its signals and their ids already, so it must be completed.
+    // A release before 0.5.0 has begun to remove it, without hiding it.
     await removeWorkflow(store, task);
     return undefined;
   }
@@ -185,11 +188,24 @@ async function restartPart(
 export async function restartFor(
   store: Store,
   spec: SpecRecord,
-  { input, read: signalsRead }: StartSignals,
+  { call = {}, read: signalsRead }: StartSignals,
 ): Promise<Way> {
-  const isLimited = withOwnLimits(spec).limits !== undefined;
-  const changed = isLimited ? await inputByName(store, spec, input) : { value: input };
-  return { is: "restart", input: changed, signalsRead };
+  const { value, limits, agent } = call;
+  // Without the definition, or before 0.5.0, the caller has not computed the limits.
+  const isKnown = limits !== undefined || withOwnLimits(spec).limits === undefined;
+  const input =
+    isKnown && !keepsLimits(spec) ? { value, limits } : await inputByName(store, spec, value);
+  return { is: "restart", input: { ...input, agent }, signalsRead };
+}
+
+function startRecord(spec: SpecRecord, at: number): StartRecord {
+  const { input: value, limits, agent, byName, limitsGiven } = spec;
+  return {
+    value,
+    at,
+    ...(limits && !byName && !limitsGiven && { limits }),
+    ...(agent && { agent }),
+  };
 }
 
 function requireFits(id: string, part: Part): void {

@@ -50,8 +50,10 @@ export async function holdingPermits(store: Store, owner: PermitOwner, part: Par
   const { spec, state: from, stateRevision: since, calls } = owner;
   const written = part.writes.find(({ key }) => key === taskKey(spec.id, "state"));
   const to = written?.op === "put" ? decodeState(written.value) : from;
+  // Another input may give a workflow other keys.
+  const dropsKept = from?.kept !== undefined && to?.kept === undefined;
   // A permit that a handler has left behind may be freed after its workflow was retried or removed.
-  const steps = !to || (to.steps === 1 && (isFinal(to.state) || !written));
+  const steps = !to || (to.steps === 1 && (isFinal(to.state) || !written || dropsKept));
   const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to, since));
   const mayBeAtNode = steps || calls !== "none";
   if (!isCertain && !(mayBeAtNode && (await hasNodes(store, since)))) return part;

@@ -62,7 +62,7 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
   // A try that was interrupted has no record. Its key has the input, so it can only come back with
   // the second change. Until then, a task without steps keeps its ordinary form.
-  if (state.steps !== 1 && spec.newInputs === undefined) return counted;
+  if (state.steps !== 1 && (spec.newInputs ?? spec.round) === undefined) return counted;
   const next = nextRound(counted);
   return { ...next, firstRound: next.round };
 }

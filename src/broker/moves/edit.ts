@@ -6,7 +6,7 @@ import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duratio
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/change.ts";
-import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved } from "../../task/deadline-entries.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
 import type { EditOptions, Reschedule } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
@@ -15,12 +15,11 @@ import { requirePriority, requireQueue } from "../../task/keys/names.ts";
 import type { RetryChoice } from "../../task/manual-retry.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, ownDueAt } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { whoAndWhy } from "./cancel.ts";
 import type { NewInput } from "./change-spec.ts";
-import { changedSpec } from "./change-spec.ts";
+import { changedSpec, isOtherInput } from "./change-spec.ts";
 import { move } from "./move.ts";
 import { waitingState } from "./next-state.ts";
 
@@ -110,7 +109,8 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   const readyAt = moves ? Math.max(edit.dueAt, at) : undefined;
   const spec = changedSpec(task, { input: edit.input, readyAt });
   const place = { ...positionOf(spec, task.state), ...movedTo(edit) };
-  const { calls, kept, ...counts } = current;
+  const { paid: _forOldInput, ...unpaid } = current;
+  const { calls, kept, ...counts } = isOtherInput(task.spec, edit.input) ? unpaid : current;
   // Permits that the task has kept may belong to another key now, or to the node of its old input.
   const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
   const keeps = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
@@ -123,9 +123,8 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
   const state = waitingState({ ...waits, ...place }, dueAt, at, dated);
-  const before = deadlineWrites(task.spec, formOf(task.spec, current));
   const isSame = !moves && spec.round === task.spec.round;
-  const also = isSame ? [] : deadlinesMoved(before, deadlineWrites(spec, formOf(spec, state)));
+  const also = isSame ? [] : deadlinesMoved([task.spec, current], [spec, state]);
   return move(task, state, { spec, also });
 }
 

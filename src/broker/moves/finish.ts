@@ -43,7 +43,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import { redefined, released, retried, sleeps, snoozed, startsOver } from "./wait-again.ts";
+import { redefined, released, retried, sleeps, snoozed, waitsWith } from "./wait-again.ts";
 
 /** Set in the end of a workflow that has undone all of its steps. */
 type Undone = { readonly undone?: true };
@@ -238,7 +238,7 @@ export function finishPart(
       return retried(attempt, outcome, facts);
     case "snoozed":
       return facts.startOver
-        ? startsOver(attempt, facts.startOver, facts)
+        ? waitsWith(attempt, facts.startOver, facts)
         : snoozed(attempt, outcome, facts);
     case "released":
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);

@@ -60,7 +60,8 @@ export async function inputByName(
   return { value, limits: await withoutDeclaredKeys(store, name, limits), byName };
 }
 
-function keepsLimits({ limitsGiven, byName }: SpecRecord): boolean {
+/** Whether the limits of a task came with its call, so that no input changes them. */
+export function keepsLimits({ limitsGiven, byName }: SpecRecord): boolean {
   return Boolean(limitsGiven || byName?.includes("limit"));
 }
 

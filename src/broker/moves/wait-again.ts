@@ -15,7 +15,7 @@ import {
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
-import { deadlinesMoved, deadlineWrite, deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved, deadlineWrite } from "../../task/deadline-entries.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -104,32 +104,21 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
 export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
   // Kept permits would pass for those of all its limits, so it takes them again.
   const { kept: _some, ...waits } = waiting(attempt, attempt.state.attempt - 1, facts.at);
-  return waitsWith(attempt, spec, waits, facts);
+  return waitsWith(attempt, { spec, state: waits, writes: [] }, facts);
 }
 
-/** The task starts over, as `retry/next-run.ts` has decided. */
-export function startsOver(attempt: Attempt, next: StartOver, facts: FinishFacts): FinishPart {
+/** The task waits with another spec, as it does when it starts over (`retry/next-run.ts`). */
+export function waitsWith(attempt: Attempt, next: StartOver, facts: FinishFacts): FinishPart {
   const { spec, state, writes } = next;
+  const last = requireSpec(attempt, facts);
   const form = formOf(spec, state);
   const also = [
+    ...deadlinesMoved([last, attempt.state], [spec, state]),
+    ...(form === formOf(last, attempt.state) ? [] : permitsMoved(attempt, state, form)),
     ...writes,
-    ...(form === formOf(requireSpec(attempt, facts), attempt.state)
-      ? []
-      : permitsMoved(attempt, state, form)),
     ...facts.also.filter(({ key }) => !writes.some((write) => write.key === key)),
   ];
   return waitsAgain(attempt, state, { ...facts, also, next: spec });
-}
-
-function waitsWith(attempt: Attempt, next: SpecRecord, state: StateRecord, facts: FinishFacts) {
-  const { spec } = facts;
-  const [before, form] = [formOf(spec ?? attempt.ready, attempt.state), formOf(next, state)];
-  const also = [
-    ...deadlinesMoved(spec ? deadlineWrites(spec, before) : [], deadlineWrites(next, form)),
-    ...(form === before ? [] : permitsMoved(attempt, state, form)),
-    ...facts.also,
-  ];
-  return waitsAgain(attempt, state, { ...facts, also, next });
 }
 
 function requireSpec({ id }: Attempt, { spec }: FinishFacts): SpecRecord {

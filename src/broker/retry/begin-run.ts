@@ -9,7 +9,9 @@ import type { Clock } from "../../base/time/clock.ts";
 import { del, keyAbsent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
+import { tasksAbove } from "../../task/above.ts";
 import { taskAsRead } from "../../task/change.ts";
+import { deadlineWrites } from "../../task/deadline-entries.ts";
 import { discardedSignals } from "../../task/discarded-signals.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -18,7 +20,9 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isBeingRemoved } from "../../task/read/task-reader.ts";
 import { currentState, editionOf } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
+import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import { isUndoing } from "../../task/undo.ts";
 import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import type { Edit } from "../moves/edit.ts";
@@ -79,7 +83,8 @@ export async function beginRun(
     spec,
     guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],
     also: [
-      ...nextRunWrites(last, way, { ...run, spec }),
+      ...deadlineWrites(spec, formOf(spec, run.state)),
+      ...nextRunWrites(last, way, run),
       ...lastAttempt(task, last.state),
       ...parts.flatMap(({ writes }) => writes),
     ],
@@ -97,7 +102,9 @@ const NOTHING: Part = { guards: [], writes: [] };
  * them first. If that was interrupted, such a retry still needs none of them.
  */
 async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Promise<Part> {
-  const key = removingKey(task.id);
+  // A child whose undo has failed can be retried by itself, and is removed with its workflow.
+  const [root = task.id] = isUndoing(task.state) ? tasksAbove(task.spec) : [];
+  const key = removingKey(root);
   const begun = await getSince(store, key, task.readRevision);
   if (!begun) return { guards: [keyAbsent(key)], writes: [] };
   if (!isAnew || isBeingRemoved(task)) throw new TaskNotFoundError(task.id);

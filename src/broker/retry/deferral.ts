@@ -17,13 +17,12 @@ import { del, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { stepEnded } from "../../task/belongings.ts";
-import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved } from "../../task/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { overWrite } from "../../task/over.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { ownDueAt } from "../../task/records/current.ts";
-import { formOf } from "../../task/records/form.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
@@ -69,8 +68,7 @@ function startPart(task: StoredTask, at: number): Part {
   const state = waitingState(last, dueAt, at, true);
   const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
-  const form = formOf(spec, state);
-  const deadlines = deadlinesMoved(deadlineWrites(task.spec, form), deadlineWrites(spec, form));
+  const deadlines = deadlinesMoved([task.spec, last], [spec, state]);
   return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
 }
 

@@ -13,15 +13,14 @@
  * have not ended, the run is deferred (`deferral.ts`).
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { digestOf } from "../../base/values/digest.ts";
 import { del, type Write } from "../../store/part.ts";
-import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
 import type { TakenInput } from "../../task/define/taken-input.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { overWrite } from "../../task/over.ts";
-import { formOf } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { Counts, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
@@ -46,7 +45,8 @@ export type Way =
   | { readonly is: "again"; readonly input: TakenInput }
   | {
       readonly is: "restart";
-      readonly input: NewInput;
+      /** Default: that of `call`. */
+      readonly input?: NewInput;
       readonly signalsRead: number;
       /** The spec that the call would have enqueued, if its caller restarts the task. */
       readonly call?: SpecRecord;
@@ -93,22 +93,17 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
 
 const OLD_STEPS = "its earlier steps to stop";
 
-/** What the commit of a new run writes besides its spec and state. */
+/** What the commit of a new run writes besides its spec, its state and their entries. */
 export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
   const { id } = spec;
   const hasEnded = isFinal(task.state.state);
-  const before = hasEnded ? [] : deadlineWrites(task.spec, formOf(task.spec, task.state));
   const past = [
     // A cancel that came too late for the last run does not affect this one.
     ...(hasEnded ? [taskKey(id, "cancel")] : []),
     ...(hasEnded && state.steps === 1 && !state.deferred ? [overKey(id)] : []),
     ...(way.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
   ];
-  return [
-    ...deadlinesMoved(before, deadlineWrites(spec, formOf(spec, state))),
-    ...(state.deferred ? [overWrite(id, state.at)] : []),
-    ...past.map(del),
-  ];
+  return [...(state.deferred ? [overWrite(id, state.at)] : []), ...past.map(del)];
 }
 
 function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
@@ -122,7 +117,7 @@ function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
   if (way.is === "restart") {
     const { input, signalsRead, call } = way;
     const spec = call ? asCalled(task.spec, call) : withoutLastRun(task.spec);
-    const change = { ...(!call && { input }), readyAt, startsOver: "restart" } as const;
+    const change = { input, readyAt, startsOver: "restart" } as const;
     return { ...changedSpec({ ...task, spec }, change), signalsRead };
   }
   const { input } = way.edit;
@@ -185,6 +180,6 @@ function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord):
     ...(keepsSteps && { told, toldAt, undo: isUndoing(last) ? undo : undo && UNDO.declared }),
     ...(isSameWork && (last.attempt > 0 || last.firstAt) && firstStartOf(last)),
     ...(isSameWork && trace !== undefined && { trace }),
-    ...(way.is === "again" && kept && { kept }),
+    ...(kept && (way.is === "again" || isDeepStrictEqual(next.limits, spec.limits)) && { kept }),
   });
 }

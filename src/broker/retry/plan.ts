@@ -11,7 +11,9 @@ import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
 import { stepOfTask } from "../../task/forgotten-steps.ts";
+import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
+import { findingsIn } from "../../task/lasting-findings.ts";
 import { isPaused } from "../../task/paused.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -86,11 +88,29 @@ export async function planRetry(
   const warnings = isOnce && !isUndoing(task.state) ? aboutAtMostOnce(run, [run.task], []) : [];
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
   const { repeats: _forParents, ...plan } = mergedPlan([
-    { reruns: [], keeps: [], warnings, lateResults },
+    {
+      reruns: [],
+      keeps: [],
+      warnings: [...warnings, ...(await aboutFailedUndos(store, task))],
+      lateResults,
+    },
     steps,
   ]);
   requireListed(task.id, edit, plan.reruns);
   return plan;
+}
+
+/** A failed undo does not hold a retry back, so a person has to decide about it. */
+async function aboutFailedUndos(store: Store, { id, state }: StoredTask): Promise<string[]> {
+  if (state?.steps !== 1 || isUndoing(state)) return [];
+  const { entries } = await store.range(findingRange(`${id}/`), { limit: LATE_RESULTS_MAX });
+  const found = await findingsIn(store, entries, ({ root }) => root === id);
+  const ids = found.flatMap(({ task }) => task?.id ?? []);
+  if (ids.length === 0) return [];
+  return [
+    `The steps of ${firstFew(ids, NAMES_SHOWN)} could not be undone, and their effects remain. ` +
+      `Repair that first: etask tasks why ${ids.at(-1)}`,
+  ];
 }
 
 async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place): Promise<Part> {

@@ -1,4 +1,5 @@
 /** What a person must check before a manual retry, because the history cannot tell. */
+
 import { firstFew } from "../../base/text/first-few.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
@@ -8,7 +9,14 @@ import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";
 import { beginningOf } from "./steps-from.ts";
-import { cameAfter, isAnswered, isVisible, sendersOfOldToken, workAround } from "./waits.ts";
+import {
+  cameAfter,
+  isAnswered,
+  isVisible,
+  sendersOfOldToken,
+  waitsOfRun,
+  workAround,
+} from "./waits.ts";
 
 /** The most names that one warning lists. */
 export const NAMES_SHOWN = 5;
@@ -55,17 +63,26 @@ export function aboutKeptAnswers(
   const hasParts = (key: string) =>
     within.includes(key) || (forgets.has(key) && isMap(run, key) && hasDoneWork(run, key));
   const repeated = reruns.filter((key) => isVisible(run, key));
-  return keeps
-    .filter((key) => isAnswered(run, key))
+  // The token of an open callback is with a person who has seen the successful steps before it.
+  const hasSentToken = (wait: string) =>
+    !endOfStep(run, wait) &&
+    keeps.includes(beginningOf(run, wait)) &&
+    reruns.includes(wait) &&
+    !run.task.spec.retried?.senders?.length;
+  return waitsOfRun(run)
+    .filter((key) => (keeps.includes(key) && isAnswered(run, key)) || hasSentToken(key))
     .flatMap((wait) => {
-      const seen = repeated.filter((key) => cameAfter(run, wait, key, hasParts(key)));
+      const isOpen = hasSentToken(wait);
+      const seen = repeated
+        .filter((key) => !isOpen || (forgets.has(key) && hasDoneWork(run, key)))
+        .filter((key) => cameAfter(run, wait, key, hasParts(key)));
       if (above.length + seen.length === 0) return [];
       const [name = ""] = namesInPlan(run, [wait], path);
       const { askers } = workAround(run, wait, keeps);
       const does = beginningOf(run, wait) === wait ? "asks for it" : "sends its token";
       const also = `, and --rerun STEP for the step that ${does}, among ${list(askers)}`;
       return [
-        `The retry keeps the answer to ${shown(name)}, which came after ` +
+        `The retry keeps the ${isOpen ? "token of" : "answer to"} ${shown(name)}, which came after ` +
           `${quotedNames([...above, ...namesInPlan(run, seen, path)])}. That runs again, so the ` +
           `answer may no longer apply. To wait for a new one, pass --rerun ${shellWord(name)}` +
           `${askers.length > 0 ? also : ""}.`,

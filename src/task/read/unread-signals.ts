@@ -9,6 +9,7 @@ import { taskKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
 import { signalInKey, signalsRange } from "../keys/step-keys.ts";
 import { decodeSpec } from "../records/decode.ts";
+import type { StartRecord } from "../records/mail.ts";
 import { decodeMail } from "../records/mail.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
@@ -50,9 +51,9 @@ export async function readUnread(
 
 /** What `signalOrStart` has sent to a task. */
 export interface StartSignals {
-  /** The revision and the input of the last call; 0 if there was none. */
+  /** The revision and the record of the last call; 0 if there was none. */
   readonly revision: Revision;
-  readonly input: unknown;
+  readonly call: Partial<StartRecord> | undefined;
   readonly read: number;
   readonly unread: number;
 }
@@ -64,11 +65,11 @@ export async function readStartSignals(
   since: Revision,
 ): Promise<StartSignals> {
   const start = await getSince(store, startKey(id), since);
-  if (!start) return { revision: 0, input: undefined, read: 0, unread: 0 };
+  if (!start) return { revision: 0, call: undefined, read: 0, unread: 0 };
   const { modRevision: revision, version: sent } = start;
   const all = await readUnread(store, id, Math.max(since, revision));
   const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
-  return { revision, input: readOr(start, decodeMail)?.value, read: sent - unread, unread };
+  return { revision, call: readOr(start, decodeMail), read: sent - unread, unread };
 }
 
 /** Whether a run that succeeds starts again: not if it was started for a signal and read none. */

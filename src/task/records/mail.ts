@@ -1,7 +1,9 @@
 /** Signals that a task has not received yet. */
+
 import { decodeJson } from "../../base/values/json.ts";
 import type { Entry } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
+import type { SpecRecord } from "./records.ts";
 
 /** `mail/{id}#{signal}/{sequence}` */
 export interface MailRecord {
@@ -12,6 +14,12 @@ export interface MailRecord {
   readonly ask?: string;
   /** Set if `signalOrStart` sent the signal. */
   readonly starts?: 1;
+}
+
+/** `mail/{id}#/~start/input`: the input of the last `signalOrStart`, and what follows from it. */
+export interface StartRecord extends Pick<SpecRecord, "limits" | "agent"> {
+  readonly value?: unknown;
+  readonly at: number;
 }
 
 /** `mail/{id}#/~sent/{digest}` */
@@ -36,8 +44,3 @@ export function decodeMail(bytes: Uint8Array): MailRecord {
 export function inOrder(entries: readonly Entry[]): Entry[] {
   return entries.toSorted((a, b) => a.createRevision - b.createRevision);
 }
-
-/** The answer to a signal that a workflow has received in a run which it has given up. */
-export const STARTED_OVER: NonNullable<SentRecord["answer"]> = {
-  error: { name: "Error", message: "The workflow started over without answering." },
-};

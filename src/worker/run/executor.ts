@@ -369,7 +369,7 @@ export class Executor {
         ? place.run(spec, context)
         : callHandler(run, input, context, this.#deps.rehearsal));
       if (run.workflow) {
-        await run.workflow.returned(result);
+        await run.workflow.returned();
         const cancelled = await lateReturn(run.workflow, result);
         if (cancelled) return cancelled;
         result = await readOut(result);

@@ -34,7 +34,7 @@ import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-o
 import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
-import { isDeferred } from "../../task/records/current.ts";
+import { isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
@@ -112,7 +112,8 @@ export class OutcomeRecorder {
     const { costs } = run.attempt;
     const paid = costs && (await costs.close(decided.kind === "snoozed" && !!decided.unbegun));
     const [ending, facts] = [run.ending(), this.#facts(run, writes)];
-    const attempt = paid ? { ...ending, state: { ...ending.state, paid } } : ending;
+    const state = paid && { ...ending.state, paid: paysAgain(run, decided) ? {} : paid };
+    const attempt = state ? { ...ending, state } : ending;
     this.#deps.retries.ending(attempt, decided);
     for (let outcome = decided; ; ) {
       let ended: Ended | undefined;
@@ -291,6 +292,12 @@ export class OutcomeRecorder {
     if (task?.retention !== undefined) return resolveRetention(task.retention);
     return this.#deps.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
+}
+
+/** After another input a task counts as having steps, but pays for each attempt until it has one. */
+function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
+  if (spec?.firstRound === undefined || loopRound(spec) > 1) return false;
+  return journal?.isEmpty === true && outcome.kind !== "asleep" && !("step" in outcome);
 }
 
 /** A task has begun if any call of its attempt was accepted, even if the last one was not. */

@@ -11,6 +11,7 @@ import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { untilReleased } from "../../task/loop-hold.ts";
+import { refuseAsks } from "../../task/open-asks.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
@@ -75,6 +76,9 @@ export async function endWithNextRun(
     { kind: "snoozed", delayMs: 0 },
     { ...facts, startOver },
   );
-  if (ended && hasOpenSteps) deferredRuns.note(id);
+  if (ended?.kind !== "snoozed") return ended;
+  if (hasOpenSteps) deferredRuns.note(id);
+  // After a failure, the next attempt refuses them.
+  await refuseAsks({ store, runtime }, attempt, run.journal?.openAsks ?? []).catch(() => {});
   return ended;
 }

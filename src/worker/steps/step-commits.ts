@@ -20,7 +20,7 @@ import { keyAbsent, type Part, put } from "../../store/part.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
 import { type Attempt, attemptHolds, withSteps } from "../../task/attempt.ts";
-import { deadlinesMoved, deadlineWrites } from "../../task/deadline-entries.ts";
+import { deadlinesMoved } from "../../task/deadline-entries.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { ADMISSION_KEY, handKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
@@ -144,7 +144,7 @@ export class StepCommits implements HostCommits {
       put(witness, encodeState(spec, state)),
       ...(moves ? [put(handKey(worker, hand), form.encode(taken))] : []),
       ...(moves ? permitsMoved(attempt, state, form) : []),
-      ...(moves ? deadlinesMoved(deadlineWrites(spec, before), deadlineWrites(spec, form)) : []),
+      ...(moves ? deadlinesMoved([spec, attempt.state], [spec, marked]) : []),
       ...part.writes,
     ];
     const { applied, revision } = await send({ guards: part.guards, writes, witness });

@@ -23,6 +23,7 @@ import { START } from "../../../task/history-position.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { recordKey } from "../../../task/keys/step-keys.ts";
 import { keptIn, ManualRetry } from "../../../task/manual-retry.ts";
+import { openAsksIn } from "../../../task/open-asks.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
@@ -218,6 +219,16 @@ export class Journal {
   get areTasksOver(): boolean {
     const keys = [...this.tasks.keys(), ...this.#records.keys()];
     return this.isLoaded && !this.#hasForgottenTasks && !keys.some((key) => this.mayRun(key));
+  }
+
+  /** Whether this run has recorded no step. */
+  get isEmpty(): boolean {
+    return this.isLoaded && this.#records.size + this.tasks.size === 0;
+  }
+
+  /** The asks that this run has received and not answered (rule 14). */
+  get openAsks(): readonly string[] {
+    return openAsksIn(this.#records);
   }
 
   /** Whether a child may have steps of its own, which can outlast it. */

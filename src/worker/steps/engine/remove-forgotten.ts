@@ -7,26 +7,17 @@ import { cancelTask } from "../../../broker/moves/cancel.ts";
 import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
-import { del, keyUnchanged, type Part, put } from "../../../store/part.ts";
-import { getSince } from "../../../store/read-since.ts";
+import { del, type Part } from "../../../store/part.ts";
 import { tasksBetween } from "../../../task/above.ts";
 import { attemptHolds } from "../../../task/attempt.ts";
 import { stepEnded } from "../../../task/belongings.ts";
 import { isCallbackWait } from "../../../task/callback-token.ts";
 import { taskAsRead } from "../../../task/change.ts";
-import { attachedKey, stepOfTask } from "../../../task/forgotten-steps.ts";
-import {
-  inputsRange,
-  mailRange,
-  recordKey,
-  sentKey,
-  sentRange,
-} from "../../../task/keys/step-keys.ts";
+import { stepOfTask } from "../../../task/forgotten-steps.ts";
+import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import { openAsksIn, refuseAsks } from "../../../task/open-asks.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { readOr } from "../../../task/read/task-reader.ts";
-import { WITH_STEPS } from "../../../task/records/form.ts";
-import { decodeSent, STARTED_OVER } from "../../../task/records/mail.ts";
 import { removeSteps } from "../../../task/remove-steps.ts";
 import { removePart } from "../../../task/remove-task.ts";
 import type { StoredStep } from "../../../task/step-record.ts";
@@ -50,12 +41,12 @@ export async function removeForgotten(
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
   const hasTasks = kinds.includes("task") || kinds.includes("tasks");
   const left = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
+  await refuseAsks(host, attempt, openAsksIn(forgotten));
   const keys = [];
   for (const [key, { record }] of forgotten) {
     if (record.kind === "tasks") await deleteRange(store, inputsRange(attempt.id, key), guards);
     if (isCallbackWait(key, record))
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
-    if (record.ask && !forgotten.has(attachedKey(key, "answer"))) await refuse(host, record.ask);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
   if ((spec.round ?? 1) % SENT_ROUNDS === 0) {
@@ -68,17 +59,6 @@ export async function removeForgotten(
     keys.map((key) => ({ guards: [], writes: [del(key)] })),
   );
   return left.size === 0;
-}
-
-/** Rule 14: tells the sender of a signal that was received and will never be answered. */
-async function refuse(host: StepsHost, ask: string): Promise<void> {
-  const key = sentKey(host.attempt.id, ask);
-  const sent = await getSince(host.store, key, host.attempt.fence);
-  if (!sent || readOr(sent, decodeSent)?.answer) return;
-  const refusal = WITH_STEPS.encode({ at: host.runtime.clock.now(), answer: STARTED_OVER });
-  await commitAll(host, [
-    { guards: [keyUnchanged(key, sent.modRevision)], writes: [put(key, refusal)] },
-  ]);
 }
 
 /** Returns the keys of the steps that still have tasks. */

@@ -7,7 +7,6 @@
  */
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
-import { isAgain } from "../../../task/define/outcome.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { currentKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
@@ -246,7 +245,7 @@ export class Workflow implements Engine {
    * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
    *   the failure of a branch that it did not await.
    */
-  async returned(result?: unknown): Promise<void> {
+  async returned(): Promise<void> {
     const { losersUndone } = this.undos;
     if (losersUndone) await losersUndone;
     this.hasReturned = true;
@@ -259,8 +258,6 @@ export class Workflow implements Engine {
       if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
     this.review(true);
-    // A cancelled workflow does not start over: the senders see it end instead.
-    if (isAgain(result) && this.host.cancel !== "own") this.answers.refuseRest();
     this.close(false);
   }
 

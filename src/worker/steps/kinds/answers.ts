@@ -12,7 +12,6 @@ import { sentKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { SentRecord } from "../../../task/records/mail.ts";
-import { STARTED_OVER } from "../../../task/records/mail.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
 /** The signals that one call of a handler has received. */
@@ -66,12 +65,6 @@ export class SignalAnswers {
       if (!answeredAfter || generation < current || this.#answered.has(step)) return false;
       return compare(answeredAfter, history.last) >= 0;
     });
-  }
-
-  /** Called before the workflow starts over: tells the senders that still wait. */
-  refuseRest(): void {
-    for (const { step } of this.#received)
-      if (!this.#answered.has(step)) this.#write(step, STARTED_OVER);
   }
 
   #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {
