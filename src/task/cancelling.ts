@@ -1,4 +1,4 @@
-/** A request never joins a task that is being cancelled, undone or removed: nothing would serve it. */
+/** A request never joins a task that is being cancelled, undone or removed: it would be lost. */
 
 import { isDeepStrictEqual } from "node:util";
 import { EtaskError } from "../base/errors.ts";

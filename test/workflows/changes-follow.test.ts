@@ -96,8 +96,9 @@ test("another input refuses an ask that was received, and keeps an unread one", 
   const handle = await task.delay("a");
   const ask = (n: number) => handle.ask(go, n, { id: `ask ${n}` }).catch(({ code }) => code);
   expect(await world.drive(Promise.all([ask(1), ask(2)]))).toEqual(["TASK_ENDED", "TASK_ENDED"]);
-  const again = await handle.retry({ input: "b" });
+  const again = await handle.retry({ input: "b", in: "10s" });
   expect(await world.drive(ask(1))).toBe("SIGNAL_REFUSED");
+  expect(await again.state()).toMatchObject({ state: "scheduled" });
   await world.drive(again.result());
   expect(new Set(credited)).toEqual(new Set(["a1", "b2"]));
 });

@@ -33,6 +33,7 @@ import { TaskEndedError } from "../../task/failure.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { startKey } from "../../task/keys/signal-keys.ts";
 import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
+import { refuseForgottenAsks } from "../../task/open-asks.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -121,7 +122,10 @@ export async function sendSignal(
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
     const before = sent === undefined ? undefined : await readSent(store, sent, task);
     // An earlier task with the same id may have left the record.
-    if (before && before.modRevision >= task.createRevision) return { answer: before.modRevision };
+    if (before && before.modRevision >= task.createRevision) {
+      if (signal.asks) await refuseForgottenAsks(store, clock, task);
+      return { answer: before.modRevision };
+    }
     const state = currentState(task.spec, task.state);
     const at = clock.now();
     if (isFinal(state.state)) {

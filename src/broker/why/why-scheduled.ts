@@ -40,7 +40,7 @@ export async function whyScheduled(
       ...(asleep.until === undefined ? [] : untimed),
     ];
   }
-  if (isDeferred(task.state)) return [await whyDeferred(store, task, whyStep), ...untimed];
+  if (isDeferred(task.state)) return [await whyDeferred(store, task, seen, whyStep), ...untimed];
   if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
   const leftMs = dueAt - now;
   if (isPaused(task.state)) return [whyPaused(seen, now), ...untimed];
@@ -80,28 +80,26 @@ function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): rea
 }
 
 /** Which tasks of an earlier run a new one waits for. */
-async function whyDeferred(store: Store, task: StoredTask, whyStep: WhyStep): Promise<WhyReason> {
+async function whyDeferred(
+  store: Store,
+  task: StoredTask,
+  { dueAt }: TaskView,
+  whyStep: WhyStep,
+): Promise<WhyReason> {
   const open = await openSteps(store, task.id, task.stateRevision, OPEN_STEPS_READ);
   const step = open.find(({ state }) => state?.state === "running" || isUndoing(state)) ?? open[0];
   if (!step)
     return because(
       "earlier-steps",
-      "The steps of its earlier run have ended, and the Beat has not queued it yet",
+      "The tasks of its earlier run have ended, and the Beat has not queued it yet",
     );
-  const names = firstFew(
-    [...new Set([step, ...open])].map(({ id }) => id),
-    5,
-  );
-  const doing = isUndoing(step.state) ? "is undoing its steps" : "is being cancelled";
-  const text = `It starts when these tasks of its earlier run have ended: ${names}. ${step.id} ${doing}`;
+  const ids = [...new Set([step, ...open])].map(({ id }) => id);
+  const names = ids.length < OPEN_STEPS_READ ? firstFew(ids, 5) : `${step.id} and many others`;
+  const due = dueAt ? `, but not before ${dueAt.toISOString()}` : "";
   const why = isUndoing(step.state) ? await whyStep(step) : undefined;
-  if (!why) return because("earlier-steps", text, `etask tasks why ${step.id}`);
-  return because(
-    "earlier-steps",
-    `${text}. ${why.text}`,
-    why.remedy ?? `etask tasks why ${step.id}`,
-    why.limit,
-  );
+  const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
+  const text = `It starts when these tasks of its earlier run have ended${due}: ${names}. ${step.id} ${doing}`;
+  return because("earlier-steps", text, why?.remedy ?? `etask tasks why ${step.id}`, why?.limit);
 }
 
 const OPEN_STEPS_READ = 100;

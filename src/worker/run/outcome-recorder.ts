@@ -294,7 +294,7 @@ export class OutcomeRecorder {
   }
 }
 
-/** After another input a task counts as having steps, but pays for each attempt until it has one. */
+/** After another input a task keeps `steps`, but pays for each attempt until it has run one. */
 function paysAgain({ spec, journal }: AttemptRun, outcome: Outcome): boolean {
   if (spec?.firstRound === undefined || loopRound(spec) > 1) return false;
   return journal?.isEmpty === true && outcome.kind !== "asleep" && !("step" in outcome);
