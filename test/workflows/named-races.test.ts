@@ -47,6 +47,31 @@ describe.each(["1h", 0] as const)("named races, with awake %s", (awake) => {
     expect(await world.drive(task.result())).toEqual({ name: "first", value: "first" });
   });
 
+  test("after a retry, a wait that loses against a kept step consumes no signal", async () => {
+    await using world = createWorld();
+    let isBroken = true;
+    const { task } = await start(world, async (ctx) => {
+      const first = ctx.step("first", () => {
+        if (isBroken) throw new Error("broken");
+      });
+      await first.catch(() => {});
+      if (isBroken) {
+        await ctx.step("kept", () => world.clock.sleep(1_000));
+        await first;
+      }
+      const { name } = await ctx.race({
+        kept: () => ctx.step("kept", () => {}),
+        paid: () => ctx.waitFor(paid),
+      });
+      return [name, await ctx.waitFor(paid, { as: "later", timeout: "1m" })];
+    });
+    await task.signal(paid, 100);
+    await world.drive(task.settle());
+    isBroken = false;
+    await task.retry();
+    expect(await world.drive(task.result())).toEqual(["kept", 100]);
+  });
+
   test("the loser's nested steps stop, and its finally runs", async () => {
     await using world = createWorld();
     const seen = new Set<unknown>();

@@ -124,6 +124,9 @@ function nextEvent<S extends StepStatus>(
   // A write under way may become the earliest event.
   if (run.journal === "writing") return FLUSH;
   const ended = earliest(inState(steps, "ended"));
+  // A result that a retry has kept precedes whatever is recorded now, so no signal is taken yet.
+  const isKept = ended && compare(ended.state.position, run.last) < 0;
+  if (isKept && run.holdMs(ended.state.position) === 0) return { do: "deliver", step: ended };
   const arrived = inState(steps, "arrived").filter(isWanted);
   const first = least([...(ended ? [ended] : []), ...arrived], ({ state }) => state.revision);
   const timed = timerBefore(first?.state, steps);
