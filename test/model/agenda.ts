@@ -38,10 +38,13 @@ interface Item extends Timing {
   readonly entry?: Entry | undefined;
   readonly at: number;
   readonly order: number;
+  /** It has a place in the record, but leaves the entry there to be expected. */
+  readonly isRecorded?: boolean;
   readonly slack?: number;
   readonly action: () => void;
 }
 
+const placeOf = ({ at, order }: Entry) => ({ at, order, isRecorded: true });
 const LAST = Number.MAX_SAFE_INTEGER;
 
 /** A list of things to come. Times are milliseconds since the workflow was enqueued. */
@@ -71,6 +74,11 @@ export class Agenda {
     }
     this.#runs = record?.filter(({ key }) => key.startsWith("run ")) ?? [];
     this.#gap = gap;
+  }
+
+  /** Whether there is a record to follow. */
+  get follows(): boolean {
+    return this.#record !== undefined;
   }
 
   get order(): number {
@@ -130,17 +138,19 @@ export class Agenda {
     return this.#add({ ...timing, key, entry, at, order, action });
   }
 
-  /** Resolves at the entry with this key, or at once if there is none. */
-  passing(key: Key): Promise<void> {
-    if (!this.find(key, { needsWorker: true })) return Promise.resolve();
-    return new Promise((resolve) => this.expect(key, { needsWorker: true }, resolve));
+  /** Resolves at the first entry with one of these keys, or at once if none is in time. */
+  passing(...keys: Key[]): Promise<void> {
+    const entries = keys.flatMap((key) => this.find(key, { needsWorker: true }) ?? []);
+    const [entry] = entries.sort((one, other) => one.order - other.order);
+    if (!entry) return Promise.resolve();
+    return new Promise((action) => this.#add({ ...placeOf(entry), action }));
   }
 
   /** Calls `action` at the next entry with this key, however late, if there is one. */
   when(key: Key, action: () => void): () => void {
     const entry = this.#record?.get(key)?.find(({ order }) => order > this.#order);
     return entry && !this.#isOfLaterRun(entry)
-      ? this.#add({ at: entry.at, order: entry.order, action })
+      ? this.#add({ ...placeOf(entry), action })
       : () => {};
   }
 
@@ -185,7 +195,7 @@ export class Agenda {
       return true;
     }
     this.now = Math.max(this.now, item.at);
-    this.#order = Math.max(this.#order, item.entry?.order ?? 0);
+    if (item.entry || item.isRecorded) this.#order = Math.max(this.#order, item.order);
     this.#slack = item.slack ?? 0;
     if (item.key && !item.entry && !item.maySkip) this.violate(`"${item.key}" is overdue`);
     item.action();

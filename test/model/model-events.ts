@@ -57,5 +57,10 @@ export function allowedEvents(steps: readonly Step[], mail: Mailbox): Event[] {
     isTimer(event)
       ? isOnTime(event)
       : (event === stored || sharesCommit(event)) && isOnTime(stored as Event);
-  return [...events.filter(isAllowed), ...all.filter(isEmptyMap)];
+  // What an earlier run has received may still count as history, which comes first.
+  const old = events.find(({ step, letter }) => step.fact.wasDelivered && !letter);
+  return [
+    ...events.filter((event) => isAllowed(event) || event === old),
+    ...all.filter(isEmptyMap),
+  ];
 }

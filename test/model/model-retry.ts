@@ -18,6 +18,11 @@ export const failuresIn = (error: unknown): unknown[] =>
 const hasSucceeded = ({ outcome, result }: Fact): boolean =>
   result !== undefined || (outcome !== undefined && "value" in outcome);
 
+/** Only functions and tasks have a result before it is delivered. */
+const hasStoredSuccess = (fact: Fact): boolean =>
+  hasSucceeded(fact) &&
+  (fact.place !== undefined || fact.kind === "function" || fact.kind === "task");
+
 const hasCollectedFailures = ({ outcome }: Fact): boolean =>
   outcome !== undefined && "value" in outcome && Object(outcome.value).failed > 0;
 
@@ -38,7 +43,7 @@ function following(facts: readonly Fact[], from: Fact): Fact[] {
   const isLater = ({ event, began, isChained }: Fact) =>
     began !== undefined && (event >= place || (isChained && began > end));
   const restarts = (loser: Fact) =>
-    !hasSucceeded(loser) && (loser.lostIn === undefined || races.includes(loser.lostIn));
+    !hasStoredSuccess(loser) && (loser.lostIn === undefined || races.includes(loser.lostIn));
   return [
     from,
     ...facts.filter(isLater),
@@ -80,10 +85,7 @@ function keptFailures(facts: readonly Fact[], ending: Ending, from: string | und
   const failures = steps.filter(
     (fact) => isStepFailure(errorOf(fact)) || hasCollectedFailures(fact),
   );
-  // Only functions and tasks have a result before it is delivered.
-  const succeeded = steps
-    .filter(({ kind, place }) => place !== undefined || kind === "function" || kind === "task")
-    .filter(hasSucceeded);
+  const succeeded = steps.filter(hasStoredSuccess);
   const isBuiltUpon = ({ place }: Fact, by: readonly Fact[]) =>
     place !== undefined && by.some(({ event }) => event >= place);
   const kept = failures.filter(

@@ -51,6 +51,8 @@ export class Workflow {
   #intended: Ending | undefined;
   #cancelled = false;
   #cancelStamp = 0;
+  /** One of its ancestors has ended, or is cancelled. */
+  #isOrphan = false;
   /** The steps of all its runs that are tasks or maps. */
   readonly #tasks: Step[] = [];
   #deadline: number | undefined;
@@ -62,6 +64,7 @@ export class Workflow {
   #isInTurn = false;
   /** The end of its handler is not stored yet. */
   #isLeaving = false;
+  #isRestarting = false;
   /** The delivery that the agenda has, and the events of which it was chosen. */
   #planned: { readonly choice: string; readonly callOff: () => void } | undefined;
   #earlier = new Traces([]);
@@ -81,6 +84,7 @@ export class Workflow {
     const [ending, intended] = [this.ending, this.#intended];
     [this.ending, this.#intended, this.#cancelled] = [undefined, undefined, false];
     [this.#handler, this.#onEnd, this.#beganAt] = [handler, onEnd, undefined];
+    [this.#isOrphan, this.#isRestarting] = [false, false];
     this.hasReturnedLate &&= intended !== undefined;
     const isAnother = ending !== undefined && !isDeepStrictEqual(input, this.#given);
     if (!ending || (isAnother && !intended)) [this.#input, this.#given] = [input, input];
@@ -156,9 +160,17 @@ export class Workflow {
     return this.#mail.send(name, value, id, asks, !this.ending);
   }
 
-  /** New code takes over: the handler is called again, and finds its open steps. */
-  replay(): void {
-    if (!this.#isLive || this.#beganAt === undefined) return;
+  /** New code takes over when a worker next takes the workflow. */
+  deploy(): void {
+    const { agenda } = this.#sim;
+    if (this.#beganAt === undefined) return;
+    if (agenda.follows) agenda.when(`taken ${this.path}`, () => this.#replay());
+    else this.#replay();
+  }
+
+  /** The handler is called again, and finds its open steps. */
+  #replay(): void {
+    if (!this.#isLive) return;
     unplace([...this.#facts.values()]);
     for (const { kind, fact, stop, promise } of this.#steps) {
       if (kind !== "function" || hasRecord(fact)) continue;
@@ -196,24 +208,39 @@ export class Workflow {
   #returned(outcome: Outcome): void {
     const again = "value" in outcome && outcome.value instanceof Again ? outcome.value : undefined;
     const hasResult = "value" in outcome && !again;
-    this.hasReturnedLate = hasResult && this.path !== "" && this.#hasUndo && this.#cancelled;
-    if (hasResult && !this.hasReturnedLate) this.#finish({ state: "succeeded", ...outcome });
+    if (hasResult && this.path !== "" && this.#hasUndo) void this.#returnsAsChild(outcome);
+    else if (hasResult) this.#finish({ state: "succeeded", ...outcome });
     else if (this.#cancelled) this.#finish({ state: "cancelled" });
     else if ("error" in outcome) this.#finish({ state: "failed", ...outcome });
     else this.#startOver(again?.input);
+  }
+
+  /** Rule 8: it succeeds only if that is stored while its ancestors still need it. */
+  async #returnsAsChild(result: { readonly value: unknown }): Promise<void> {
+    this.#leave();
+    this.#isLeaving = true;
+    await this.#sim.agenda.passing(`ended ${this.path}`, `undoing ${this.path}`);
+    this.hasReturnedLate = this.#cancelled || this.#isOrphan;
+    this.#finish(this.hasReturnedLate ? { state: "cancelled" } : { state: "succeeded", ...result });
+  }
+
+  /** Its end or its cancel is stored, which the workflows below it can see. */
+  #disown(): void {
+    for (const { fact } of this.#openTasks) if (fact.child) fact.child.#isOrphan = true;
   }
 
   /** Rule 12: only the unread signals are left. */
   #startOver(input: unknown): void {
     const startOver = () => {
       // A cancel does not wait for the functions of forgotten steps.
-      [this.#isLeaving, this.#running] = [false, new Set()];
+      [this.#isLeaving, this.#isRestarting, this.#running] = [false, false, new Set()];
       [this.#input, this.#beganAt] = [input, undefined];
+      this.#disown();
       this.#forgetAll();
       this.#beginRun();
     };
     this.#leave();
-    this.#isLeaving = true;
+    [this.#isLeaving, this.#isRestarting] = [true, true];
     this.#mail.refuseAllBut([]);
     const otherwise = () => this.#finish({ state: "cancelled" });
     const timing = { needsWorker: true, unless: () => this.#cancelled, otherwise };
@@ -231,15 +258,16 @@ export class Workflow {
   cancel(): void {
     if (!this.#cancelled) this.#cancelStamp = this.#sim.stamp();
     this.#cancelled = true;
+    this.#disown();
     for (const step of this.#steps) this.#stop(step);
   }
 
   /** Its parent no longer needs it. It goes on until the cancel has reached it. */
   cancelSoon(): void {
-    const cancel = () => this.cancel();
-    const unless = () => !this.#isLive || this.#cancelled;
-    const timing = { needsWorker: true, mayLead: true, unless, otherwise: cancel };
-    this.#sim.agenda.expect(`cancel ${this.path}`, timing, cancel);
+    // Between two rounds it is not live either, but still needs the cancel.
+    const unless = () => (!this.#isLive && !this.#isRestarting) || this.#cancelled;
+    const timing = { needsWorker: true, mayLead: true, unless };
+    this.#sim.agenda.expect(`cancel ${this.path}`, timing, () => this.cancel());
   }
 
   /** Gives it a `totalTimeout`. */
@@ -372,6 +400,7 @@ export class Workflow {
         const timing = { needsWorker: true, mayLead: true, unless: isBusy, otherwise };
         agenda.expect(`undoing ${this.path}`, timing, () => {
           [this.#isLeaving, this.#running] = [false, new Set()];
+          this.#disown();
           otherwise();
         });
       });
@@ -387,6 +416,7 @@ export class Workflow {
     await stopped(sim, tasks);
     this.#isUnwinding = true;
     for (const step of lateResults(this.#steps)) {
+      await sim.agenda.passing(`deliver ${step.fact.path}`);
       this.#now = Math.max(this.#now, step.fact.resultAt ?? 0);
       step.settle(step.fact.result as Outcome);
       await sim.agenda.lag(0);
@@ -401,6 +431,7 @@ export class Workflow {
   #end(ending: Ending): void {
     const end = () => {
       [this.ending, this.#isLeaving, this.#running] = [ending, false, new Set()];
+      this.#disown();
       this.#mail.end();
       this.#onEnd(ending);
     };
@@ -666,7 +697,7 @@ export class Workflow {
       const at = Math.max(...losers.map(({ clearedAt = 0 }) => clearedAt));
       this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined }, at);
     };
-    const path = `${losers.find(({ undo }) => undo)?.path}!undo`;
+    const path = `${losers.find(({ undo, clearedAt }) => undo && clearedAt === undefined)?.path}!undo`;
     const request = () => this.#request("cleanup", `cleanup ${fact.id}`, begin, undefined, path);
     const step = scopes.run(scope, request);
     fact.cleanup = step.fact;

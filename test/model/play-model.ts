@@ -43,7 +43,7 @@ export interface Prediction {
   /** Why and from when on the model cannot say what must happen. */
   readonly unjudged: Agenda["unjudged"];
   readonly state: Ending["state"] | "waiting";
-  /** When the last thing happens in an engine, at the latest. */
+  /** When the last thing happens. */
   readonly lastAt: number;
   /** The steps from which the workflow can be retried. */
   readonly retryPoints: readonly string[];
@@ -177,7 +177,7 @@ class Play {
 
   deploy(): void {
     this.#isDeployed = true;
-    for (const workflow of this.sim.workflows) workflow.replay();
+    for (const workflow of this.sim.workflows) workflow.deploy();
   }
 
   #retry(): void {
@@ -252,7 +252,7 @@ export async function playModel(
     violations: agenda.violations,
     unjudged: agenda.unjudged,
     state: root.ending?.state ?? "waiting",
-    lastAt: root.ending ? lastAt : Math.max(lastAt, agenda.now),
+    lastAt: root.ending && !course ? lastAt : Math.max(lastAt, agenda.now),
     retryPoints: root.retryPoints,
     pausePoints: play.pausePoints,
   };
