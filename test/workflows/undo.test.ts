@@ -154,6 +154,23 @@ test.each([0, 3_000])(
   },
 );
 
+test("undo: a try of a loser's undo that fails after a cancel counts", async () => {
+  const tries: number[] = [];
+  await using t = await started(async (ctx, { book, sleep }) => {
+    const undo = (_: unknown, { attempt }: UndoContext) =>
+      sleep(tries.push(attempt) * 2_000).then(fail("busy"));
+    const undoRetry = { attempts: 2, delay: "1m" };
+    await ctx.race({
+      room: () => book(ctx, "room", { undo, undoRetry }).then(() => ctx.waitFor(go)),
+      late: () => ctx.sleep("late", 100),
+    });
+  });
+  await t.world.until(() => tries.length > 0);
+  await t.task.cancel();
+  expect(await t.end()).toMatchObject({ state: "failed", error: { code: "UNDO_FAILED" } });
+  expect(tries).toEqual([1, 2]);
+});
+
 test("undo: one that fails is loud, the others run, and a retry resumes it", async () => {
   let isBroken = true;
   await using t = await started(async (ctx, { book, did }) => {

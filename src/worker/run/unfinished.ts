@@ -25,8 +25,10 @@ export function stepOutcome(
   end: unknown,
   step: NonNullable<Judged["step"]>,
 ): Outcome {
-  const timedOut = run.aborted === "timeout" && (!run.overall || step.isUndo);
-  if (run.aborted !== undefined && !timedOut) return unfinished(run, deps, end);
+  const timedOut = run.aborted === "timeout" && !run.overall;
+  // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
+  const goesOn = timedOut || (step.isUndo && !GIVEN_BACK.has(run.aborted as AbortReason));
+  if (run.aborted !== undefined && !goesOn) return unfinished(run, deps, end);
   // A function is timed by itself; the inputs of a chunk share the attempt's time.
   return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);
 }
