@@ -1,5 +1,6 @@
 /** Holds the plan of a retry against what the engine did before and after it, without the model. */
 
+import { shown } from "../../src/base/values/options.ts";
 import type { RetryPlan } from "../../src/index.ts";
 import type { Line } from "./interpret.ts";
 import { type Leaf, type Program, plainId, type Work } from "./program.ts";
@@ -26,11 +27,15 @@ function effectsIn(node: unknown, above: readonly string[] = []): Effect[] {
   });
 }
 
+const warnsOfChild = ({ warnings }: RetryPlan, child: string) =>
+  warnings.some((warning) => warning.startsWith(`The child workflow ${shown(child)}`));
+
 /** Whether the plan lists the step, or says that a child workflow above it may start over. */
-function isListed({ step, above }: Effect, { reruns, keeps, warnings }: RetryPlan): boolean {
+function isListed({ step, above }: Effect, plan: RetryPlan): boolean {
+  const { reruns, keeps } = plan;
   const startsOver = (child: string) =>
     ![...reruns, ...keeps].some((name) => name.startsWith(`${child}/`)) ||
-    warnings.some((warning) => warning.startsWith(`The child workflow "${child}"`));
+    warnsOfChild(plan, child);
   return reruns.includes(step) || above.some((name) => reruns.includes(name) && startsOver(name));
 }
 
@@ -58,6 +63,7 @@ export function checkPlan(program: Program, lines: readonly Line[], plan: RetryP
   );
   const onTop = recorded
     .filter(({ work, step }) => !work.fails && plan.keeps.includes(step))
+    .filter(({ above }) => !above.some((child) => warnsOfChild(plan, child)))
     .filter(({ id }) => undone.some((other) => !other.work.fails && uses(id, other.id)));
   const isWarned = plan.warnings.some((warning) => warning.includes("ran after the undone"));
   const unwarned = hasSucceeded && !isWarned ? onTop : [];

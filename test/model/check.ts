@@ -134,7 +134,9 @@ async function twistOf(
       return { ...(settingOf("downtime", calm, next) as Setting), deploys: true as const };
     case "bad deploy": {
       const setting = settingOf("downtime", calm, next) as Setting;
-      const { pausePoints } = await play(setting);
+      // Which steps have been passed depends on the order of the engine.
+      const rehearsal = await playEngine(program, setting, async () => setting.downtime?.from ?? 0);
+      const { pausePoints } = await playModel(program, setting, rehearsal);
       const allPause = pausePoints.length > 0 && pausePoints.every(({ length }) => length > 0);
       return allPause ? { ...setting, breaksAt: pausePoints.map(pick) } : undefined;
     }

@@ -172,6 +172,8 @@ export class Workflow {
   #replay(): void {
     if (!this.#isLive) return;
     unplace([...this.#facts.values()]);
+    // Only a record can say when the handler was first called.
+    if (![...this.#facts.values()].some(hasRecord)) this.#beganAt = undefined;
     for (const { kind, fact, stop, promise } of this.#steps) {
       if (kind !== "function" || hasRecord(fact)) continue;
       stop.abort();
@@ -477,7 +479,8 @@ export class Workflow {
     this.#facts.set(name, fact);
     if (step.isTask) this.#tasks.push(step);
     // A result counts even if it has arrived after the end of an earlier run.
-    if (kind !== "map" && fact.result && !fact.outcome && !fact.lostIn && !scope.lost) {
+    const isWork = kind === "function" || kind === "task";
+    if (isWork && fact.result && !fact.outcome && !fact.lostIn && !scope.lost) {
       const { result: outcome, resultAt: at, resultStamp: stamp } = fact;
       Object.assign(fact, { outcome, at, stamp, commit: 0, wasDelivered: true });
     }

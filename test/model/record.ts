@@ -58,10 +58,13 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
   const race = step.kind === "race" ? ` race ${(result as RaceRecord).winner}` : "";
   const signal = step.kind === "signal" && result !== undefined ? " signal" : "";
   const { clock } = host.runtime;
+  const hasHeard = host.cancel !== undefined;
   // This comes directly before the turn in which the handler gets it.
-  clock.nextTurn(
-    () => this.isClosed || recorders.get(clock)?.note(`deliver ${path}${race}${signal}`),
-  );
+  clock.nextTurn(() => {
+    const recorder = this.isClosed ? undefined : recorders.get(clock);
+    recorder?.note(`deliver ${path}${race}${signal}`);
+    if (!hasHeard) recorder?.hasNotHeard(pathOf(host.attempt.id));
+  });
   return deliver.call(this, step, event);
 };
 
@@ -74,6 +77,8 @@ export class Recorder {
   onRetry = (): void => {};
   #order = 0;
   #hasEnded = false;
+  /** The cancels of running tasks. */
+  readonly #requests = new Map<string, Entry>();
   /** The rounds of workflows by id, and the paths of those whose new run has not been taken yet. */
   readonly #rounds = new Map<string, number>();
   readonly #renewed = new Set<string>();
@@ -89,6 +94,15 @@ export class Recorder {
     this.#add(key);
   }
 
+  /** A cancel takes effect when the worker hears of it, which must be in the same millisecond. */
+  hasNotHeard(path: string): void {
+    const request = this.#requests.get(path);
+    if (request?.at !== this.#clock.now() - this.#began) return;
+    this.entries.splice(this.entries.indexOf(request), 1);
+    this.#order += 1;
+    this.#request(path);
+  }
+
   /** Notes a commit. */
   readonly commit = ({ events }: WatchBatch): void => {
     this.#order += 1;
@@ -99,9 +113,14 @@ export class Recorder {
       if (!event.key.startsWith("task/")) this.#step(pathOf(id, part), read());
       else if (part === "state") this.#state(pathOf(id), read());
       else if (part === "spec") this.#spec(id, read());
-      else if (part === "cancel") this.#add(`cancel ${pathOf(id)}`);
+      else if (part === "cancel") this.#request(pathOf(id));
     }
   };
+
+  #request(path: string): void {
+    this.#add(`cancel ${path}`);
+    this.#requests.set(path, this.entries.at(-1) as Entry);
+  }
 
   #step(path: string, { kind, done, until }: { kind?: string; done?: 1; until?: number }): void {
     const isDeadline = (kind === "time" || kind === "signal") && !done && until !== undefined;
@@ -124,6 +143,7 @@ export class Recorder {
       this.onRetry();
     }
     if (path === "") this.#hasEnded = isFinal(state);
+    if (state !== "running") this.#requests.delete(path);
     const isUndoing = undo === UNDO.running && state === "pending";
     // The cancel of a task that is not running is no request: it takes effect in its commit.
     if (state === "cancelled" || isUndoing) this.#add(`cancel ${path}`);
