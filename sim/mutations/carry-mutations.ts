@@ -1,6 +1,7 @@
 import { at, CANCEL, enqueue, inputOf, start } from "../sagas/define-sagas.ts";
 import { type Program, type SagaPart, strict } from "../sagas/program.ts";
-import { definePlan } from "../world/define-plan.ts";
+import { tagOf } from "../sagas/visits.ts";
+import { beat, definePlan, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
 const CHANGE_SPEC = "src/broker/moves/change-spec.ts";
@@ -158,6 +159,29 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
         at(1_500, CANCEL, { kind: "retry", input: inputOf(LISTENING, 1) }),
         at(2_000, { kind: "signal", note: "e1" }),
       ],
+    }),
+  },
+  {
+    name: "erased, and still there",
+    bug: "An interrupted erasure leaves a task without the ids of its signals, so it accepts one twice.",
+    source: "found by this simulation",
+    edits: [
+      {
+        file: "src/app/erase/erase-task.ts",
+        find: "if (task === root && mail.length < PART_OPS_MAX)",
+        replace: "if (task === root && mail.length < 0)",
+      },
+    ],
+    caughtBy: ["R10"],
+    when: "A signal is sent again while the request that erases its task is under way.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("worker", { from: 8_000 })],
+      steps: [
+        at(500, start(LISTENING, "e1", { tags: [tagOf("g")] }), CANCEL),
+        { at: 2_000, actor: "beat", act: { kind: "erase", id: "g" } },
+        at(3_000, start(LISTENING, "e1")),
+      ],
+      incidents: [{ at: 0, kind: "slow", on: "-task/g#spec", ms: 2_000 }],
     }),
   },
   {

@@ -7,6 +7,7 @@ import type { Invariant } from "../oracle/finding.ts";
 import type { Plan } from "../world/plan.ts";
 import { ATTEMPT_MUTATIONS } from "./attempt-mutations.ts";
 import { BLAME_MUTATIONS } from "./blame-mutations.ts";
+import { BUDGET_MUTATIONS } from "./budget-mutations.ts";
 import { CARRY_MUTATIONS } from "./carry-mutations.ts";
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts";
 import { FLOW_MUTATIONS } from "./flow-mutations.ts";
@@ -57,6 +58,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...CARRY_MUTATIONS,
   ...LIMIT_MUTATIONS,
+  ...BUDGET_MUTATIONS,
   ...IDLE_MUTATIONS,
   ...START_MUTATIONS,
 ];

@@ -20,6 +20,8 @@ export class CallerCheck {
   readonly #find: Find;
   /** The first commit of each call that has changed something. */
   readonly #firsts = new WeakMap<Call, { readonly revision: number; readonly key: string }>();
+  /** The calls of `remove` that have found a removal under way. They clean up after it, too. */
+  readonly #finishers = new WeakSet<Call>();
   /** The tasks whose removal had begun before the current revision. */
   #removing: ReadonlySet<string> = new Set();
 
@@ -66,11 +68,14 @@ export class CallerCheck {
   #checkCommit({ revision, events }: Turn, call: Call): void {
     const { id, operation } = call;
     const keys = events.map(({ key }) => key).filter((key) => !INCIDENTAL.test(key));
+    const isJoining = this.#removing.has(id) && !this.#firsts.has(call);
+    if (isJoining && operation.kind === "remove") this.#finishers.add(call);
     // Anybody may finish a removal, or delete the signals that a retry has discarded.
     const discards =
       this.#lineage.now(id)?.spec.signalsAfter !== undefined &&
       events.every(({ type, key }) => type === "delete" && key.startsWith(`mail/${id}#`));
-    if (keys.length === 0 || discards || this.#removing.has(id)) return;
+    if (keys.length === 0 || discards || this.#removing.has(id) || this.#finishers.has(call))
+      return;
     const first = this.#firsts.get(call);
     const key = keys.find((each) => each === `removing/${id}`) ?? (keys[0] as string);
     if (!first) this.#firsts.set(call, { revision, key });
