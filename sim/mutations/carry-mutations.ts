@@ -89,8 +89,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/enqueue/signal-or-start.ts",
-        find: "isLimited ? await inputByName(store, spec, input) : { value: input };",
-        replace: "{ value: input };",
+        find: "isKnown && !keepsLimits(spec) ? { value, limits }",
+        replace: "isKnown ? { value }",
       },
     ],
     caughtBy: ["R8"],
@@ -208,7 +208,13 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     name: "an ask that nobody answers",
     bug: "The sender of an ask waits until its timeout, although the run that received it is gone.",
     source: "an earlier etask",
-    edits: [{ file: FORGOTTEN, find: "await refuse(host, record.ask);", replace: "void refuse;" }],
+    edits: [
+      {
+        file: FORGOTTEN,
+        find: "  await refuseAsks(host, attempt, openAsksIn(forgotten));",
+        replace: "",
+      },
+    ],
     caughtBy: ["R12"],
     when: "No fault: a workflow that has received an ask is cancelled, and restarted by a signal.",
     plan: definePlan({

@@ -146,8 +146,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: NEXT_RUN,
-        find: "    ...(state.deferred ? [overWrite(id, state.at)] : []),",
-        replace: "    ...(state.deferred ? [del(overKey(id))] : []),",
+        find: "[overWrite(id, state.at)]",
+        replace: "[del(overKey(id))]",
       },
     ],
     caughtBy: ["R4"],
