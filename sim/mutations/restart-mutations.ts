@@ -72,8 +72,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: BEGIN_RUN,
-        find: "import { isBeingRemoved }",
-        replace: "import { isBeingRemoved, removeSteps }",
+        find: "import { taskAsRead }",
+        replace: 'import { removeSteps } from "../../task/remove-steps.ts";\nimport { taskAsRead }',
       },
       {
         file: BEGIN_RUN,
