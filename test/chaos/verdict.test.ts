@@ -15,12 +15,12 @@ const work = defineTask({ name: "work", run: (_input: { n: number }) => undefine
 async function verdictOn(...told: readonly string[]): Promise<string> {
   await using app = await createApp({ store: "memory:", tasks: [work] });
   const recorder = new Recorder(app.store);
-  await work.delay({ n: 0 }, { id: "first" });
+  await work.delay({ n: 1 }, { id: "first" });
   await recorder.caughtUp(5_000);
   await recorder.stop();
   const ledger = new Ledger();
-  for (const [n, id] of told.entries()) {
-    ledger.orders.push({ n, sentAt: 0, answer: { kind: "created", id } });
+  for (const [index, id] of told.entries()) {
+    ledger.orders.push({ n: index + 1, sentAt: 0, answer: { kind: "created", id } });
   }
   const evidence: Evidence = {
     ...{ ledger, runs: [], ops: [], sessions: [], broken: [], otherwise: [], events: new Map() },
@@ -59,6 +59,6 @@ test("a verdict counts what was judged, and says what was left out", async () =>
 test("a verdict names what is broken, and tells the last events about it", async () => {
   const text = await verdictOn("first", "second");
   assert.match(text, /^1 BROKEN I1 .*, 1 lost or doubled$/m);
-  assert.match(text, /^ {2}I1, second: order 1 was created, and carried out 0 times$/m);
+  assert.match(text, /^ {2}I1, second: order 2 was created, and carried out 0 times$/m);
   assert.match(text, /^The last events about first:\n.* s {2}\d+ task\/first#spec \{"v":1,/m);
 });
