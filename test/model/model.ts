@@ -110,6 +110,7 @@ export class Workflow {
     const steps: Step[] = [];
     const call = () => this.#isLive && steps === this.#steps && this.#callHandler();
     [this.#isLive, this.#steps] = [true, steps];
+    this.#mail.refuseAllBut([...this.#facts.values()].map(({ letter }) => letter));
     if (this.#openTasks.length === 0) call();
     else void this.#oldTasksEnded().then(call);
   }
@@ -193,7 +194,6 @@ export class Workflow {
       if (!this.#isLive || steps !== this.#steps) return;
       this.#isInTurn = true;
       this.#beganAt ??= agenda.now;
-      this.#mail.refuseAllBut([...this.#facts.values()].map(({ letter }) => letter));
       [this.#now, this.#turn] = [this.#beganAt, []];
       const run = () => this.#handler(this.#input, this.#ctx());
       const outcome = await scopes.run(new Scope(), () => outcomeOf(run));
@@ -243,7 +243,6 @@ export class Workflow {
     };
     this.#leave();
     [this.#isLeaving, this.#isRestarting] = [true, true];
-    this.#mail.refuseAllBut([]);
     const otherwise = () => this.#finish({ state: "cancelled" });
     const timing = { needsWorker: true, unless: () => this.#cancelled, otherwise };
     this.#sim.agenda.expect(`again ${this.path}`, timing, startOver);

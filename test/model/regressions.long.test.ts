@@ -31,6 +31,13 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a result after a cancel may die with its worker", "crash", 1832000437],
   ["a failure may not wait for tasks if its only undo may not have begun", "deploy", 1841000458],
   ["the end of a map that lost a race may show that a point was passed", "deploy", 1845000541],
+  ["totalTimeout takes no try from the undo of a loser", "undo", 199],
+  ["a try of a loser's undo that fails after a cancel counts", "undo", 3020],
+  ["a kept result comes before the signal of a new wait", "from", 2065],
+  ["a child may succeed before its worker has heard of its cancel", "undo", 3158],
+  ["a child with undos that returns after the end of its parent undoes itself", "hurry", 2001],
+  ["a sleeping workflow gets new code only when it wakes", "deploy", 1052],
+  ["results that share a commit come in either order", "retry", 82],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
