@@ -208,8 +208,9 @@ export async function playEngine(
     void action().catch((error: { code?: string }) => {
       if (error.code !== "TASK_ENDED" && error.code !== "STORE_CLOSED") errors.push(error);
     });
+  const timers: (() => void)[] = [];
   const at = (time: number | undefined, action: () => Promise<unknown>) =>
-    time !== undefined && clock.after(time, () => act(action));
+    time !== undefined && timers.push(clock.after(time, () => act(action)));
   if (crash) {
     let left = crash.skip;
     first.store.trouble = () => {
@@ -272,6 +273,7 @@ export async function playEngine(
   const patience = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < patience) await clock.advance(500);
   const observation = { lines: [...stage.lines], plan: stage.plan, ...course() };
+  for (const cancel of timers) cancel();
   first.store.trouble = undefined;
   first.store.away = false;
   await world[Symbol.asyncDispose]();
