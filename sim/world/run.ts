@@ -9,6 +9,7 @@ import type { Events } from "../../src/base/events/events.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { COMPACTION_KEY } from "../../src/task/keys/diagnosis-keys.ts";
 import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keys/keyspace.ts";
+import { idOfSignalCheckKey } from "../../src/task/keys/signal-keys.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -264,7 +265,8 @@ class World {
     const silentMs = this.#network.faults.has("watchSilent") ? SILENT_MS_MAX : 0;
     const well = this.#scheduler.now + this.#incidents.skewMsMax + silentMs;
     const orphans = () => this.#oracle.families.orphans(well, this.#scheduler.now);
-    const atRest = () => this.#oracle.open().length === 0 && this.#waiting().length === 0;
+    const atRest = () =>
+      this.#oracle.open().length + this.#waiting().length === 0 && this.#restarts().length === 0;
     const forgotten = () => this.#stuck().length + this.#oracle.limits.left().length > 0;
     const over = () => atRest() || orphans().length > 0 || forgotten();
     if (await this.#until(PEACE_MS_MAX, over)) {
@@ -278,9 +280,17 @@ class World {
       const state = this.#oracle.history.tasks.get(id)?.state;
       this.fail("I15", id, `it does not end: ${JSON.stringify(state ?? "never taken")}`);
     }
+    for (const id of this.#restarts()) this.fail("I15", id, "the Beat does not check its signals");
     for (const { id, process, from } of this.#waiting()) {
       this.fail("I15", id, `${process} waits for its end since ${from.toFixed(0)}`);
     }
+  }
+
+  /** Tasks that have succeeded, and that the Beat may still restart for a signal. */
+  #restarts(): string[] {
+    const { entries } = this.#network.storage.range(prefixRange("deadline/"), {});
+    const ids = entries.flatMap(({ key }) => idOfSignalCheckKey(key) ?? []);
+    return ids.filter((id) => this.#oracle.history.tasks.get(id)?.state?.state === "succeeded");
   }
 
   /** A watch that fell silent for good is noticed only after minutes. */
