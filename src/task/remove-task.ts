@@ -69,7 +69,7 @@ export async function removeTask(
 }
 
 /**
- * Removes an ended top-level task with all its steps. Returns a revision as of which it is gone,
+ * Removes an ended top-level task with all its steps. Returns a revision at which its id was free,
  * whichever process has finished that; `undefined` if it stays, because it or a step is active.
  * `also` is written with the first commit.
  */
@@ -84,8 +84,10 @@ export async function removeWorkflow(
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);
   requireSince(result?.revision ?? task.readRevision, now.readRevision);
-  const isGone = now.specRevision === 0 || (now.task?.createRevision ?? 0) > task.createRevision;
-  return isGone ? now.readRevision : undefined;
+  if (now.specRevision === 0) return now.readRevision;
+  // The id was free just before its next task was created.
+  const { createRevision = 0 } = now.task ?? {};
+  return createRevision > task.createRevision ? createRevision - 1 : undefined;
 }
 
 /** Removes a task that waits or has ended, with all its keys, if it is still as it was read. */
