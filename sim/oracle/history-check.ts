@@ -261,8 +261,10 @@ export class HistoryCheck {
       if (next.attempt !== before?.attempt) find("I3", "its adoption began another attempt");
       return;
     }
-    // A resolve gives a failed task its result, without a new generation.
-    const isResolved = from === "failed" && next.state === "succeeded" && !!next.resolved;
+    // A resolve gives a failed task its result, without a new generation. A step may also have been
+    // cancelled, or have expired.
+    const hasFailed = task.spec?.parent ? isFinal(from) && from !== "succeeded" : from === "failed";
+    const isResolved = hasFailed && next.state === "succeeded" && !!next.resolved;
     // Only a task that waits for a step can be taken together with the end of that step.
     const isEarly = from === "scheduled" && next.state === "running" && !before?.asleep;
     if (isEarly || !(isResolved || mayFollow(from, next.state))) {

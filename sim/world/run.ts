@@ -9,7 +9,6 @@ import type { Events } from "../../src/base/events/events.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { COMPACTION_KEY } from "../../src/task/keys/diagnosis-keys.ts";
 import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keys/keyspace.ts";
-import { idOfSignalCheckKey } from "../../src/task/keys/signal-keys.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -19,6 +18,7 @@ import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
+import { awaitingRestart } from "../sagas/restarts.ts";
 import { RunsOracle } from "../sagas/runs-oracle.ts";
 import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
@@ -280,17 +280,14 @@ class World {
       const state = this.#oracle.history.tasks.get(id)?.state;
       this.fail("I15", id, `it does not end: ${JSON.stringify(state ?? "never taken")}`);
     }
-    for (const id of this.#restarts()) this.fail("I15", id, "the Beat does not check its signals");
+    for (const id of this.#restarts()) this.fail("I15", id, "it is not restarted for its signal");
     for (const { id, process, from } of this.#waiting()) {
       this.fail("I15", id, `${process} waits for its end since ${from.toFixed(0)}`);
     }
   }
 
-  /** Tasks that have succeeded, and that the Beat may still restart for a signal. */
   #restarts(): string[] {
-    const { entries } = this.#network.storage.range(prefixRange("deadline/"), {});
-    const ids = entries.flatMap(({ key }) => idOfSignalCheckKey(key) ?? []);
-    return ids.filter((id) => this.#oracle.history.tasks.get(id)?.state?.state === "succeeded");
+    return awaitingRestart(this.#network.storage, this.#oracle.history.tasks);
   }
 
   /** A watch that fell silent for good is noticed only after minutes. */
