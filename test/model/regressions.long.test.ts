@@ -38,6 +38,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a child with undos that returns after the end of its parent undoes itself", "hurry", 2001],
   ["a sleeping workflow gets new code only when it wakes", "deploy", 1052],
   ["results that share a commit come in either order", "retry", 82],
+  ["a wait of a reopened race keeps its deadline in a later attempt", "undo", 720001],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

@@ -157,6 +157,28 @@ describe.each(["1h", 0] as const)("named races, with awake %s", (awake) => {
     expect(await world.drive(task.result())).toEqual(["paid", "late", 60_000]);
   });
 
+  test("a wait of a reopened race keeps its deadline if a later attempt gets to it", async () => {
+    await using world = createWorld();
+    let isBroken = true;
+    const { task } = await start(world, async (ctx, slow) => {
+      // The retry repeats this task, because it is undone.
+      await ctx.run(slow, 0, { undo: () => {} });
+      const pay = async () => {
+        await world.clock.sleep(1_000);
+        if (isBroken) throw new Error("declined");
+      };
+      const { name } = await ctx.race({
+        late: () => ctx.waitFor(paid, { timeout: "10s" }),
+        pay: () => ctx.step("pay", pay),
+      });
+      return name;
+    });
+    await world.drive(task.settle());
+    isBroken = false;
+    await task.retry();
+    expect(await world.drive(task.result())).toBe("late");
+  });
+
   test("a failure wins, and a retry reopens the race with its original deadline", async () => {
     await using world = createWorld();
     let tries = 0;

@@ -33,6 +33,7 @@ import {
   PASSED_STEPS,
   type PassedSteps,
   type RaceRecord,
+  raceIn,
   racesIn,
   readAllSteps,
   type StepRecord,
@@ -134,10 +135,21 @@ export class Journal {
     );
     for (const key of this.retry.reopened) {
       const stored = records.get(key) as StoredStep;
+      if (generation === this.generation) this.#keepDeadlines(raceIn(stored)?.steps ?? []);
       this.#keep(key, {
         ...stored,
         record: this.note(key, { kind: "function", late: 0, askedAfter: START }),
       });
+    }
+  }
+
+  /** Rule 6: the waits of a reopened race keep their deadlines, whichever attempt gets to them. */
+  #keepDeadlines(keys: readonly string[]): void {
+    for (const key of keys) {
+      const { record, revision } = this.get(key) ?? {};
+      if (record?.kind !== "signal" || record.done || record.until === undefined) continue;
+      const { at, fence: _fence, generation: _old, ...facts } = record;
+      this.note(key, { since: at, storedAt: revision as Revision, ...facts });
     }
   }
 
