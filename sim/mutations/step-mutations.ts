@@ -238,6 +238,11 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         find: "hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;",
         replace: "NOTHING;",
       },
+      {
+        file: "src/task/actions.ts",
+        find: "if (isBeingRemoved(task)) throw new TaskNotFoundError(id);",
+        replace: ";",
+      },
     ],
     caughtBy: ["W7"],
     when: "A workflow is retried by hand when its steps are already removed, but not the workflow itself.",
