@@ -96,6 +96,19 @@ describe.each([15, 18] as const)("PostgreSQL %i", (version) => {
       });
       await fc.assert(agrees, { seed: count, numRuns: 12 });
     }
+    await db.put("task/d#spec", { ...SPEC, id: "d" });
+    for (const deferred of [{ checkAt: 9 }, { checkAt: 9, dueAt: 5 }, { checkAt: 7 }]) {
+      await db.put("task/d#state", {
+        v: 1,
+        state: "scheduled",
+        attempt: 1,
+        at: 1,
+        dueAt: 9,
+        deferred,
+      });
+      const { rows } = await client.query(`select ${TASK_COLUMNS} from etask.task('d')`);
+      expect(rows).toEqual([rowOf(await db.app.tasks.get("d"))]);
+    }
   });
 
   test("a workflow's steps agree with its tree, without seeds and forgotten steps", async () => {

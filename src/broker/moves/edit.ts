@@ -185,8 +185,9 @@ export function resolveReschedule(
 }
 
 function dueAfter(waits: StateRecord, wanted: number | undefined, now: number): number | undefined {
-  if (wanted === undefined) return waits.asleep ? waits.dueAt : ownDueAt(waits);
-  return wanted > now ? wanted : undefined;
+  if (wanted !== undefined) return wanted > now ? wanted : undefined;
+  if (waits.state !== "scheduled") return undefined;
+  return waits.asleep ? waits.dueAt : ownDueAt(waits);
 }
 
 /** Checks that a task becomes ready before its deadlines; otherwise it could never run. */

@@ -57,7 +57,7 @@ export function isDeferred(state: StateRecord | undefined): boolean {
 
 /** The time for which a task waits, unless its `dueAt` only says when the Beat checks it. */
 export function ownDueAt(state: StateRecord): number | undefined {
-  if (state.state !== "scheduled" || state.calls) return undefined;
+  if (state.calls) return undefined;
   const { asleep, deferred, dueAt } = state;
   if (asleep) return asleep.until;
   return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;

@@ -42,7 +42,8 @@ as $$ ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
 
 function tasksSql(s: string): string {
   const due = `case when state->'asleep' is not null then state#>'{asleep,until}'
-    when state->'deferred' is not null then state#>'{deferred,dueAt}' else state->'dueAt' end`;
+    when state#>'{deferred,checkAt}' = state->'dueAt' then state#>'{deferred,dueAt}'
+    else state->'dueAt' end`;
   return `
 create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   coalesce(state->>'queue', spec->>'queue') as queue,
