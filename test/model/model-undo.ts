@@ -8,6 +8,7 @@ import type { Fact, Simulation, Step } from "./simulation.ts";
 
 /** An engine that polls pauses for half the time that it has waited, and at least so long. */
 const POLL_MS_MIN = 50;
+const pollMs = (waitedMs: number) => Math.max(POLL_MS_MIN, waitedMs / 2);
 
 /** The Beat checks this often whether the tasks of a map have ended. */
 const BEAT_MS = 1_000;
@@ -84,7 +85,27 @@ export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<
   if (open.length === 0) return;
   const from = agenda.now;
   await sim.until(() => !open.some(isRunning));
-  await agenda.lag(beat + Math.max(POLL_MS_MIN, (agenda.now + agenda.delay + beat - from) / 2));
+  await agenda.lag(beat + pollMs(agenda.now + agenda.delay + beat - from));
+}
+
+/** The same for the step of an undo. It has one poll, however many races and ends wait for it. */
+async function stoppedForUndo(sim: Simulation, fact: Fact): Promise<void> {
+  const { agenda } = sim;
+  const from = agenda.now;
+  if (!fact.result && (isRunning(fact) || fact.kind === "task")) {
+    await sim.until(() => !isRunning(fact));
+    const polledBy = agenda.now + pollMs(agenda.now + agenda.delay - from);
+    fact.polledBy = Math.max(fact.polledBy ?? 0, polledBy);
+  } else if (fact.undoing || fact.clearedAt !== undefined) return;
+  const { polledBy = 0 } = fact;
+  if (polledBy > agenda.now) await agenda.lag(polledBy - agenda.now);
+}
+
+/** Resolves once an undo is stored as needless. Rule 9: a worker that stops does not get to that. */
+function cleared({ agenda }: Simulation, { path }: Fact): Promise<void> {
+  const [key, timing] = [`stored ${path}!undo` as const, { needsWorker: true, maySkip: true }];
+  if (!agenda.isInGap || agenda.find(key, timing)) return agenda.passing(key);
+  return new Promise((resolve) => agenda.expect(key, timing, resolve));
 }
 
 /**
@@ -99,11 +120,11 @@ export async function undoAll(
   let hasFailed = false;
   for (const fact of [...facts].reverse()) {
     if (fact.undo === undefined) continue;
-    if (isRunning(fact) || fact.kind === "task") await stopped(sim, [fact]);
+    await stoppedForUndo(sim, fact);
     if (!goesOn()) return new Promise(() => {});
     hasFailed ||= fact.child?.hasFailedUndo === true;
     if (!needsUndo(fact)) {
-      if (fact.clearedAt === undefined) await sim.agenda.passing(`stored ${fact.path}!undo`);
+      if (fact.clearedAt === undefined) await cleared(sim, fact);
       fact.clearedAt ??= sim.agenda.now;
       continue;
     }
@@ -112,6 +133,8 @@ export async function undoAll(
     fact.undoing ??= fact.undo();
     fact.undone = await fact.undoing;
     fact.clearedAt ??= sim.agenda.now;
+    // Rule 8: after a cancel, no failure is delivered.
+    if ("error" in fact.undone && !goesOn()) return new Promise(() => {});
     hasFailed ||= "error" in fact.undone;
   }
   return hasFailed;

@@ -299,14 +299,17 @@ export class Workflow {
     const events = recorded ? [] : this.#allowed(steps);
     this.#plan(events);
     if (recorded) this.#deliver({ step: recorded });
-    else if (this.#isLive && this.#cancelled && events.length === 0 && !this.#isWorking)
+    else if (this.#isLive && this.#cancelled && events.length === 0 && this.#isBlocked)
       this.#finish({ state: "cancelled" });
     else return false;
     return true;
   }
 
-  get #isWorking(): boolean {
-    return this.#running.size + this.#runningUndos.size > 0;
+  /** Rule 8: nothing runs, and the handler waits for a step, not only for I/O of its own. */
+  get #isBlocked(): boolean {
+    const isAwaited = ({ open, resting, kind, scope }: Step) =>
+      open && !resting && kind !== "race" && !scope.lost;
+    return this.#running.size + this.#runningUndos.size === 0 && this.#steps.some(isAwaited);
   }
 
   /** Rule 8: after a cancel, only the results of functions are delivered, and what they decide. */
@@ -684,7 +687,8 @@ export class Workflow {
       const { name, settled } = entries.find((each) => !lost.includes(each)) ?? {};
       const settle = () =>
         void settled?.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
-      if (!fact.losers.some(({ undo }) => undo)) settle();
+      const known = new Set(this.#facts.values());
+      if (!fact.losers.some((loser) => loser.undo && known.has(loser))) settle();
       else this.#cleanUp(race).then(settle, (error) => race.fail(error));
     };
     return race.promise;

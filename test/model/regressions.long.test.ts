@@ -39,6 +39,13 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a sleeping workflow gets new code only when it wakes", "deploy", 1052],
   ["results that share a commit come in either order", "retry", 82],
   ["a wait of a reopened race keeps its deadline in a later attempt", "undo", 720001],
+  ["a cancelled child that does I/O of its own returns", "long", 3650200032],
+  ["a cancelled child that does I/O after a sleep returns", "long", 3650200263],
+  ["a worker that stops does not settle a race whose loser has an undo", "undo", 3650200013],
+  ["a loser's undo that fails after a cancel does not reject its race", "undo", 3650200324],
+  ["a race whose undone losers are forgotten settles without an event", "from", 3650200239],
+  ["an outer race shares the poll of an inner one for their loser", "input", 3650200053],
+  ["the undos after a cancel share the poll of a race for its loser", "input", 3650200164],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

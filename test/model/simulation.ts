@@ -59,6 +59,8 @@ export interface Fact {
   echo?: number;
   /** For a function: the end of its snooze, which outlasts a manual retry. */
   snoozedUntil?: number | undefined;
+  /** The latest time at which its undo notices that it has stopped. */
+  polledBy?: number;
   /** When its undo has ended, or has turned out to be needless. */
   clearedAt?: number | undefined;
   /** The deadline of a sleep or a wait. */
