@@ -46,6 +46,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a race whose undone losers are forgotten settles without an event", "from", 3650200239],
   ["an outer race shares the poll of an inner one for their loser", "input", 3650200053],
   ["the undos after a cancel share the poll of a race for its loser", "input", 3650200164],
+  ["ctx.since is true after a reopened race that has another winner", "again", 3650200203],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

@@ -277,3 +277,41 @@ test.each([
     );
   expect(await world.drive(task.result())).toEqual(expected);
 });
+
+test.each([
+  ["is true at a point that only a manual retry reaches", true],
+  ["is false at a point that a manual retry had passed", false],
+])("since: it %s", async (_behavior, isDeployedFirst) => {
+  await using world = createWorld();
+  let [isDeployed, isBroken] = [isDeployedFirst, true];
+  const pack = defineTask({
+    name: "pack",
+    retry: { attempts: 1 },
+    run(n: number) {
+      if (isBroken) throw new Error("no boxes");
+      return n;
+    },
+  });
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      try {
+        await ctx.map(pack, [1, 2]);
+        const isNew = isDeployed && ctx.since("check");
+        await ctx.sleep("ship", "1m");
+        return isNew;
+      } finally {
+        await ctx.step("report", () => "sent");
+      }
+    },
+  });
+  const app = await world.app([flow, pack]);
+  await app.createWorker({ awake: 0 }).start();
+  const task = await flow.delay(undefined);
+  expect((await world.drive(task.settle())).state).toBe("failed");
+  isBroken = false;
+  await world.drive(task.retry());
+  await world.clock.advance(10_000);
+  isDeployed = true;
+  expect(await world.drive(task.result())).toBe(isDeployedFirst);
+});

@@ -12,6 +12,7 @@ import type { AbortReason } from "../../../task/failure.ts";
 import { currentKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { keyOfStep } from "../../../task/step-names.ts";
+import type { StoredStep } from "../../../task/step-record.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
 import { SignalAnswers } from "../kinds/answers.ts";
@@ -186,9 +187,9 @@ export class Workflow implements Engine {
     // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
     // requested so far are no evidence that the old code got past this point.
     const isLate = this.whereNow().late !== 0 && !history.isStarting;
-    const result =
-      !history.hasPassed((step) => !isLate || !this.steps.has(stepOfRecord(step))) &&
-      (isLate || !this.answers.isReplaying);
+    const counts = (step: string) =>
+      !this.#precedesEvent(step) && (!isLate || !this.steps.has(stepOfRecord(step)));
+    const result = !history.hasPassed(counts) && (isLate || !this.answers.isReplaying);
     this.#changes.set(key, result);
     const facts = { kind: "function", late: 0, askedAfter: history.last, result } as const;
     if (!this.isClosed) this.journal.note(key, facts);
@@ -325,6 +326,18 @@ export class Workflow implements Engine {
       };
       before.then(resume, (failure) => step.settle({ error: failure }));
     });
+  }
+
+  /**
+   * Whether a record of an earlier run is older than the last event. Its position may be later,
+   * because a timer, signal, map or race that ends after a retry follows what was replayed so far.
+   */
+  #precedesEvent(key: string): boolean {
+    const { journal, history } = this;
+    const event = journal.get(this.lastDelivered)?.record;
+    const { record, revision } = history.records.get(key) as StoredStep;
+    const isEarlierRun = (record.generation ?? 1) < journal.generation;
+    return isEarlierRun && event?.position !== undefined && revision < event.fence;
   }
 
   #markedKey(name: string): string {
