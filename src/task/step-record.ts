@@ -97,7 +97,7 @@ const STEP = {
   unsure: "number?",
   /** 1: `failure` was the last try of a transaction, which has no tombstone yet. */
   unsettled: "number?",
-  /** 1: this undo has ended after the handler, so it is no event of the history. */
+  /** 1: this undo ended after the handler or failed after a cancel, so it is no event. */
   afterEnd: "number?",
   /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
   total: "number?",

@@ -171,6 +171,22 @@ test("undo: a try of a loser's undo that fails after a cancel counts", async () 
   expect(tries).toEqual([1, 2]);
 });
 
+test("undo: no catch sees that the undo of a loser has failed after a cancel", async () => {
+  await using t = await started(async (ctx, { book, did, sleep }) => {
+    const undo = () => sleep(5_000).then(fail("no refund"));
+    await book(ctx, "room");
+    const race = ctx.race({
+      slow: () => book(ctx, "card", { undo }).then(() => ctx.waitFor(go)),
+      quick: () => ctx.sleep("pause", "1s"),
+    });
+    await race.catch(() => did.push("caught"));
+  });
+  await t.world.clock.advance(2_000);
+  await t.task.cancel();
+  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED" } });
+  expect(t.did).toEqual(["room", "card", "undo room!"]);
+});
+
 test("undo: one that fails is loud, the others run, and a retry resumes it", async () => {
   let isBroken = true;
   await using t = await started(async (ctx, { book, did }) => {

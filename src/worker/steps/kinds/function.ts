@@ -125,11 +125,13 @@ export class FunctionWork implements StepWork {
     if (end && this.effect) end = await this.#settled(this.effect, end);
     if (end && host.streams) await host.streams.flush();
     if (!end || this.step.engine.isClosed) return;
+    // Rule 8: after a cancel, the handler still receives results, but no failures.
+    const isTooLate = undos.isEnding || ("error" in end && host.cancel !== undefined);
     const done = {
       ...this.#tries.past,
       since,
       done: 1,
-      ...(undos.isEnding && isUndoKey(this.step.key) && { afterEnd: 1 }),
+      ...(isTooLate && isUndoKey(this.step.key) && { afterEnd: 1 }),
     };
     if ("error" in end) {
       const tries = this.#tries.count;
