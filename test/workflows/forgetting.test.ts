@@ -315,3 +315,24 @@ test.each([
   isDeployed = true;
   expect(await world.drive(task.result())).toBe(isDeployedFirst);
 });
+
+test("since: it is true after a retry from an earlier step, whatever is kept", async () => {
+  await using world = createWorld();
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      const [, isNew] = await Promise.all([
+        ctx.sleep("first", "1s"),
+        ctx.sleep("second", "2s").then(() => ctx.since("check")),
+        ctx.sleep("third", "3s"),
+      ]);
+      return isNew;
+    },
+  });
+  const app = await world.app([flow]);
+  await app.createWorker().start();
+  const task = await flow.delay(undefined);
+  expect(await world.drive(task.result())).toBe(true);
+  await task.retry({ from: "first" });
+  expect(await world.drive(task.result())).toBe(true);
+});

@@ -180,15 +180,18 @@ export class Workflow implements Engine {
   /** Rule 13: whether the code that a deploy has added at this point applies to the workflow. */
   since(name: string): boolean {
     const { call, history } = this;
-    const key = this.#markedKey(`since.${keyOfStep(name, "function")}`);
+    const own = `since.${keyOfStep(name, "function")}`;
+    const key = this.#markedKey(own);
     if (call && !call.isSource) throw sinceWithin(call.step, name);
     const known = this.#changes.get(key) ?? history.records.get(key)?.record.result;
     if (known !== undefined) return known === true;
     // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
     // requested so far are no evidence that the old code got past this point.
     const isLate = this.whereNow().late !== 0 && !history.isStarting;
+    // A retry that has forgotten the answer has also forgotten all that followed this point.
+    const isRepeated = this.host.spec.forgot?.[RACE_MARK + own] !== undefined;
     const counts = (step: string) =>
-      !this.#precedesEvent(step) && (!isLate || !this.steps.has(stepOfRecord(step)));
+      !this.#precedesEvent(step) && (isLate ? !this.steps.has(stepOfRecord(step)) : !isRepeated);
     const result = !history.hasPassed(counts) && (isLate || !this.answers.isReplaying);
     this.#changes.set(key, result);
     const facts = { kind: "function", late: 0, askedAfter: history.last, result } as const;
