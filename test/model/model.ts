@@ -305,11 +305,12 @@ export class Workflow {
     return true;
   }
 
-  /** Rule 8: nothing runs, and the handler waits for a step, not only for I/O of its own. */
+  /** Rule 8: nothing runs, and the handler waits for its call or a step, not for its own I/O. */
   get #isBlocked(): boolean {
     const isAwaited = ({ open, resting, kind, scope }: Step) =>
       open && !resting && kind !== "race" && !scope.lost;
-    return this.#running.size + this.#runningUndos.size === 0 && this.#steps.some(isAwaited);
+    const isWaiting = this.#beganAt === undefined || this.#steps.some(isAwaited);
+    return isWaiting && this.#running.size + this.#runningUndos.size === 0;
   }
 
   /** Rule 8: after a cancel, only the results of functions are delivered, and what they decide. */

@@ -48,6 +48,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["the undos after a cancel share the poll of a race for its loser", "input", 3650200164],
   ["ctx.since is true after a reopened race that has another winner", "again", 3650200203],
   ["ctx.since is true again after a retry from an earlier step", "from", 3650300096],
+  ["a cancel ends a run that waits for the old one", "again", 3650400078],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
