@@ -101,7 +101,7 @@ async function stoppedForUndo(sim: Simulation, fact: Fact): Promise<void> {
   if (polledBy > agenda.now) await agenda.lag(polledBy - agenda.now);
 }
 
-/** Resolves once an undo is stored as needless. Rule 9: a worker that stops does not get to that. */
+/** Resolves once an undo is stored as needless. Rule 9: a stopping worker does not get to that. */
 function cleared({ agenda }: Simulation, { path }: Fact): Promise<void> {
   const [key, timing] = [`stored ${path}!undo` as const, { needsWorker: true, maySkip: true }];
   if (!agenda.isInGap || agenda.find(key, timing)) return agenda.passing(key);
