@@ -162,10 +162,12 @@ export class MapWork implements StepWork {
     const { open, seenAt, hasUnstarted } = await tasks.read(this.#begun, since, this.#list);
     this.#open = open;
     if (!tasks.isSame) this.#list = [];
+    // A stopping worker starts no task, but must still see the open ones fail in time (rule 3).
+    const room = this.step.engine.host.isStopping ? 1 : this.#openMax;
     if (this.#isFailing && hasUnstarted) {
       const reason = `Another task of the step ${this.step.name} has failed`;
       this.#later(() => cancelUnstarted(this.step.engine, this.step.key, reason));
-    } else if (this.#hasMore && open.length < this.#openMax) this.#later(() => this.#startTasks());
+    } else if (this.#hasMore && open.length < room) this.#later(() => this.#startTasks());
     else if (open.length > 0) this.step.state = { is: "open", seenAt, seenTime: time };
     else this.step.state = { is: "arrived", ...tasks.last };
   }
