@@ -120,8 +120,11 @@ export async function undoAll(
   let hasFailed = false;
   for (const fact of [...facts].reverse()) {
     if (fact.undo === undefined) continue;
-    await stoppedForUndo(sim, fact);
-    if (!goesOn()) return new Promise(() => {});
+    // An inner race may have dealt with it already, and then nothing has to stop or start.
+    if (fact.clearedAt === undefined) {
+      await stoppedForUndo(sim, fact);
+      if (!goesOn()) return new Promise(() => {});
+    }
     hasFailed ||= fact.child?.hasFailedUndo === true;
     if (!needsUndo(fact)) {
       if (fact.clearedAt === undefined) await cleared(sim, fact);

@@ -50,6 +50,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["ctx.since is true again after a retry from an earlier step", "from", 3650300096],
   ["a cancel ends a run that waits for the old one", "again", 3650400078],
   ["a stopping worker sees a map fail that has inputs left", "stop", 3650500099],
+  ["a race settles after a cancel if its last undo was running", "undo", 3650600268],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
