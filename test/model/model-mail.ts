@@ -60,12 +60,13 @@ export class Mailbox {
     return this.#ahead.some((letter) => !this.#answered.has(letter));
   }
 
-  answer(name: string, value: unknown, as: string | undefined): void {
+  /** Rule 14: once the handler has ended, an answer from one of its branches reaches no sender. */
+  answer(name: string, value: unknown, as: string | undefined, isLive: boolean): void {
     const waits = [...this.#received].filter(([wait]) => as === undefined || wait === as);
     const [, letter] = waits.filter(([, each]) => each.name === name).at(-1) ?? [];
     if (!letter || this.#answered.has(letter)) throw coded("STEP_MISUSED");
     this.#answered.add(letter);
-    reply(letter, value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
+    if (isLive) reply(letter, value instanceof Error ? "SIGNAL_REFUSED" : `${value}`);
   }
 
   /** Rule 14: refuses what was received by a wait that is forgotten. */

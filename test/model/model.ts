@@ -562,7 +562,7 @@ export class Workflow {
     return {
       now: () => this.#now,
       since: (name) => this.#isNew(name),
-      answer: ({ name }, value, { as }) => this.#mail.answer(name, value, as),
+      answer: ({ name }, value, { as }) => this.#mail.answer(name, value, as, this.#isLive),
       all: (parts) => Promise.all(parts),
       sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
       step: (name, work, options = {}) =>
