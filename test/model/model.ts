@@ -283,7 +283,9 @@ export class Workflow {
   loseWorker(): void {
     const facts = [...this.#facts.values()];
     const { reached } = new Traces(facts);
-    const isAhead = this.#isLive && facts.some(({ place = 0 }) => place > reached);
+    // The end of the handler has no record either while the undo of a loser runs.
+    const hasRun = this.#isLive || this.#isLeaving;
+    const isAhead = hasRun && facts.some(({ place = 0 }) => place > reached);
     if (isAhead && this.#runningUndos.size > 0)
       this.#sim.agenda.giveUp("an undo begins again after an event that no record shows");
     for (const tries of [...this.#running, ...this.#runningUndos]) tries.lose();
