@@ -79,6 +79,7 @@ export function describe(error: unknown): string {
   const own = /boom \w+/.exec(message)?.[0];
   if (own !== undefined) return own;
   if (cause !== undefined) return describe(cause);
+  if (code === "TASK_CANCELLED") return code;
   if (/promises were rejected/.test(message)) return "none succeeded";
   const stopped = code === "ATTEMPT_TIMEOUT" || /time(d )?out|took longer|stopped/i.test(message);
   return stopped ? "stopped" : `unexpected ${code}: ${message}`;

@@ -653,8 +653,12 @@ export class Workflow {
     };
     const start = () => {
       fact.child = child;
+      // Rule 12: after its failed undos, a child ends with the cancel of the earlier run.
+      const onlyUndoes = child.hasFailedUndo;
       child.start(flow, input, (ending) => {
         if (ending.state !== "cancelled") this.#record(step, ending);
+        else if (onlyUndoes && !stop.signal.aborted)
+          this.#record(step, { error: coded("TASK_CANCELLED") });
       });
       if (stop.signal.aborted) child.cancelSoon();
       else stop.signal.addEventListener("abort", () => child.cancelSoon());

@@ -35,6 +35,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a try of a loser's undo that fails after a cancel counts", "undo", 3020],
   ["an answer after the end of the handler reaches no sender", "input", 3650600211],
   ["a worker may skip the steps of a new run until its next check", "input", 3650600313],
+  ["a retried child repeats its failed undo and ends as cancelled", "hurry", 3650700017],
   ["a kept result comes before the signal of a new wait", "from", 2065],
   ["a child may succeed before its worker has heard of its cancel", "undo", 3158],
   ["a child with undos that returns after the end of its parent undoes itself", "hurry", 2001],
