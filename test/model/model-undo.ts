@@ -104,7 +104,8 @@ async function stoppedForUndo(sim: Simulation, fact: Fact): Promise<void> {
 /** Resolves once an undo is stored as needless. Rule 9: a stopping worker does not get to that. */
 function cleared({ agenda }: Simulation, { path }: Fact): Promise<void> {
   const [key, timing] = [`stored ${path}!undo` as const, { needsWorker: true, maySkip: true }];
-  if (!agenda.isInGap || agenda.find(key, timing)) return agenda.passing(key);
+  // Needless undos may be stored in any order, so the record may have it already.
+  if (!agenda.isInGap || agenda.find(key, { ...timing, mayLead: true })) return agenda.passing(key);
   return new Promise((resolve) => agenda.expect(key, timing, resolve));
 }
 
