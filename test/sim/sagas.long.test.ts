@@ -25,3 +25,11 @@ test(`sagas: ${WORLDS} worlds play every operation, and break no invariant`, asy
   }
   expect(PLAYED.filter((what) => !played.has(what))).toEqual([]);
 }, 300_000);
+
+test.each([3650100006, 3650104104])(
+  "sagas: a step that a retry keeps is not reported as renamed, seed %i",
+  async (seed) => {
+    const { findings } = await runPlan(planOf(seed));
+    expect(findings.map(findingText)).toEqual([]);
+  },
+);

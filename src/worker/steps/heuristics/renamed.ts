@@ -59,8 +59,11 @@ export function reportRenamed(
     const { record, created } = stored;
     const passed = new Map(Object.entries(journal.passed.steps));
     // A step that followed a failure may be needless after a retry, although the code is unchanged.
-    const mayBeNeedless = (record.generation ?? 1) < journal.generation && created > failedAt;
-    if (passed.get(key)?.instead !== undefined || mayBeNeedless) continue;
+    const isKept = (record.generation ?? 1) < journal.generation;
+    const mayBeNeedless = isKept && created > failedAt;
+    // A step that a retry repeats is newer than those it keeps, so their order shows nothing.
+    const mayComeLater = isKept && !isOver && host.spec.forgot !== undefined;
+    if (passed.get(key)?.instead !== undefined || mayBeNeedless || mayComeLater) continue;
     if (!hasSucceeded(stored, journal.tasks.get(key))) continue;
     const replacing = new Set([...passed.values()].map(({ instead }) => instead));
     const free = requested.filter(({ step }) => !replacing.has(step.name));
