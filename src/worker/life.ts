@@ -383,6 +383,9 @@ export class Incarnation {
       runLoop("roster", runtime, ends, (signal) =>
         this.#roster.follow(store, signal, runtime.clock),
       ),
+      runLoop("older workers", runtime, ends, (signal) =>
+        this.#roster.recordOlder(store, runtime, signal),
+      ),
       runLoop("queues", runtime, ends, (signal) =>
         this.#settings.follow(store, signal, runtime.clock),
       ),

@@ -75,6 +75,27 @@ describe.each(WAYS)("a new run by %s", (way) => {
     });
   });
 
+  test("is as safe as in 0.4.0 while the old worker has no session", async () => {
+    await using fleet = await openFleet();
+    await fleet.world.drive(fleet.callers.new.app.createWorker({ queues: ["other"] }).start());
+    await play(fleet, way, [["old worker"], [], "new", OLD]);
+    expect(fleet.judge({ isBeside: true })).toMatchObject({
+      findings: [],
+      ways: expect.arrayContaining([way]),
+    });
+  });
+
+  test("waits for all old steps two minutes after the last old worker", async () => {
+    await using fleet = await openFleet();
+    await fleet.become(["old worker", "new worker"]);
+    await fleet.become(["new worker"]);
+    await fleet.world.clock.advance("2m");
+    expect(await begin(fleet, way, [["new worker"], [], "new", NEW])).toBe("accepted");
+    await fleet.become(NEW);
+    await expectEnd(fleet);
+    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+  });
+
   test("waits for all old steps once the deploy is over", async () => {
     await using fleet = await openFleet();
     await play(fleet, way, [["new worker"], [], "new", NEW]);

@@ -5,11 +5,10 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotEndedError } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
+import { readOlderWorker } from "../../task/older-workers.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
@@ -48,13 +47,13 @@ export async function prepareBesideOlder(
   const { id, spec, stateRevision } = task;
   // They also take the steps of a chunk's second round for forgotten.
   const needsAll = discardsSignals || (isAnew && spec.chunk);
-  const older = hasOpenSteps || needsAll ? await olderProcess(store) : undefined;
+  const older = hasOpenSteps || needsAll ? await olderProcess(store, clock) : undefined;
   if (older === undefined) return hasOpenSteps;
   if (needsAll) {
     const what = discardsSignals ? "would deliver its unread signals" : "would repeat its steps";
     throw new TaskNotEndedError(
       `Task ${id} cannot get another input yet: ${older} is older than 0.5.0, and ${what}. ` +
-        "Retry it after the deploy; nothing was changed.",
+        "Retry it two minutes after the deploy; nothing was changed.",
     );
   }
   const readOpen = () => openSteps(store, id, stateRevision, Number.POSITIVE_INFINITY);
@@ -70,8 +69,8 @@ export async function prepareBesideOlder(
   );
 }
 
-async function olderProcess(store: Store): Promise<string | undefined> {
-  const worker = (await readWorkers(store)).find(({ version }) => isOlderVersion(version, "0.5.0"));
-  if (worker) return `worker ${worker.id}`;
+async function olderProcess(store: Store, clock: Clock): Promise<string | undefined> {
+  const worker = await readOlderWorker(store, clock.now());
+  if (worker) return `worker ${worker}`;
   return (await leaderDefers(store)) === false ? "the leading Beat" : undefined;
 }

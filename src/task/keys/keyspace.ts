@@ -348,6 +348,9 @@ export const SCHEDULES_RANGE: KeyRange = prefixRange("schedule/");
 /** Exists while a Beat leads; on its lease. */
 export const LEADER_KEY = "beat/leader";
 
+/** When a worker before 0.5.0 was last seen; see `older-workers.ts`. */
+export const OLDER_WORKER_KEY = "deploy/older";
+
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY = "beat/admission";
 

@@ -8,15 +8,17 @@
  * shard, which costs no more than a lost race or a later steal.
  */
 
+import type { Runtime } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { ALL_QUEUES, takesFrom } from "../../task/keys/names.ts";
 import { firstShardLike } from "../../task/keys/ready-keys.ts";
+import { isOlderWorker, recordOlderWorker } from "../../task/older-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
 import { knowledgeIn, mayTakeFrom, mayTouch } from "../../task/records/may-touch.ts";
@@ -45,8 +47,9 @@ export class Roster implements FollowerSink {
   /** This worker's shares by group of shards, cached until a worker changes. */
   readonly #shares = new Map<string, ReadonlyMap<number, Share>>();
   #known = false;
-  /** Cached like the shares. */
-  #hasOlder: boolean | undefined;
+  /** The id of a worker older than 0.5.0. */
+  #older: string | undefined;
+  readonly #olderSeen = new Wakeup();
 
   constructor(self: string, events: RosterEvents) {
     this.#self = self;
@@ -76,10 +79,15 @@ export class Roster implements FollowerSink {
 
   /** Whether a worker older than 0.5.0 may be live. */
   get hasOlder(): boolean {
-    this.#hasOlder ??= [...this.#workers.values()].some(({ record }) =>
-      isOlderVersion(record.version, "0.5.0"),
-    );
-    return this.#hasOlder || !this.#known;
+    return this.#older !== undefined || !this.#known;
+  }
+
+  /** Records older workers for the callers of new runs, until `signal` aborts. */
+  async recordOlder(store: Store, runtime: Runtime, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      if (this.#older === undefined) await this.#olderSeen.wait(signal);
+      else await recordOlderWorker(store, runtime, this.#older, signal);
+    }
   }
 
   /** Whether a live worker takes from the queue. */
@@ -202,7 +210,8 @@ export class Roster implements FollowerSink {
 
   #changed(): void {
     this.#shares.clear();
-    this.#hasOlder = undefined;
+    this.#older = [...this.#workers].find(([, { record }]) => isOlderWorker(record))?.[0];
+    if (this.#older !== undefined) this.#olderSeen.wake();
     this.#events.changed();
   }
 }
