@@ -23,6 +23,7 @@ import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
 import { startThread } from "../base/thread.ts";
 import type { Clock } from "../base/time/clock.ts";
+import { LEASE_TTL_MS_MIN } from "../store/limits.ts";
 import type { Part } from "../store/part.ts";
 import {
   readPgDefaults,
@@ -134,10 +135,11 @@ export async function startLeaseKeeper(
 ): Promise<LeaseKeeper> {
   const shared = new SharedArrayBuffer(2 * Float64Array.BYTES_PER_ELEMENT);
   const board = new LeaseBoard(shared);
-  const renewer =
-    here || store.url === undefined
-      ? renewHere(store, board, runtime)
-      : await renewInThread(store.config ?? store.url, shared, runtime);
+  const source = here || store.url === undefined ? undefined : (store.config ?? store.url);
+  if (source) await afterEarlierThreads(store);
+  const renewer = source
+    ? await renewInThread(source, shared, runtime)
+    : renewHere(store, board, runtime);
   let stopped: Promise<void> | undefined;
   return {
     keep: (lease, grantedAt, blockedKey) => {
@@ -157,6 +159,18 @@ export async function startLeaseKeeper(
       return stopped;
     },
   };
+}
+
+const hasHadThread = new WeakSet<Store>();
+
+/**
+ * While PostgreSQL waits for a lock or a replica, it keeps the connections of a thread that has
+ * ended. So that they do not add up, a further thread starts only once a write has succeeded.
+ */
+async function afterEarlierThreads(store: Store): Promise<void> {
+  if (!POSTGRES_SCHEME.test(store.url ?? "")) return;
+  if (hasHadThread.has(store)) await store.revoke((await store.grant(LEASE_TTL_MS_MIN)).id);
+  hasHadThread.add(store);
 }
 
 type Renewer = Pick<LeaseKeeper, "gone" | "writeNow" | "stop"> & {

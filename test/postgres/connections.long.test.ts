@@ -1,5 +1,10 @@
 /** How many connections a store holds, and how long it waits for them. */
+
 import { describe, test } from "vitest";
+import { aborted } from "../../src/base/async/aborted.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { systemRandom } from "../../src/base/values/random.ts";
+import { openSession } from "../../src/coordination/session.ts";
 import { createApp, defineTask, openStore } from "../../src/index.ts";
 import { postgresStore } from "../../src/store/postgres/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -32,6 +37,22 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
     expect((await backends(db.server)).length).toBeLessThanOrEqual(BOUND);
     await requireReplica(db.server, "");
     expect(await putText(store, "after")).toBeGreaterThan(0);
+  });
+
+  test("a worker that has lost its lease adds no connections", async ({ expect }) => {
+    await using db = await setup.start({}, ROOMY);
+    await using store = await openStore(db.url);
+    const runtime = { clock: systemClock, random: systemRandom };
+    const open = (key: string) =>
+      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs: 2_000 });
+    await using first = await open("first");
+    await loseReplica(db.server);
+    await aborted(first.lost);
+    // The error is that of the store's own write, so no thread was started.
+    await expect(open("second")).rejects.toThrow(/^PostgreSQL at/);
+    await requireReplica(db.server, "");
+    await using third = await open("third");
+    expect(await third.put(new Uint8Array())).toBe(true);
   });
 
   test("a locked table fills neither the server nor the room for leases", async ({ expect }) => {
