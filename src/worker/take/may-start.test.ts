@@ -31,7 +31,7 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
   const here: Here = {
     ...{ runtime, slots, settings, tasks, hasRoom: () => hasRoom },
     options: resolveWorkerOptions({ queues: ["q"], concurrency: places }),
-    endedTrees: { has: ({ parent }) => parent?.id === "over" },
+    endedTrees: { has: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
     strictTakes: new Set(),
     retries: { waitMs: () => 0 },

@@ -84,7 +84,7 @@ export const NO_PERMIT: StartObstacle = obstacle(
 
 /** Tasks that this worker never runs. */
 const OF_WORKER: readonly WorkerRule[] = [
-  ({ record }, { endedTrees }) => (endedTrees.has(record) ? OVER : undefined),
+  (entry, { endedTrees }) => (endedTrees.has(entry) ? OVER : undefined),
   ({ record, position }, { options }) => {
     if (!position.idle) return undefined;
     // A single slot cannot be left free, so only idle tasks that give it back may run.
