@@ -28,7 +28,7 @@ export interface StepUndos {
   readonly phase: "replay" | "undo" | undefined;
   readonly isEnding: boolean;
   begins(step: Step): Promise<unknown> | undefined;
-  ofLosers(steps: readonly Step[]): Promise<void> | undefined;
+  ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined;
 }
 
 /** What a step may use of its workflow. */

@@ -138,7 +138,9 @@ class RaceWork implements StepWork {
    */
   delivering(): Promise<void> | undefined {
     this.#closeLosers();
-    return this.step.engine.undos.ofLosers(this.#losers.flatMap(({ scope }) => scope?.steps ?? []));
+    const steps = this.#losers.flatMap(({ scope }) => scope?.steps ?? []);
+    const { lost } = raceIn(this.#stored as StoredStep) as RaceRecord;
+    return this.step.engine.undos.ofLosers(steps, lost);
   }
 
   #closeLosers(): void {

@@ -117,10 +117,16 @@ export class Undos implements StepUndos {
     return journal.write(attachedKey(key, "undo"), { kind: "function", name, ...at });
   }
 
-  /** Undoes the steps that have lost a race; `undefined` if none of them has begun with an undo. */
-  ofLosers(steps: readonly Step[]): Promise<void> | undefined {
+  /**
+   * Undoes the steps that have lost a race; `undefined` if none of them has begun with an undo.
+   * After a retry has forgotten an undone step, its branch no longer gets to the later ones, so the
+   * `recorded` losers say whether an undo has failed.
+   */
+  ofLosers(steps: readonly Step[], recorded: readonly string[]): Promise<void> | undefined {
     const lost = new Set(steps.map(({ key }) => key));
-    const keys = [...this.#given.keys()].filter((key) => lost.has(key) && this.#recordOf(key));
+    const given = [...this.#given.keys()].filter((key) => lost.has(key) && this.#recordOf(key));
+    const failed = recorded.filter((key) => this.#recordOf(key)?.record.error && this.#stays(key));
+    const keys = [...new Set([...given, ...failed])];
     if (keys.length === 0) return undefined;
     const undone = this.#inReverse(keys);
     this.#ofLosers.push(undone.catch(() => {}));
@@ -172,6 +178,12 @@ export class Undos implements StepUndos {
     return this.#flow.journal.get(attachedKey(key, "undo"));
   }
 
+  /** Whether the last retry has kept the failure of a step's undo. */
+  #stays(key: string): boolean {
+    const { host, journal } = this.#flow;
+    return keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo")) === true;
+  }
+
   #unfinished(): string[] {
     const undos = [...undosIn(this.#flow.journal.recordsOf(""))];
     return undos.filter(([, { record }]) => !record.done || record.error).map(([key]) => key);
@@ -197,13 +209,12 @@ export class Undos implements StepUndos {
     const { host, journal } = this.#flow;
     const last = this.#recordOf(key) as StoredStep;
     const { name = key, askedAfter = START, error, generation = 1, unsure } = last.record;
-    const isKept = keptIn(host.spec, journal.generation)?.includes(attachedKey(key, "undo"));
     // A manual retry runs a failed undo again; a replay needs its failure first.
     const runsAgain = error && generation < journal.generation && this.phase !== "replay";
     const seed = {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
-      stored: runsAgain && !isKept ? undefined : last,
+      stored: runsAgain && !this.#stays(key) ? undefined : last,
       facts: { kind: "function", name, late: 0, askedAfter, ...(unsure && { unsure }) } as const,
     };
     const since = host.runtime.clock.now();
