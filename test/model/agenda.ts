@@ -8,8 +8,6 @@ import type { Entry, Key } from "./record.ts";
 
 /** How much later than its cause anything may happen in an engine, in milliseconds. */
 const LATENCY_MS = 40;
-/** How often a worker checks the workflows that it has seen as ended (`ended-trees.ts`). */
-const SKIP_MS = 250;
 
 /** A time in which a workflow may have no worker that can act for it. */
 export interface Gap {
@@ -101,20 +99,13 @@ export class Agenda {
   /** The next entry with this key, if it is in time. */
   find(key: Key, { ms = 0, isExact, needsWorker, mayLead }: Timing = {}): Entry | undefined {
     const from = this.now + ms;
-    const until = isExact ? from : Math.max(this.#latest(from, needsWorker), this.#skipEnd(key));
+    const until = isExact ? from : this.#latest(from, needsWorker);
     const fits = (entry: Entry) =>
       entry.at >= from && (mayLead || entry.order >= this.#order) && !this.#taken.has(entry);
     const entry = this.#record?.get(key)?.find(fits);
     return entry && entry.at <= until && (isExact || !this.#isOfLaterRun(entry))
       ? entry
       : undefined;
-  }
-
-  /** A worker that has seen a workflow as ended skips its steps until it checks again. */
-  #skipEnd(key: Key): number {
-    const isAbove = (run: Entry) => key.startsWith(`taken ${run.key.slice(4)}/`);
-    const run = this.#runs.findLast((each) => each.order <= this.#order && isAbove(each));
-    return run ? run.at + SKIP_MS : 0;
   }
 
   /** The steps of a new run have the names of the old ones, but start only after these. */
@@ -127,6 +118,12 @@ export class Agenda {
     return this.#runs.some(
       (run) => run.order > this.#order && run.order < order && isBelow(run.key.slice(4)),
     );
+  }
+
+  /** Whether the rest of the record has this key, and has it before the other one. */
+  comesFirst(key: Key, other: Key): boolean {
+    const next = (of: Key) => this.#record?.get(of)?.find(({ order }) => order > this.#order);
+    return (next(key)?.order ?? LAST) < (next(other)?.order ?? LAST);
   }
 
   /** Whether the record has this key after that place, and before the present. */

@@ -4,6 +4,7 @@ import { type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { causes } from "./model-retry.ts";
 import { type Home, Tries } from "./model-tries.ts";
 import type { Outcome } from "./model-work.ts";
+import type { Key } from "./record.ts";
 import type { Fact, Simulation, Step } from "./simulation.ts";
 
 /** An engine that polls pauses for half the time that it has waited, and at least so long. */
@@ -24,17 +25,19 @@ const needsUndo = ({ kind, result, undoIfUnsure, hasBegun, child }: Fact) =>
     !child?.hasFailedUndo);
 
 /** The steps whose results came after the end. The handler gets them before its undos run. */
-export function lateResults(steps: readonly Step[]): Step[] {
+export function lateResults(steps: readonly Step[], getsFailure: (fact: Fact) => unknown): Step[] {
   const isReplayed = steps.some(
     ({ fact }) =>
       fact.undo && (fact.result || fact.undoIfUnsure) && !(fact.undone && "value" in fact.undone),
   );
   if (!isReplayed) return [];
-  const late = steps.filter(
-    ({ open, kind, fact, scope }) =>
-      open && !scope.lost && fact.result && (kind === "function" || kind === "task"),
-  );
-  return late.sort((one, other) => (one.fact.resultStamp ?? 0) - (other.fact.resultStamp ?? 0));
+  const late = steps
+    .filter(
+      ({ open, kind, scope }) => open && !scope.lost && (kind === "function" || kind === "task"),
+    )
+    .filter(({ fact }) => fact.result ?? (fact.outcome && getsFailure(fact)));
+  const stampOf = ({ fact }: Step) => fact.resultStamp ?? fact.stamp ?? 0;
+  return late.sort((one, other) => stampOf(one) - stampOf(other));
 }
 
 /** The ending once all undos have succeeded: it no longer says that one of a race has failed. */
@@ -117,6 +120,7 @@ export async function undoAll(
   sim: Simulation,
   facts: readonly Fact[],
   goesOn = () => true,
+  cancel?: Key,
 ): Promise<boolean> {
   let hasFailed = false;
   for (const fact of [...facts].reverse()) {
@@ -124,6 +128,10 @@ export async function undoAll(
     // An inner race may have dealt with it already, and then nothing has to stop or start.
     if (fact.clearedAt === undefined) {
       await stoppedForUndo(sim, fact);
+      // The cancel may come before the next poll.
+      const isPolled = cancel && (fact.polledBy ?? 0) > sim.agenda.now && !needsUndo(fact);
+      if (isPolled && sim.agenda.comesFirst(cancel, `stored ${fact.path}!undo`))
+        await sim.agenda.passing(cancel);
       if (!goesOn()) return new Promise(() => {});
     }
     hasFailed ||= fact.child?.hasFailedUndo === true;

@@ -345,6 +345,9 @@ export class Workflow {
     const orderOf = ({ key }: Event) => agenda.find(key, timing)?.order ?? Number.MAX_VALUE;
     const [event] = [...events].sort((one, other) => orderOf(one) - orderOf(other));
     if (event === undefined) return;
+    // An engine need not look for an event that no code waits for, and a cancel may come first.
+    const isUnread = event.step.resting && !agenda.find(event.key, timing);
+    if (isUnread && agenda.comesFirst(`cancel ${this.path}`, event.key)) return;
     const isNew = event.step.kind !== "race" && event.step.kind !== "cleanup";
     if (isNew && agenda.hasPassed(event.key, Math.max(event.order, event.step.order)))
       agenda.violate(`"${event.key}" has come before its turn`);
@@ -422,10 +425,14 @@ export class Workflow {
     await this.#storeUndoing();
     await stopped(sim, tasks);
     this.#isUnwinding = true;
-    for (const step of lateResults(this.#steps)) {
-      await sim.agenda.passing(`deliver ${step.fact.path}`);
-      this.#now = Math.max(this.#now, step.fact.resultAt ?? 0);
-      step.settle(step.fact.result as Outcome);
+    // The engine cannot know whether a failure from before the cancel was delivered.
+    const isReplayed = ({ stamp = 0, path }: Fact) =>
+      stamp < this.#cancelStamp && sim.agenda.find(`deliver ${path}`, { needsWorker: true });
+    for (const step of lateResults(this.#steps, isReplayed)) {
+      const { path, result, resultAt, outcome, at } = step.fact;
+      await sim.agenda.passing(`deliver ${path}`);
+      this.#now = Math.max(this.#now, resultAt ?? at ?? 0);
+      step.settle((result ?? outcome) as Outcome);
       await sim.agenda.lag(0);
     }
     const hasFailed =
@@ -706,11 +713,14 @@ export class Workflow {
     const { losers = [] } = fact;
     const begin = async (step: Step) => {
       const goesOn = () => this.#isLive && !this.#cancelled;
-      const hasFailed = await undoAll(this.#sim, losers, goesOn);
+      const hasFailed = await undoAll(this.#sim, losers, goesOn, `cancel ${this.path}`);
       const at = Math.max(...losers.map(({ clearedAt = 0 }) => clearedAt));
       this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined }, at);
     };
-    const path = `${losers.find(({ undo, clearedAt }) => undo && clearedAt === undefined)?.path}!undo`;
+    // The undo of the first loser ends last. One of an earlier run is delivered again.
+    const isEvent = ({ undo, clearedAt = -1 }: Fact) => undo && clearedAt < (this.#beganAt ?? 0);
+    const last = losers.find((each) => each.undo && each.clearedAt === undefined);
+    const path = `${(last ?? losers.find(isEvent))?.path}!undo`;
     const request = () => this.#request("cleanup", `cleanup ${fact.id}`, begin, undefined, path);
     const step = scopes.run(scope, request);
     fact.cleanup = step.fact;

@@ -34,7 +34,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["totalTimeout takes no try from the undo of a loser", "undo", 199],
   ["a try of a loser's undo that fails after a cancel counts", "undo", 3020],
   ["an answer after the end of the handler reaches no sender", "input", 3650600211],
-  ["a worker may skip the steps of a new run until its next check", "input", 3650600313],
+  ["a worker does not skip the steps of a new run", "input", 3650600313],
   ["a retried child repeats its failed undo and ends as cancelled", "hurry", 3650700017],
   ["a kept result comes before the signal of a new wait", "from", 2065],
   ["a child may succeed before its worker has heard of its cancel", "undo", 3158],
@@ -54,6 +54,11 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a cancel ends a run that waits for the old one", "again", 3650400078],
   ["a stopping worker sees a map fail that has inputs left", "stop", 3650500099],
   ["a race settles after a cancel if its last undo was running", "undo", 3650600268],
+  ["a failed undo rejects its race also after a retry from a later step", "undo", 3650900308],
+  ["a retry starts failed steps before a reopened race settles", "undo", 3650900220],
+  ["a cancel may come before the end of a map that no code waits for", "cancel", 3650900020],
+  ["a cancel may come before a race has seen its loser stop", "undo", 3650900206],
+  ["the replay for an undo delivers a failure from before the cancel", "hurry", 3650900004],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
