@@ -1,13 +1,13 @@
 /** The rules of docs/reference/workflow-rules.md as a simulation, without a store or a worker. */
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
 import { keyOfStep } from "../../src/task/step-names.ts";
-import { type Branches, type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
+import { type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { passedSteps } from "./bad-deploy.ts";
 import { allowedEvents, type Event, nextInHistory } from "./model-events.ts";
 import { Mailbox } from "./model-mail.ts";
 import { runMap } from "./model-map.ts";
+import { Races, scopes } from "./model-races.ts";
 import { errorOf, failuresIn, forget, inputsOfMap } from "./model-retry.ts";
 import { hasRecord, Traces, unplace } from "./model-since.ts";
 import { type Home, Tries } from "./model-tries.ts";
@@ -15,7 +15,6 @@ import { afterUndos, lateResults, stopped, undoAll, undoOf } from "./model-undo.
 import { Again, coded, type Handler, type Outcome, outcomeOf, type Task } from "./model-work.ts";
 import { type Fact, Scope, type Simulation, Step } from "./simulation.ts";
 
-const scopes = new AsyncLocalStorage<Scope>();
 /** How long the Beat may take to notice that the tasks of an earlier run have ended. */
 const DEFERRAL_MS = 1_000;
 
@@ -30,8 +29,7 @@ export class Workflow {
   readonly #facts = new Map<string, Fact>();
   readonly #mail: Mailbox;
   readonly #since = new Map<string, boolean>();
-  /** The places of the ends of races, by their names and the places of the events before them. */
-  readonly #racePlaces = new Map<string, number>();
+  readonly #races: Races;
   /** The functions that are running, and the undos. */
   #running = new Set<Tries>();
   readonly #runningUndos = new Set<Tries>();
@@ -76,6 +74,19 @@ export class Workflow {
     this.path = path;
     this.#sim = sim;
     this.#mail = new Mailbox(sim);
+    this.#races = new Races(sim, {
+      path,
+      facts: this.#facts,
+      steps: () => this.#steps,
+      isLive: () => this.#isLive,
+      isCancelled: () => this.#cancelled,
+      beganAt: () => this.#beganAt ?? 0,
+      last: () => this.#last,
+      now: () => (this.#isInTurn ? this.#now : sim.agenda.now),
+      request: (...given) => this.#request(...given),
+      record: (...given) => this.#record(...given),
+      stop: (step) => this.#stop(step),
+    });
     sim.workflows.push(this);
   }
 
@@ -135,7 +146,7 @@ export class Workflow {
   #forgetAll(): void {
     this.#facts.clear();
     this.#since.clear();
-    this.#racePlaces.clear();
+    this.#races.forgetAll();
     this.#hasUndo = false;
   }
 
@@ -375,8 +386,7 @@ export class Workflow {
     }
     if (fact.letter) this.#mail.receive(names.get(step.promise) as string, fact.letter);
     fact.place ??= this.#sim.stamp();
-    if (step.kind === "race")
-      this.#racePlaces.set(`${names.get(step.promise)} ${this.#last}`, fact.place);
+    if (step.kind === "race") this.#races.notePlace(step, fact.place);
     this.#last = fact.place;
     this.#now = Math.max(this.#now, fact.at ?? 0);
     const before = step.kind === "race" ? this.#turn : step.kind === "cleanup" ? fact.after : [];
@@ -607,8 +617,7 @@ export class Workflow {
             }),
           options.undo,
         ).promise,
-      race: (parts) =>
-        Array.isArray(parts) ? this.#listRace(parts) : this.#namedRace(parts as Branches),
+      race: (parts) => this.#races.start(parts),
     };
   }
 
@@ -674,106 +683,5 @@ export class Workflow {
     const timing = { needsWorker: true, unless: () => stop.signal.aborted };
     if (agenda.find(`taken ${fact.path}`, timing)) start();
     else agenda.expect(`taken ${fact.path}`, timing, start);
-  }
-
-  /** Rule 7: each branch has a scope; the first to settle wins, and that closes the others. */
-  #namedRace(branches: Branches): Promise<unknown> {
-    const race = this.#request("race", `race ${Object.keys(branches)}`, () => {});
-    if (!race.open) return race.promise;
-    const { fact } = race;
-    const entries = Object.entries(branches).map(([name, branch]) => {
-      const scope = new Scope(race.scope);
-      scope.lost ||= fact.winner !== undefined && fact.winner !== name;
-      const settled = scopes.run(scope, () => outcomeOf(branch));
-      void settled.then((outcome) => this.#decide(race, name, outcome));
-      return { name, scope, settled };
-    });
-    race.deliver = () => {
-      race.open = false;
-      for (const { name, scope } of entries) {
-        for (const step of this.#steps) if (step.scope.within(scope)) step.fact.races?.push(fact);
-        if (name !== fact.winner) this.#close(scope, fact);
-      }
-      const lost = entries.filter(({ name }) => name !== fact.winner);
-      fact.losers ??= this.#steps
-        .filter((step) => lost.some(({ scope }) => step.scope.within(scope)))
-        .map((step) => step.fact);
-      const { name, settled } = entries.find((each) => !lost.includes(each)) ?? {};
-      const settle = () =>
-        void settled?.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
-      const known = new Set(this.#facts.values());
-      if (!fact.losers.some((loser) => loser.undo && known.has(loser))) settle();
-      else this.#cleanUp(race).then(settle, (error) => race.fail(error));
-    };
-    return race.promise;
-  }
-
-  /** Rule 11: undoes the losers of a race. Their end is an event. */
-  #cleanUp({ fact, scope }: Step): Promise<unknown> {
-    const { losers = [] } = fact;
-    const begin = async (step: Step) => {
-      const goesOn = () => this.#isLive && !this.#cancelled;
-      const hasFailed = await undoAll(this.#sim, losers, goesOn, `cancel ${this.path}`);
-      const at = Math.max(...losers.map(({ clearedAt = 0 }) => clearedAt));
-      this.#record(step, hasFailed ? { error: coded("UNDO_FAILED") } : { value: undefined }, at);
-    };
-    // The undo of the first loser ends last. One of an earlier run is delivered again.
-    const isEvent = ({ undo, clearedAt = -1 }: Fact) => undo && clearedAt < (this.#beganAt ?? 0);
-    const last = losers.find((each) => each.undo && each.clearedAt === undefined);
-    const path = `${(last ?? losers.find(isEvent))?.path}!undo`;
-    const request = () => this.#request("cleanup", `cleanup ${fact.id}`, begin, undefined, path);
-    const step = scopes.run(scope, request);
-    fact.cleanup = step.fact;
-    return step.quiet;
-  }
-
-  /** Rule 6. */
-  #close(scope: Scope, race: Fact): void {
-    scope.close();
-    for (const step of this.#steps.filter((each) => each.scope.within(scope))) {
-      step.fact.lostIn ??= race;
-      this.#stop(step);
-      if (!step.settled) step.fail(coded("SCOPE_CLOSED"));
-    }
-  }
-
-  /** Rule 7, the list form: no scope closes, waits rest, and tasks that nobody needs end. */
-  #listRace(parts: readonly unknown[]): Promise<unknown> {
-    const name = `race ${parts.map((part) => names.get(part as object))}`;
-    const race = this.#request("race", name, () => {});
-    const { fact } = race;
-    const settled = parts.map((part) => outcomeOf(() => Step.of(part)?.quiet ?? part));
-    const losers = () =>
-      parts.flatMap((part, index) => (`${index}` === fact.winner ? [] : (Step.of(part) ?? [])));
-    for (const [index, part] of settled.entries()) {
-      void part.then((outcome) => this.#decide(race, `${index}`, outcome));
-    }
-    race.deliver = () => {
-      race.open = false;
-      fact.losers = losers().map((loser) => loser.fact);
-      for (const loser of losers()) loser.fact.races?.push(fact);
-      for (const loser of losers().filter(({ awaited }) => !awaited)) {
-        loser.resting = true;
-        if (!loser.isTask) continue;
-        loser.fact.lostIn ??= fact;
-        this.#stop(loser);
-        loser.open = false;
-        if (loser.kind !== "map") continue;
-        const echo = () =>
-          Object.assign(loser.fact, { echo: loser.fact.echo ?? this.#sim.stamp() });
-        this.#sim.agenda.when(`deliver ${loser.fact.path}`, echo);
-      }
-      void settled[Number(fact.winner)]?.then((outcome) => race.settle(outcome));
-    };
-    return race.promise;
-  }
-
-  #decide(race: Step, winner: string, outcome: Outcome): void {
-    if (race.fact.winner !== undefined || !race.open || race.scope.lost || !this.#isLive) return;
-    race.fact.winner = winner;
-    // Rule 1: a reopened race that the same event decides again keeps its place in the history.
-    race.fact.place = this.#racePlaces.get(`${names.get(race.promise)} ${this.#last}`);
-    // A winner without a step takes time, which no event has recorded.
-    this.#record(race, outcome, this.#isInTurn ? this.#now : this.#sim.agenda.now);
   }
 }
