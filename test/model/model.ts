@@ -353,7 +353,9 @@ export class Workflow {
     this.#planned?.callOff();
     this.#planned = undefined;
     const timing = { needsWorker: true, maySkip: true };
-    const orderOf = ({ key }: Event) => agenda.find(key, timing)?.order ?? Number.MAX_VALUE;
+    // Of events that the record lacks, the undos of losers are first: they may need no event.
+    const orderOf = ({ key, step }: Event) =>
+      agenda.find(key, timing)?.order ?? Number.MAX_VALUE / (step.kind === "cleanup" ? 2 : 1);
     const [event] = [...events].sort((one, other) => orderOf(one) - orderOf(other));
     if (event === undefined) return;
     // An engine need not look for an event that no code waits for, and a cancel may come first.

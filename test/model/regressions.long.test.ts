@@ -59,6 +59,8 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a cancel may come before the end of a map that no code waits for", "cancel", 3650900020],
   ["a cancel may come before a race has seen its loser stop", "undo", 3650900206],
   ["the replay for an undo delivers a failure from before the cancel", "hurry", 3650900004],
+  ["old undos of losers go before a signal for a new wait", "undo", 3661000234],
+  ["another input discards signals before the first step is recorded", "input", 3661000216],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

@@ -87,6 +87,21 @@ test("another input keeps the ids of read signals, and discards unread ones", as
   expect(new Set(credited)).toEqual(new Set(["a1", "b3"]));
 });
 
+test("another input discards the signals of a run that has recorded no step", async () => {
+  await using world = createWorld();
+  const task = defineTask({
+    name: "approve",
+    run: (_input: string, ctx) => ctx.waitFor(go, { timeout: "1m" }),
+  });
+  const app = await world.app([task]);
+  const handle = await task.delay("a");
+  await handle.signal(go, 1);
+  await handle.cancel();
+  const again = await handle.retry({ input: "b" });
+  await app.createWorker().start();
+  expect(await world.drive(again.result())).toBeUndefined();
+});
+
 test("another input refuses an ask that was received, and keeps an unread one", async () => {
   await using world = createWorld();
   const credited: unknown[] = [];

@@ -32,7 +32,7 @@ import { openSteps } from "./deferral.ts";
 import { inheritPermits } from "./inherit-permits.ts";
 import { lateCallsPart } from "./late-calls.ts";
 import type { NextRun, Way } from "./next-run.ts";
-import { beginsAnew, nextRun, nextRunWrites } from "./next-run.ts";
+import { nextRun, nextRunWrites } from "./next-run.ts";
 import { prepareBesideOlder } from "./older-processes.ts";
 import { runAgain } from "./scheduled-run.ts";
 
@@ -61,22 +61,24 @@ export async function beginRun(
   const { id, stateRevision: since } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
   const hasSteps = last.state.steps === 1;
-  const isAnew = way.is === "retry" && beginsAnew(task, way.edit);
+  const isOther = way.is === "retry" && isOtherInput(task.spec, way.edit.input);
+  const isAnew = isOther && hasSteps;
   const kept = hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;
   const claimant = (way.is === "restart" && way.call) || task.spec;
   const free = await requireFree(store, claimant, clock.now());
+  const discards = isOther && (await discardedSignals(store, id, since, since)).entries.length > 0;
   const needs = {
     hasOpenSteps: hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
-    discardsSignals: isAnew && (await discardedSignals(store, id, since, since)).entries.length > 0,
+    discardsSignals: isAnew && discards,
     isAnew,
     barsSteps: way.is !== "retry" || way.edit.dueAt !== undefined || keepsPermit(task.spec),
   };
   const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
   const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps });
-  const own = needs.discardsSignals ? { ...run.spec, signalsAfter: since } : run.spec;
+  const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"
-      ? await inheritance(store, task, { ...run, spec: own }, way.edit)
+      ? await inheritance(store, task, { ...run, spec: own }, way.edit, !isOther)
       : { spec: own, ...NOTHING };
   const parts = [kept, atNodes, await runAgain(store, spec)];
   return move(task, run.state, {
@@ -113,8 +115,13 @@ async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Prom
 }
 
 /** The permits and calls that the last run has left at nodes, and the spec that uses them. */
-async function inheritance(store: Store, task: StoredTask, next: NextRun, edit: Edit) {
-  const isSameInput = !isOtherInput(task.spec, edit.input);
+async function inheritance(
+  store: Store,
+  task: StoredTask,
+  next: NextRun,
+  edit: Edit,
+  isSameInput: boolean,
+) {
   const { spec, guards, writes } = await inheritPermits(store, task, next.spec, isSameInput);
   const retriedAs =
     isSameInput && edit.from === undefined ? editionOf(spec, next.state) : undefined;
