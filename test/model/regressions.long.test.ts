@@ -61,6 +61,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["the replay for an undo delivers a failure from before the cancel", "hurry", 3650900004],
   ["old undos of losers go before a signal for a new wait", "undo", 3661000234],
   ["another input discards signals before the first step is recorded", "input", 3661000216],
+  ["the replay for an undo answers no signal", "ask", 3662000134],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

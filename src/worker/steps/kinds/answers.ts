@@ -68,11 +68,12 @@ export class SignalAnswers {
   }
 
   #write(step: Step, answer: NonNullable<SentRecord["answer"]>): void {
-    const { host, journal, history, isClosed } = this.#engine;
+    const { host, journal, history, isClosed, undos } = this.#engine;
     const key = attachedKey(step.key, "answer");
     const { ask } = journal.get(step.key)?.record ?? {};
     this.#answered.add(step);
-    if (ask === undefined || journal.get(key) || isClosed) return;
+    // The replay for the undos may get further than the handler did, with work that will be undone.
+    if (ask === undefined || journal.get(key) || isClosed || undos.phase) return;
     const sent: SentRecord = { at: host.runtime.clock.now(), answer };
     const reply = put(sentKey(host.attempt.id, ask), WITH_STEPS.encode(sent));
     const place = { late: 0, askedAfter: START, answeredAfter: history.last };
