@@ -125,9 +125,10 @@ export class Tries {
     const unless = () => own.signal.aborted;
     const tell = () => own.abort();
     if (unless()) return;
-    this.#callOffs.push(
-      this.#agenda.expect(`abort ${this.#place.label}`, { ...timing, unless }, tell),
-    );
+    const callOff = this.#agenda.expect(`abort ${this.#place.label}`, { ...timing, unless }, tell);
+    this.#callOffs.push(callOff);
+    // A try is aborted once, so a later entry belongs to another try.
+    own.signal.addEventListener("abort", callOff);
   }
 
   #start(): void {

@@ -62,6 +62,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["old undos of losers go before a signal for a new wait", "undo", 3661000234],
   ["another input discards signals before the first step is recorded", "input", 3661000216],
   ["the replay for an undo answers no signal", "ask", 3662000134],
+  ["a step that is repeated beside its old try has a timeout of its own", "hurry", 3663000084],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
