@@ -68,6 +68,8 @@ export class Workflow {
   #earlier = new Traces([]);
   /** The failures that the handler is responding to. The end of a race only adds to them. */
   #turn: readonly unknown[] = [];
+  /** A run that ends before its handler is called leaves the next take to a later run. */
+  #callOffTake = () => {};
   #onEnd: (ending: Ending) => void = () => {};
 
   constructor(sim: Simulation, path = "") {
@@ -215,7 +217,7 @@ export class Workflow {
     };
     if (inherited.length > 0) return void call();
     const timing = { needsWorker: true, unless: () => !this.#isLive || steps !== this.#steps };
-    agenda.expect(`taken ${this.path}`, timing, call);
+    this.#callOffTake = agenda.expect(`taken ${this.path}`, timing, call);
   }
 
   #returned(outcome: Outcome): void {
@@ -399,6 +401,7 @@ export class Workflow {
 
   #leave(): void {
     this.#isLive = false;
+    this.#callOffTake();
     for (const step of this.#steps) this.#stop(step);
   }
 

@@ -63,6 +63,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["another input discards signals before the first step is recorded", "input", 3661000216],
   ["the replay for an undo answers no signal", "ask", 3662000134],
   ["a step that is repeated beside its old try has a timeout of its own", "hurry", 3663000084],
+  ["a retry follows the cancel of a round that was still deferred", "hurry", 3664000154],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
