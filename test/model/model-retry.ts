@@ -65,13 +65,19 @@ export function forget(facts: Map<string, Fact>, ending: Ending, from: string | 
   rerun(remaining, keptFailures(remaining, ending, from));
   // A failure that was undone is forgotten only if it runs again.
   for (const fact of undone) if (!fact.outcome) gone.add(fact);
-  // A success is final.
-  if (ending.state === "succeeded")
-    for (const fact of remaining) if (!fact.undone) delete fact.undo;
+  if (ending.state === "succeeded") remaining.forEach(afterSuccess);
   for (const { cleanup, winner } of all) if (cleanup && !winner) gone.add(cleanup);
   for (const { cleanup } of gone) if (cleanup) gone.add(cleanup);
   for (const [name, fact] of facts) if (gone.has(fact)) facts.delete(name);
   unplace([...facts.values()]);
+}
+
+/** A success is final for the steps that stay. The others can still lose a race and be undone. */
+function afterSuccess(fact: Fact): void {
+  const stays = fact.outcome ?? fact.result ?? fact.lostIn;
+  if (stays && !fact.undone) delete fact.undo;
+  if (stays || !fact.undone || "value" in fact.undone) return;
+  [fact.undoing, fact.undone, fact.clearedAt] = [undefined, undefined, undefined];
 }
 
 const isStepFailure = (error: unknown): boolean => Object(error).code === "STEP_FAILED";

@@ -64,6 +64,8 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["the replay for an undo answers no signal", "ask", 3662000134],
   ["a step that is repeated beside its old try has a timeout of its own", "hurry", 3663000084],
   ["a retry follows the cancel of a round that was still deferred", "hurry", 3664000154],
+  ["a step that a success has cut off is undone if it loses after a retry", "from", 3665000247],
+  ["a reopened race tries the failed undo of its loser again", "undo", 3665000188],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
