@@ -146,6 +146,7 @@ class Stage {
     const worker = app.createWorker({ ...WORKER, awake });
     const kill = () => {
       store.away = true;
+      this.recorder.deadWorkers.add(worker.id);
       // A commit that is under way comes first.
       queueMicrotask(() => this.recorder.note("worker lost"));
       return dropSessions(this.#world, worker.id);

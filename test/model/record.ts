@@ -62,8 +62,9 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
   // This comes directly before the turn in which the handler gets it.
   clock.nextTurn(() => {
     const recorder = this.isClosed ? undefined : recorders.get(clock);
-    recorder?.note(`deliver ${path}${race}${signal}`);
-    if (!hasHeard) recorder?.hasNotHeard(pathOf(host.attempt.id));
+    if (!recorder || recorder.deadWorkers.has(host.attempt.state.worker)) return;
+    recorder.note(`deliver ${path}${race}${signal}`);
+    if (!hasHeard) recorder.hasNotHeard(pathOf(host.attempt.id));
   });
   return deliver.call(this, step, event);
 };
@@ -71,6 +72,8 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
 /** Notes what happens in one world. */
 export class Recorder {
   readonly entries: Entry[] = [];
+  /** Their code goes on in memory, which a killed process would not. */
+  readonly deadWorkers = new Set<string | undefined>();
   readonly #clock: Clock;
   readonly #began: number;
   /** Called in the commit by which the workflow is retried. */

@@ -66,6 +66,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a retry follows the cancel of a round that was still deferred", "hurry", 3664000154],
   ["a step that a success has cut off is undone if it loses after a retry", "from", 3665000247],
   ["a reopened race tries the failed undo of its loser again", "undo", 3665000188],
+  ["a killed worker receives no event", "crash", 3666000128],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
