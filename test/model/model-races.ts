@@ -107,14 +107,19 @@ export class Races {
         at,
       );
     };
-    // The undo of the first loser ends last. One of an earlier run is delivered again.
-    const isEvent = ({ undo, clearedAt = -1 }: Fact) => undo && clearedAt < this.#flow.beganAt();
-    const last = losers.find((each) => each.undo && each.clearedAt === undefined);
-    const path = `${(last ?? losers.find(isEvent))?.path}!undo`;
+    // The undo of the first loser ends last. Those of an earlier run are delivered again.
+    const { agenda } = this.#sim;
+    const isRepeated = ({ undo, clearedAt = -1, path }: Fact) =>
+      undo &&
+      clearedAt < this.#flow.beganAt() &&
+      agenda.find(`deliver ${path}!undo`, { needsWorker: true }) &&
+      !agenda.comesFirst(`undoing ${this.#flow.path}`, `deliver ${path}!undo`);
+    const isOpen = ({ undo, clearedAt }: Fact) => undo && clearedAt === undefined;
+    const path = `${(losers.find(isOpen) ?? losers.find(isRepeated))?.path}!undo`;
     const request = () =>
       this.#flow.request("cleanup", `cleanup ${fact.id}`, begin, undefined, path);
     const step = scopes.run(scope, request);
-    fact.cleanup = step.fact;
+    fact.cleanup = Object.assign(step.fact, { path });
     return step.quiet;
   }
 

@@ -67,6 +67,8 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a step that a success has cut off is undone if it loses after a retry", "from", 3665000247],
   ["a reopened race tries the failed undo of its loser again", "undo", 3665000188],
   ["a killed worker receives no event", "crash", 3666000128],
+  ["a retry starts an open step before the old undos of a race", "undo", 3667000164],
+  ["a plan warns of a cancelled chunk that ran after an undone step", "hurry", 3667000083],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

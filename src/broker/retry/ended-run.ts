@@ -122,11 +122,12 @@ export function endOfStep({ records, tasks }: EndedRun, key: string): StepEnd | 
 
 /** Whether a step has had effects that stay. Sleeps, waits and callbacks have none. */
 export function hasDoneWork(run: EndedRun, key: string): boolean {
-  const { kind, begun = 0, inputs = begun, failed = 0 } = run.records.get(key)?.record ?? {};
+  const { kind, chunk, begun = 0, inputs = begun, failed = 0 } = run.records.get(key)?.record ?? {};
   if (kind === undefined || kind === "time" || kind === "signal") return false;
   if (isCallbackSeed(run.records.get(key)?.record)) return false;
-  // A map keeps the results of its inputs, even if it has failed.
-  return kind === "tasks" ? inputs > failed : endOfStep(run, key)?.hasSucceeded === true;
+  if (kind !== "tasks") return endOfStep(run, key)?.hasSucceeded === true;
+  // A map keeps the results of its inputs, even those within a chunk that counts as failed.
+  return inputs > (chunk ? 0 : failed);
 }
 
 /** The position of the last event that the handler had received when it requested a step. */
