@@ -360,9 +360,10 @@ export class Workflow {
       agenda.find(key, timing)?.order ?? Number.MAX_VALUE / (step.kind === "cleanup" ? 2 : 1);
     const [event] = [...events].sort((one, other) => orderOf(one) - orderOf(other));
     if (event === undefined) return;
-    // An engine need not look for an event that no code waits for, and a cancel may come first.
-    const isUnread = event.step.resting && !agenda.find(event.key, timing);
-    if (isUnread && agenda.comesFirst(`cancel ${this.path}`, event.key)) return;
+    // An engine need not look for an event that no code waits for, as long as none follows it.
+    const isLast = this.#steps.every((step) => step === event.step || !step.open || step.resting);
+    const mayStay = isLast || agenda.comesFirst(`cancel ${this.path}`, event.key);
+    if (event.step.resting && agenda.follows && mayStay && !agenda.find(event.key, timing)) return;
     const isNew = event.step.kind !== "race" && event.step.kind !== "cleanup";
     if (isNew && agenda.hasPassed(event.key, Math.max(event.order, event.step.order)))
       agenda.violate(`"${event.key}" has come before its turn`);

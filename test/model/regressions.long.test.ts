@@ -69,6 +69,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a killed worker receives no event", "crash", 3666000128],
   ["a retry starts an open step before the old undos of a race", "undo", 3667000164],
   ["a plan warns of a cancelled chunk that ran after an undone step", "hurry", 3667000083],
+  ["a result that no code waits for need not move ctx.now()", "long", 3668000274],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
