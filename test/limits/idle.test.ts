@@ -61,6 +61,30 @@ test("limits: an idle task gives back what a task on another worker waits for", 
   expect(permitsIn(world)).toEqual(["permit/node/n1#0", "permit/node/n2#0"]);
 });
 
+test("limits: if an idle handler does not stop, another idle task gives way", async () => {
+  await using world = createWorld();
+  const limit = { ...OF_NODE, running: 2 };
+  const scrub = defineScrub(world, limit);
+  const deaf = defineHeldTask<string>("deaf", {
+    queue: "idle",
+    when: "idle",
+    preempt: true,
+    limit,
+  });
+  const format = defineHeldTask<string>("format", { limit });
+  await startTwo(world, [scrub.task, deaf.task, format.task]);
+  await scrub.task.delay("n1");
+  await world.until(() => scrub.log.length === 1);
+  await deaf.task.delay("n1");
+  await world.until(() => deaf.running() === 1);
+  await format.task.delay("n1");
+  await world.clock.advance(1_000);
+  expect([deaf.calls[0]?.ctx.signal.aborted, format.running()]).toEqual([true, 0]);
+  await world.clock.advance(5_000);
+  expect([scrub.log, format.running()]).toEqual([["n1 begins", "n1 stops"], 1]);
+  for (const { end } of [...deaf.calls, ...format.calls]) end.resolve("done");
+});
+
 test("limits: with one place alone the idle task gives back both", async () => {
   await using world = createWorld();
   const scrub = defineScrub(world);

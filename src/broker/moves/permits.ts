@@ -7,12 +7,13 @@
  * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
  * running handlers, not records. A permit that a node needs is held (`limits/held-permits.ts`).
  */
+import { encodeJson, fieldsIn } from "../../base/values/json.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -74,6 +75,31 @@ export interface PermitsOf {
   readonly since: Revision;
 }
 
+function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
+  const permit = readOr(entry, decodePermit);
+  const isIts = permit?.id === id && permit.worker === worker;
+  return isIts && (permit.fence ?? entry.modRevision) <= since;
+}
+
+/**
+ * Records that the permits of an idle task can no longer be requested, because its handler has
+ * outlived its attempt. Waiting tasks then request those of other idle tasks.
+ */
+export async function endPreemption(
+  store: Store,
+  its: PermitsOf,
+  keys: readonly string[],
+): Promise<void> {
+  for (const key of keys) {
+    const entry = await getSince(store, key, its.since);
+    if (!entry || !isPermitOf(entry, its)) continue;
+    const { preempt, ...permit } = fieldsIn(entry.value);
+    if (!preempt) continue;
+    const writes = [put(key, encodeJson({ fence: entry.modRevision, ...permit }))];
+    await store.commit([{ guards: [keyUnchanged(key, entry.modRevision)], writes }]);
+  }
+}
+
 /**
  * Frees permits that a task has left behind, unless it has kept them or another task has them now.
  *
@@ -88,9 +114,7 @@ export async function freePermits(
   for (const key of keys) {
     const free = async () => {
       const entry = await getSince(store, key, since);
-      const permit = entry && readOr(entry, decodePermit);
-      const isIts = permit?.id === id && permit.worker === worker;
-      if (!entry || !isIts || (permit.fence ?? entry.modRevision) > since) return true;
+      if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
       const found = await getSince(store, stateKey, since);
       const state = found && readOr(found, decodeState);
       if (found && !state) return true;

@@ -21,7 +21,13 @@ import {
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { Parents } from "../../broker/moves/parents.ts";
-import { freePermits, permitsIn, unstartedParts } from "../../broker/moves/permits.ts";
+import {
+  endPreemption,
+  freePermits,
+  permitsIn,
+  unstartedParts,
+} from "../../broker/moves/permits.ts";
+import { givesBack } from "../../broker/moves/take.ts";
 import { lacksKey } from "../../broker/moves/wait-again.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -247,8 +253,12 @@ export class OutcomeRecorder {
     const { attempt, handlerDone } = run;
     const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
     const its = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
-    await handlerDone;
+    const isIdle = givesBack({ position: attempt.position, record: attempt.ready });
     try {
+      if (isIdle && !run.handlerEnded) {
+        await untilAnswered(() => endPreemption(store, its, left), runtime, giveUp);
+      }
+      await handlerDone;
       await untilAnswered(() => freePermits(store, its, left), runtime, giveUp, mayPass);
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
       if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
