@@ -215,6 +215,8 @@ export interface PassedSteps {
   readonly laps?: number;
   /** Failures that ended the workflow, with the generation. Before 0.4.0, only handled ones. */
   readonly fatal?: Readonly<Record<string, number>>;
+  /** The last event before a cancel, if the handler has received further ones after that. */
+  readonly cancelled?: { readonly generation: number; readonly after: Position };
 }
 
 /** The recorded steps of a task by name, as of one revision. */

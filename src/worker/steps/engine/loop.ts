@@ -90,7 +90,7 @@ export class Loop implements StepLoop {
   /** Lets the loop decide again. */
   wake(): void {
     this.#wakeup.wake();
-    if (this.#flow.isClosed && this.rests) this.#left.resolve();
+    if (this.#flow.isClosed && (this.rests || this.#waitsForRace)) this.#left.resolve();
     if (!this.#isLooping && !this.#flow.isClosed) void this.#run();
   }
 
@@ -132,6 +132,13 @@ export class Loop implements StepLoop {
     } finally {
       this.#isLooping = false;
     }
+  }
+
+  /** Whether nothing runs, and the handler waits for a race whose winner has settled. */
+  get #waitsForRace(): boolean {
+    const isDue = ({ kind, state }: Step) =>
+      kind === "race" && (state.is === "decided" || state.is === "ended");
+    return this.#work === 0 && [...this.#flow.open].some(isDue);
   }
 
   /** In a chunk, misuse fails only its own input. Misuse never stops an undo. */
@@ -229,7 +236,16 @@ export class Loop implements StepLoop {
       ![...this.#flow.open].some(({ state }) => state.is === "working");
     if (step.kind !== "race" && this.#flow.host.replays?.(event.revision, isSafe)) return;
     this.#flow.host.policy.runs(true);
+    if (this.#flow.host.cancel !== undefined) this.#noteCancel();
     await this.#flow.deliver(step, event);
+  }
+
+  /** From here on, events are skipped (rule 8). The replay for the undos must skip them too. */
+  #noteCancel(): void {
+    const { journal, history, undos } = this.#flow;
+    const { generation, passed } = journal;
+    if (undos.phase || passed.cancelled?.generation === generation) return;
+    journal.passed = { ...passed, cancelled: { generation, after: history.last } };
   }
 
   async #wait(ms: number, rests: boolean): Promise<void> {

@@ -43,10 +43,12 @@ export class UndoReplay {
   }
 
   /**
-   * Whether a task ended after its workflow was stopped. The handler did not receive that, even if
-   * it received the later result of a function (rule 8).
+   * Whether the handler did not receive an event because its workflow was stopped, even if it
+   * received the later result of a function (rule 8).
    */
-  isLate(key: string, { position, time }: StepEvent): boolean {
+  isLate(key: string, event: StepEvent): boolean {
+    if (this.#wasSkipped(key, event)) return true;
+    const { position, time } = event;
     const { host, journal } = this.#engine;
     const { reason, cancel, at = time } = host.spec.ending ?? {};
     // A handler that has thrown does so again before it gets to such a step.
@@ -56,5 +58,13 @@ export class UndoReplay {
     if (!task || compare(position, this.#received) <= 0) return false;
     const isCancelled = task.state?.state === "cancelled" || task.failed?.spec.ending?.cancel;
     return Boolean(isCancelled) || time > (cancel?.at ?? at);
+  }
+
+  #wasSkipped(key: string, { position, result }: StepEvent): boolean {
+    const { host, journal } = this.#engine;
+    const { cancelled } = journal.passed;
+    if (!cancelled || cancelled.generation !== host.spec.ending?.generation) return false;
+    const isResult = journal.get(key)?.record.kind === "function" && "value" in result;
+    return !isResult && !isRaceKey(key) && compare(position, cancelled.after) > 0;
   }
 }
