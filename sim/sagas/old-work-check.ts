@@ -1,4 +1,5 @@
 /** R4 and R5: old work is barred in the commit that begins a new run, and that run waits for it. */
+import { isFinal } from "../../src/task/records/state.ts";
 import { isNoted, type TaskStep, undoes } from "../oracle/task-step.ts";
 import type { Find } from "./check.ts";
 import type { Lineage, Turn } from "./lineage.ts";
@@ -9,6 +10,8 @@ export class OldWorkCheck {
   readonly #find: Find;
   /** The open tasks of earlier runs, by the workflow that has begun a new one. */
   readonly #old = new Map<string, Set<string>>();
+  /** Children whose failed undos a person has retried. They had ended, and still count as such. */
+  readonly #repairs = new Set<string>();
 
   constructor(lineage: Lineage, find: Find) {
     this.#lineage = lineage;
@@ -18,7 +21,16 @@ export class OldWorkCheck {
   /** Checks one revision. */
   step({ steps, runs, specs }: Turn): void {
     const isOpen = (id: string) => this.#lineage.isOpen(id);
-    for (const { id } of runs) this.#old.set(id, new Set(this.#lineage.below(id)));
+    for (const { id, before, next } of steps) {
+      if (!next || isFinal(next.state)) this.#repairs.delete(id);
+      else if (before?.state === "failed" && undoes(next) && !this.#runsAbove(id)) {
+        this.#repairs.add(id);
+      }
+    }
+    for (const { id } of runs) {
+      const below = this.#lineage.below(id).filter((task) => !this.#repairs.has(task));
+      this.#old.set(id, new Set(below));
+    }
     for (const [owner, old] of this.#old) {
       // An old workflow that still runs may create further tasks.
       for (const id of specs.keys()) {
@@ -34,6 +46,12 @@ export class OldWorkCheck {
   awaitedBy(id: string): readonly string[] {
     const waits = this.#lineage.isOpen(id) && !undoes(this.#lineage.stateOf(id));
     return waits ? [...(this.#old.get(id) ?? [])] : [];
+  }
+
+  /** Whether its parent runs, and so may have retried it. */
+  #runsAbove(id: string): boolean {
+    const parent = this.#lineage.now(id)?.spec.parent?.id ?? "";
+    return this.#lineage.stateOf(parent)?.state === "running";
   }
 
   #check({ revision, id, before, next }: TaskStep): void {

@@ -33,3 +33,13 @@ test.each([3650100006, 3650104104])(
     expect(findings.map(findingText)).toEqual([]);
   },
 );
+
+test.each([
+  ["a task gets the permit of an idle task beside one that hangs", 3660101292],
+  ["the replay for an undo skips a failure that the cancel has skipped", 3660102352],
+  ["a handler that is left at a decided race frees its permits", 3660103940],
+  ["a failed undo may be retried beside the new run of its workflow", 3660104237],
+])("sagas: %s", async (_rule, seed) => {
+  const { findings } = await runPlan(planOf(seed));
+  expect(findings.map(findingText)).toEqual([]);
+});
