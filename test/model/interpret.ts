@@ -44,6 +44,7 @@ export interface Host {
   wait(id: string, ms: number, signal?: AbortSignal, heeds?: boolean): Promise<void>;
   snooze(ms: number): unknown;
   promiseRace(parts: readonly unknown[]): Promise<unknown>;
+  promiseAll(parts: readonly unknown[]): Promise<unknown>;
   promiseAny(parts: readonly unknown[]): Promise<unknown>;
   note(id: string, what: Line["what"], detail: string, at?: number): void;
 }
@@ -238,7 +239,7 @@ class Call {
       case "ctx.all":
         return this.#observe(node.id, ctx.all(this.#parts(node.parts, text)));
       case "Promise.all":
-        return this.#observe(node.id, Promise.all(this.#parts(node.parts, text)));
+        return this.#observe(node.id, host.promiseAll(this.#parts(node.parts, text)));
       case "Promise.any":
         return this.#observe(node.id, host.promiseAny(this.#parts(node.parts, text)));
       case "Promise.allSettled":

@@ -89,7 +89,8 @@ export class Races {
         void settled?.then((o) => race.settle("value" in o ? { value: { name, ...o } } : o));
       const known = new Set(this.#flow.facts.values());
       if (!fact.losers.some((loser) => loser.undo && known.has(loser))) settle();
-      else this.#cleanUp(race).then(settle, (error) => race.fail(error));
+      // After a retry, the winner may have to run again first.
+      else void settled?.then(() => this.#cleanUp(race)).then(settle, (error) => race.fail(error));
     };
     return race.promise;
   }

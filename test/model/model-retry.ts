@@ -43,7 +43,9 @@ function following(facts: readonly Fact[], from: Fact): Fact[] {
   const isLater = ({ event, began, isChained }: Fact) =>
     began !== undefined && (event >= place || (isChained && began > end));
   const restarts = (loser: Fact) =>
-    !hasStoredSuccess(loser) && (loser.lostIn === undefined || races.includes(loser.lostIn));
+    loser.winner === undefined &&
+    !hasStoredSuccess(loser) &&
+    (loser.lostIn === undefined || races.includes(loser.lostIn));
   return [
     from,
     ...facts.filter(isLater),

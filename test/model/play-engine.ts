@@ -126,6 +126,7 @@ class Stage {
       now: () => clock.now(),
       snooze: (ms) => snooze(ms),
       promiseRace: (parts) => Promise.race(parts),
+      promiseAll: (parts) => Promise.all(parts),
       promiseAny: (parts) => Promise.any(parts),
       note: (id, what, detail, at) => isDead() || this.note(id, what, detail, at),
       begins: (id) => isDead() || this.recorder.note(`start ${id}`),

@@ -16,7 +16,7 @@ import { Workflow } from "./model.ts";
 import { Again, type Handler, Snooze, type Task } from "./model-work.ts";
 import type { Program } from "./program.ts";
 import type { Entry, Key } from "./record.ts";
-import { promiseAny, promiseRace, Simulation } from "./simulation.ts";
+import { promiseAll, promiseAny, promiseRace, Simulation } from "./simulation.ts";
 
 /** What happens to a workflow from outside, beside its signals. */
 export interface Fate {
@@ -131,6 +131,7 @@ class Play {
       now: () => agenda.now,
       snooze: (ms) => new Snooze(ms),
       promiseRace,
+      promiseAll,
       promiseAny,
       note: (id, what, detail, at = agenda.now) => this.#note({ id, what, detail, at }),
       wait: (id, ms, signal, heeds) =>

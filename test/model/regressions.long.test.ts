@@ -70,6 +70,9 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a retry starts an open step before the old undos of a race", "undo", 3667000164],
   ["a plan warns of a cancelled chunk that ran after an undone step", "hurry", 3667000083],
   ["a result that no code waits for need not move ctx.now()", "long", 3668000274],
+  ["a wait takes no signal for a Promise.all that has failed", "awake", 3669000100],
+  ["a kept race settles only after its undone winner has run again", "hurry", 3669000006],
+  ["an inner race of a repeated loser keeps its deadlines", "hurry", 3669000019],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {

@@ -209,21 +209,30 @@ export class Step {
  * The first heuristic: a bare wait that has lost against another step takes no signal. If a helper
  * wins, the wait continues until one of the steps could have won too. Returns what is to be raced.
  */
-function withRestingLosers(parts: readonly unknown[], failureWins: boolean): unknown[] {
+function withRestingLosers(parts: readonly unknown[], wins?: "result" | "failure"): unknown[] {
   const steps = parts.flatMap((part) => Step.of(part) ?? []);
   const rest = () => {
     for (const step of steps) if (!step.awaited) step.resting = true;
   };
-  for (const { quiet } of steps) quiet.then(rest, () => failureWins && rest());
+  for (const { quiet } of steps)
+    quiet.then(
+      () => wins !== "failure" && rest(),
+      () => wins !== "result" && rest(),
+    );
   return parts.map((part) => Step.of(part)?.quiet ?? part);
 }
 
 export function promiseRace(parts: readonly unknown[]): Promise<unknown> {
-  return Promise.race(withRestingLosers(parts, true));
+  return Promise.race(withRestingLosers(parts));
+}
+
+/** The failure of one of its steps ends the wait for the others, as in a race. */
+export function promiseAll(parts: readonly unknown[]): Promise<unknown> {
+  return Promise.all(withRestingLosers(parts, "failure"));
 }
 
 export function promiseAny(parts: readonly unknown[]): Promise<unknown> {
-  return Promise.any(withRestingLosers(parts, false));
+  return Promise.any(withRestingLosers(parts, "result"));
 }
 
 /** All workflows of one program. */
