@@ -62,7 +62,9 @@ export function undoOf(
     const first = fact.givenUndo;
     const work = (one: Try) => {
       // A try that begins again with a new call of the handler would not wait for its replay.
-      const given = fact.givenUndo?.at === agenda.now ? first : fact.givenUndo;
+      // One that has polled for its step does, like a further try.
+      const isAtOnce = fact.givenUndo?.at === agenda.now && fact.polledBy === undefined;
+      const given = isAtOnce ? first : fact.givenUndo;
       return given?.run?.(fact.result?.value, one);
     };
     const place = {

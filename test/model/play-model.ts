@@ -240,7 +240,10 @@ export async function playModel(
     ms !== undefined && agenda.expect(key, { ms, isExact: true, maySkip: true }, action);
   play.start();
   sendAll(agenda, root, program, play.host);
-  at(cancelAt, "cancel ", () => root.cancel());
+  const atCancel = (wanted: Key) =>
+    course?.record.some(({ key, at }) => key === wanted && at === cancelAt);
+  // It may come between an end and its retry, and then does nothing.
+  if (atCancel("cancel ") || !atCancel("retry ")) at(cancelAt, "cancel ", () => root.cancel());
   if (totalTimeout !== undefined) root.expireAt(totalTimeout);
   const lost = course?.record.find(({ key }) => key === "worker lost");
   at(downtime?.from, "worker down", () => play.stop());

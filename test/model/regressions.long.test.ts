@@ -73,6 +73,8 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a wait takes no signal for a Promise.all that has failed", "awake", 3669000100],
   ["a kept race settles only after its undone winner has run again", "hurry", 3669000006],
   ["an inner race of a repeated loser keeps its deadlines", "hurry", 3669000019],
+  ["an undo that has waited for its step starts after new events", "deploy", 3690000278],
+  ["a cancel between an end and its retry does nothing", "hurry", 3690000090],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
