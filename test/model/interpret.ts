@@ -206,7 +206,11 @@ class Call {
         try {
           return await this.evaluate(node.body, text);
         } catch (error) {
-          return await this.evaluate(node.handler, describe(error));
+          const seen = describe(error);
+          return await this.evaluate(node.handler, seen).catch((own: unknown) => {
+            // It races with the other rejections of its closed scope.
+            throw seen === "SCOPE_CLOSED" ? new AggregateError([own, error]) : own;
+          });
         }
       case "finally":
         try {

@@ -134,7 +134,8 @@ export async function undoAll(
       const isPolled = cancel && (fact.polledBy ?? 0) > sim.agenda.now && !needsUndo(fact);
       if (isPolled && sim.agenda.comesFirst(cancel, `stored ${fact.path}!undo`))
         await sim.agenda.passing(cancel);
-      if (!goesOn()) return new Promise(() => {});
+      const isUnderWay = fact.undoing !== undefined && !fact.resumeUndo;
+      if (!goesOn() && !isUnderWay) return new Promise(() => {});
     }
     hasFailed ||= fact.child?.hasFailedUndo === true;
     if (!needsUndo(fact)) {

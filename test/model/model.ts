@@ -500,7 +500,7 @@ export class Workflow {
     if (!this.#isLive) return step;
     this.#steps.push(step);
     // Rule 8: after a cancel it never begins, but a race can still close its scope.
-    if (this.#cancelled && kind !== "race") {
+    if (this.#cancelled && kind !== "race" && kind !== "cleanup") {
       step.stop.abort();
       return step;
     }

@@ -9,12 +9,13 @@ import { KEY_A, KEY_B, withKeys } from "../codec/keys.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
+import type { Gap } from "./agenda.ts";
 import type { Ctx, Ending } from "./api.ts";
 import { retryPaused, runBroken } from "./bad-deploy.ts";
 import { type ChildInput, type Host, type Line, runFlow, runJob, type Token } from "./interpret.ts";
 import { type Course, type Fate, inputOf, isRetried, outcomeText } from "./play-model.ts";
 import type { Program, Sending } from "./program.ts";
-import { Recorder } from "./record.ts";
+import { type Entry, Recorder } from "./record.ts";
 
 const WORKER = { concurrency: 100, statistics: false, idle: false } as const;
 
@@ -266,7 +267,7 @@ export async function playEngine(
   });
 
   // A stop or a crash on the way may put off the end.
-  const course = () => ({ record: [...stage.recorder.entries], gap });
+  const course = () => courseOf([...stage.recorder.entries], gap);
   for (let end = await until(course()); stage.now < end; end = await until(course())) {
     await clock.advance(end - stage.now);
     // A stop lasts as long as the functions that are running.
@@ -281,4 +282,13 @@ export async function playEngine(
   await world[Symbol.asyncDispose]();
   if (errors.length > 0) throw errors[0];
   return observation;
+}
+
+/** How long a worker leaves a retry to another one, even if that is stopping (`retry-handoff.ts`). */
+const HANDOFF_MS = 3_000;
+
+function courseOf(record: readonly Entry[], gap: Gap | undefined): Course {
+  const left = record.find(({ key }) => key === "worker handoff");
+  const until = Math.max(gap?.until ?? 0, left ? left.at + HANDOFF_MS : 0);
+  return { record, gap: gap && { ...gap, until } };
 }

@@ -3,6 +3,7 @@
  * it: the model takes from it the choices that the rules leave open.
  */
 
+import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { ownKey } from "../../src/task/forgotten-steps.ts";
 import { isFinal, type TaskState } from "../../src/task/records/state.ts";
@@ -110,6 +111,8 @@ export class Recorder {
   readonly commit = ({ events }: WatchBatch): void => {
     this.#order += 1;
     for (const event of events) {
+      const isWorker = event.type === "put" && /^worker\/\w/.test(event.key);
+      if (isWorker && fieldsIn(event.entry.value).handoffs) this.#add("worker handoff");
       const [, id, part] = /^(?:task|step|mail)\/(.*)#(?:\/~race\/)?([^/]*)$/.exec(event.key) ?? [];
       if (event.type !== "put" || id === undefined || part === undefined) continue;
       const read = () => JSON.parse(new TextDecoder().decode(event.entry.value));

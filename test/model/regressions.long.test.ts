@@ -75,6 +75,9 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["an inner race of a repeated loser keeps its deadlines", "hurry", 3669000019],
   ["an undo that has waited for its step starts after new events", "deploy", 3690000278],
   ["a cancel between an end and its retry does nothing", "hurry", 3690000090],
+  ["a worker may leave a retry to one that is stopping", "stop", 3691000163],
+  ["an outer race settles after a cancel if its last undo was running", "undo", 3691000126],
+  ["the errors of a closed scope reach a ctx.all in any order", "awake", 3692000165],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
