@@ -109,6 +109,7 @@ export async function runHandler(
       throw error;
     });
     await workflow.returned();
+    workflow.close(false);
     await streams.close("succeeded");
     return arrived(result instanceof GivenResults ? await result.toArray() : result);
   });

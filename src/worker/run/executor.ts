@@ -371,7 +371,9 @@ export class Executor {
       if (run.workflow) {
         await run.workflow.returned();
         const cancelled = await lateReturn(run.workflow, result);
+        // The results of its running functions are still recorded then, for their undos.
         if (cancelled) return cancelled;
+        run.workflow.close(false);
         result = await readOut(result);
       }
       if (isAgain(result)) return await startOver(task, run, result, this.#deps);

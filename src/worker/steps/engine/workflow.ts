@@ -244,7 +244,7 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Called when the handler has returned.
+   * Called when the handler has returned. Close the workflow once that result counts.
    *
    * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
    *   the failure of a branch that it did not await.
@@ -262,7 +262,6 @@ export class Workflow implements Engine {
       if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
     }
     this.review(true);
-    this.close(false);
   }
 
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */

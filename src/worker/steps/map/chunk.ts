@@ -148,6 +148,7 @@ async function endOf(
   try {
     const returned = await run();
     if (steps.workflow) await steps.workflow.returned();
+    steps.workflow?.close(false);
     const end = await readOut(returned);
     if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };
     const result = resultOf("chunk", end, steps.resultBytesMax);
