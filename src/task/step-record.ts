@@ -21,6 +21,11 @@ import type { ResolvedRecord, SpecRecord } from "./records/records.ts";
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
+/** Whether an item in the record of a chunk is a success: its result, or 1 if that is elsewhere. */
+export function isSuccessItem(item: unknown): boolean {
+  return Array.isArray(item) || item === 1;
+}
+
 /** The key of the step under which a task with several inputs records how far it is. */
 export function chunkKey(spec: SpecRecord): string {
   return currentKey(spec, "chunk");

@@ -9,7 +9,13 @@ import { attachedKey, takeForgotten } from "../../task/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/history-position.ts";
 import type { StepTask } from "../../task/manual-retry.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { chunkKey, type Position, readAllSteps, type StoredStep } from "../../task/step-record.ts";
+import {
+  chunkKey,
+  isSuccessItem,
+  type Position,
+  readAllSteps,
+  type StoredStep,
+} from "../../task/step-record.ts";
 import { UNDO, undosIn } from "../../task/undo.ts";
 import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
@@ -81,9 +87,6 @@ export function undoneSteps({ records }: Pick<EndedRun, "records">): string[] {
   return undos.filter(([, { record }]) => record.result === "undone").map(([key]) => key);
 }
 
-/** In the record of a chunk: an input whose result is stored separately has succeeded. */
-const STORED_SUCCESS = 1;
-
 /** Each input of a chunk has its own history. Returns those of the inputs that run again. */
 export function inputsOfChunk(run: EndedRun): EndedRun[] {
   const { state, generation = 1 } = run.task.state;
@@ -96,7 +99,7 @@ export function inputsOfChunk(run: EndedRun): EndedRun[] {
   }
   return [...inputs].flatMap(([index, records]) => {
     const item = items[index];
-    if (Array.isArray(item) || item === STORED_SUCCESS) return [];
+    if (isSuccessItem(item)) return [];
     // A chunk without failures does not update its record at the end.
     if (state === "succeeded" && (!item || progress?.generation !== generation)) return [];
     return [{ ...run, records, error: Object(item).error, wasStopped: !item }];

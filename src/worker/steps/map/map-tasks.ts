@@ -6,7 +6,7 @@ import type { TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import type { MapTally } from "../../../task/step-record.ts";
+import { chunkKey, isSuccessItem, type MapTally, readAllSteps } from "../../../task/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
 import { indexInStep, itemsOf, readMany } from "./map-results.ts";
@@ -113,6 +113,9 @@ export class MapTasks {
       }
       inputs += 1;
     }
+    if (spec.chunk && task.state?.state !== "succeeded" && given.length > 0) {
+      this.isSame &&= await this.#keepsSuccesses(task, given[indexInStep(task)]?.input);
+    }
     const [error] = failures;
     if (error && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
     this.inputs += inputs;
@@ -122,6 +125,16 @@ export class MapTasks {
       this.failure = { error, revision };
     if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };
     return true;
+  }
+
+  /** Whether a list has the inputs that succeeded before a chunk was cancelled or failed. */
+  async #keepsSuccesses({ id, spec, stateRevision }: StoredTask, list: unknown): Promise<boolean> {
+    const { host, journal } = this.#engine;
+    if (isDeepStrictEqual(list, spec.input)) return true;
+    const { records } = await journal.patiently(() => readAllSteps(host.store, id, stateRevision));
+    const { items = [] } = Object(records.get(chunkKey(spec))?.record.result);
+    const isKept = (at: number) => isDeepStrictEqual(Object(list)[at], Object(spec.input)[at]);
+    return (items as readonly unknown[]).every((item, at) => !isSuccessItem(item) || isKept(at));
   }
 }
 
