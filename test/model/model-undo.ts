@@ -47,20 +47,34 @@ export function afterUndos(ending: Ending): Ending {
   return isOutdated ? { state: "failed", error: new Error("stopped") } : ending;
 }
 
+interface UndoingWorkflow {
+  readonly path: string;
+  readonly home: Home;
+  readonly mayHold: () => boolean;
+  /** The place of the last event that its handler has received. */
+  readonly last: () => number;
+}
+
 /**
  * An undo is a function that nothing stops. The undo of a loser `mayHold` its next try while the
  * workflow is ending, and then continues in its turn among all undos.
  */
 export function undoOf(
   { agenda }: Simulation,
-  { home, mayHold }: { readonly home: Home; readonly mayHold: () => boolean },
+  { home, mayHold, last, path }: UndoingWorkflow,
   fact: Fact,
   { undo = () => {}, undoRetry, retry = undoRetry, timeout }: StepOptions,
 ): () => Promise<Outcome> {
   const options = { ...(retry && { retry: undoRetry ?? retry }), ...(timeout && { timeout }) };
   return () => {
     const first = fact.givenUndo;
+    const [order, before] = [agenda.order, last()];
+    let isFirst = true;
     const work = (one: Try) => {
+      const isLeft = isFirst && agenda.isInGap && agenda.hasPassed(`taken ${path}`, order);
+      if (isLeft && fact.givenUndo === first && last() !== before)
+        agenda.giveUp("a stopping worker has left an undo, and has delivered further events");
+      isFirst = false;
       // A try that begins again with a new call of the handler would not wait for its replay.
       // One that has polled for its step does, like a further try.
       const isAtOnce = fact.givenUndo?.at === agenda.now && fact.polledBy === undefined;
@@ -86,8 +100,10 @@ export function undoOf(
 export async function stopped(sim: Simulation, facts: readonly Fact[]): Promise<void> {
   const { agenda } = sim;
   const open = facts.filter((fact) => !fact.result);
-  const beat = open.some(({ kind }) => kind === "map") ? BEAT_MS : 0;
-  if (open.length === 0) return;
+  // Until its end is delivered, the record of a map does not show that its tasks have ended.
+  const isUncounted = ({ kind, result, place }: Fact) => kind === "map" && !(result && place);
+  const beat = facts.some(isUncounted) ? BEAT_MS : 0;
+  if (open.length === 0 && beat === 0) return;
   const from = agenda.now;
   await sim.until(() => !open.some(isRunning));
   await agenda.lag(beat + pollMs(agenda.now + agenda.delay + beat - from));

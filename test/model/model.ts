@@ -571,7 +571,8 @@ export class Workflow {
       this.#hasUndo = true;
       [fact.undoing, fact.undone, fact.clearedAt] = [undefined, undefined, undefined];
       fact.undoIfUnsure = options.undoIfUnsure === true;
-      fact.undo = undoOf(this.#sim, { home, mayHold }, fact, options);
+      const last = () => this.#last;
+      fact.undo = undoOf(this.#sim, { home, mayHold, last, path: this.path }, fact, options);
     };
     if (this.#sim.agenda.find(`stored ${fact.path}!undo`, { needsWorker: true })) declare();
     return () => {

@@ -78,6 +78,9 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a worker may leave a retry to one that is stopping", "stop", 3691000163],
   ["an outer race settles after a cancel if its last undo was running", "undo", 3691000126],
   ["the errors of a closed scope reach a ctx.all in any order", "awake", 3692000165],
+  ["a cancelled child that returns undoes a step that ends later", "input", 3692000242],
+  ["a success in a cancelled chunk makes its map keep its inputs", "retry", 3692000178],
+  ["the undos wait for the Beat if the end of a map was not delivered", "deploy", 3693000093],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
