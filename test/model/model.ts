@@ -377,7 +377,10 @@ export class Workflow {
     // The undos of losers are no event if they have ended earlier, or a retry has forgotten them.
     const { kind, fact } = event.step;
     const cleans = { ...timing, unless: () => kind === "cleanup", otherwise: deliver };
-    const isOld = kind === "cleanup" && fact.wasDelivered && !agenda.find(event.key, timing);
+    const isOld =
+      kind === "cleanup" &&
+      (agenda.hasPassed(event.key, event.step.order) ||
+        (fact.wasDelivered && !agenda.find(event.key, timing)));
     const callOff = isOld ? agenda.after(0, deliver) : agenda.expect(event.key, cleans, deliver);
     this.#planned = { choice, callOff };
   }

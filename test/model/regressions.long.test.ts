@@ -81,6 +81,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a cancelled child that returns undoes a step that ends later", "input", 3692000242],
   ["a success in a cancelled chunk makes its map keep its inputs", "retry", 3692000178],
   ["the undos wait for the Beat if the end of a map was not delivered", "deploy", 3693000093],
+  ["a race settles when the last of two undos of its losers ends", "rollback", 3693000371],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
