@@ -77,7 +77,7 @@ export function forget(facts: Map<string, Fact>, ending: Ending, from: string | 
 /** A success is final for the steps that stay. The others can still lose a race and be undone. */
 function afterSuccess(fact: Fact): void {
   const stays = fact.outcome ?? fact.result ?? fact.lostIn;
-  if (stays && !fact.undone) delete fact.undo;
+  if (stays && fact.clearedAt === undefined) delete fact.undo;
   if (stays || !fact.undone || "value" in fact.undone) return;
   [fact.undoing, fact.undone, fact.clearedAt] = [undefined, undefined, undefined];
 }

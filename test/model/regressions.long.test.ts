@@ -82,6 +82,7 @@ const CASES: readonly (readonly [behavior: string, mode: Mode, seed: number])[] 
   ["a success in a cancelled chunk makes its map keep its inputs", "retry", 3692000178],
   ["the undos wait for the Beat if the end of a map was not delivered", "deploy", 3693000093],
   ["a race settles when the last of two undos of its losers ends", "rollback", 3693000371],
+  ["a needless undo of a loser stays an event after a success", "undo", 3694000251],
 ];
 
 test.each(CASES)("model: %s", async (_behavior, mode, seed) => {
