@@ -91,7 +91,7 @@ export class SurvivalCheck {
     const wait = puts.find((put) => put.key.startsWith("step/") && put.ask === unread.ask);
     if (wait)
       this.#received.set(`mail/${id}#/~sent/${unread.ask}`, { id, record: wait.key, fresh });
-    else if (!this.#isGoing(id) && this.#lineage.stateOf(id)?.steps === 1) {
+    else if (!this.#isGoing(id)) {
       this.#find("R12", modRevision, id, "an unread ask is deleted");
     }
   }

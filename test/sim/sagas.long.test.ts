@@ -39,6 +39,7 @@ test.each([
   ["the replay for an undo skips a failure that the cancel has skipped", 3660102352],
   ["a handler that is left at a decided race frees its permits", 3660103940],
   ["a failed undo may be retried beside the new run of its workflow", 3660104237],
+  ["a task that has ended without steps keeps its signals for a retry", 3670002887],
 ])("sagas: %s", async (_rule, seed) => {
   const { findings } = await runPlan(planOf(seed));
   expect(findings.map(findingText)).toEqual([]);

@@ -87,6 +87,21 @@ test("another input keeps the ids of read signals, and discards unread ones", as
   expect(new Set(credited)).toEqual(new Set(["a1", "b3"]));
 });
 
+test("a retry an hour later gets the signals of a run that has recorded no step", async () => {
+  await using world = createWorld();
+  const task = defineTask({
+    name: "approve",
+    run: (_input: string, ctx) => ctx.waitFor(go, { timeout: "1m" }),
+  });
+  const app = await world.app([task]);
+  await app.createWorker().start();
+  const handle = await task.delay("a", { in: "1m" });
+  await handle.signal(go, 1);
+  await handle.cancel();
+  await world.clock.advance("1h");
+  expect(await world.drive((await handle.retry()).result())).toBe(1);
+});
+
 test("another input discards the signals of a run that has recorded no step", async () => {
   await using world = createWorld();
   const task = defineTask({

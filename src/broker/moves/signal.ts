@@ -31,7 +31,6 @@ import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
 import { deleteDiscarded } from "../../task/discarded-signals.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { startKey } from "../../task/keys/signal-keys.ts";
 import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
 import { refuseForgottenAsks } from "../../task/open-asks.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
@@ -184,8 +183,7 @@ export function signalWrites(
 
 /**
  * Checks the mail of a task that may have no steps. Returns when to check again; `undefined` means
- * never. If the task has ended without steps, its mail is deleted, unless `signalOrStart` may
- * start it again.
+ * never. A task without steps is removed without its mail, which is deleted here afterwards.
  */
 export async function wakeForMail(
   store: Store,
@@ -198,8 +196,8 @@ export async function wakeForMail(
   const own = [mailRange(id), keyRange(bellKey(id))];
   const found = await Promise.all(own.map((range) => store.range(range, { limit: 1 })));
   if (found.every(({ entries }) => entries.length === 0)) return undefined;
-  if (state && !isFinal(state.state)) return now + POLL_MS;
-  if (task && (await getSince(store, startKey(id), read.readRevision))) return now + POLL_MS;
+  // Even if it has ended, it may run again.
+  if (task) return now + POLL_MS;
   for (const range of own) await deleteRange(store, range, taskAsRead(read));
   return undefined;
 }
