@@ -23,7 +23,7 @@ const OLDER_RETRY: readonly Edit[] = [
   },
   {
     file: "sim/sagas/old-work-check.ts",
-    find: "new Set(this.#lineage.below(id))",
+    find: "new Set(below)",
     replace: "new Set()",
   },
 ];

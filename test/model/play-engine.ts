@@ -284,7 +284,7 @@ export async function playEngine(
   return observation;
 }
 
-/** How long a worker leaves a retry to another one, even if that is stopping (`retry-handoff.ts`). */
+/** How long a worker leaves a retry to another one, even to one that is stopping. */
 const HANDOFF_MS = 3_000;
 
 function courseOf(record: readonly Entry[], gap: Gap | undefined): Course {

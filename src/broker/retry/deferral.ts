@@ -8,8 +8,9 @@
  * deletes the key and lets the run start.
  *
  * No task below can be created or retried by a parent that does not run, so a tree that was read
- * as ended stays so, except for a failed undo that a person retries, which counts as ended. Every write is guarded by the deferred state, so any number of processes may
- * do this at once: the leading Beat does, and workers do if there is none (`deferred-runs.ts`).
+ * as ended stays so, except for a failed undo that a person retries, which counts as ended. Every
+ * write is guarded by the deferred state, so any number of processes may do this at once: the
+ * leading Beat does, and workers do if there is none (`deferred-runs.ts`).
  */
 
 import type { Clock } from "../../base/time/clock.ts";
