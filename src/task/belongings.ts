@@ -7,7 +7,14 @@ import { requireSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { tasksRange } from "./keys/keyspace.ts";
 import { logKeys } from "./keys/log-keys.ts";
-import { bellKey, mailBelowRange, overKey, ownerInKey, stepsBelowRange } from "./keys/step-keys.ts";
+import {
+  bellKey,
+  mailBelowRange,
+  overKey,
+  ownerInKey,
+  removingKey,
+  stepsBelowRange,
+} from "./keys/step-keys.ts";
 import { groupsOf } from "./read/read-tasks.ts";
 import { amongThese, type TaskBelow } from "./read/steps-of.ts";
 import { currentState } from "./records/current.ts";
@@ -51,12 +58,17 @@ export async function readBelongings(
   const keys = [
     ...tasks.flatMap(keysOf),
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
-    ...[...owners].map(bellKey),
-    // Its own goes with the task, because it may stand for the intent to remove it.
-    ...[...owners].slice(1).map(overKey),
+    // Its other marks go with the task, because they may stand for the intent to remove it.
+    bellKey(id),
+    ...[...owners].slice(1).flatMap(marksOf),
   ];
   if (keys.length > most) return undefined;
   return { ended: tasks.every(stepEnded), keys };
+}
+
+/** The marks that a child workflow may have. The removal of a forgotten one may have begun. */
+export function marksOf(id: string): string[] {
+  return [bellKey(id), overKey(id), removingKey(id)];
 }
 
 /** Whether a step has ended. */

@@ -18,9 +18,9 @@ import { del, type Guard, keyPresent, type Part, put, type Write } from "../stor
 import { pagesOf } from "../store/range.ts";
 import { readingSince } from "../store/read-since.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { keysOf, readBelongings, stepEnded } from "./belongings.ts";
+import { keysOf, marksOf, readBelongings, stepEnded } from "./belongings.ts";
 import { taskAsRead } from "./change.ts";
-import { bellKey, mailRange, overKey, removingKey, stepRange } from "./keys/step-keys.ts";
+import { bellKey, mailRange, removingKey, stepRange } from "./keys/step-keys.ts";
 import { overWrite } from "./over.ts";
 import { progressWrite } from "./progress.ts";
 import { tasksBelow } from "./read/steps-of.ts";
@@ -116,7 +116,7 @@ async function* keysInOrder(
   }
   for (const parent of parents.reverse()) {
     yield* storedSteps(source, parent.id);
-    yield [bellKey(parent.id), overKey(parent.id), ...parent.keys];
+    yield [...marksOf(parent.id), ...parent.keys];
   }
   yield* storedSteps(source, id);
   yield [bellKey(id)];
