@@ -39,7 +39,7 @@ const MAIL_PAGE = 50;
 /** An ended task as it was read. */
 export interface EndedTask {
   readonly id: string;
-  /** The revision of its end, or a later one: earlier reads may miss some of its steps. */
+  /** The revision at which it was read: earlier reads may miss a step, or the retry of an undo. */
   readonly since: Revision;
   /** Guards that hold while the task is as it was read. */
   readonly guards: readonly Guard[];
@@ -67,7 +67,7 @@ export function hidingWrites(task: StoredTask): Write[] {
 
 /** The removal of an ended top-level workflow that a caller asks for. */
 export function removalOf(task: StoredTask): EndedTask {
-  const { id, stateRevision: since } = task;
+  const { id, readRevision: since } = task;
   const hiding = hidingWrites(task);
   const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
   return { id, since, guards: taskAsRead(task), intent };

@@ -41,6 +41,7 @@ test.each([
   ["a failed undo may be retried beside the new run of its workflow", 3660104237],
   ["a task that has ended without steps keeps its signals for a retry", 3670002887],
   ["the removal of a workflow finishes that of a forgotten child", 3671000386],
+  ["a removal sees an undo that was retried after its workflow had ended", 3672002080],
 ])("sagas: %s", async (_rule, seed) => {
   const { findings } = await runPlan(planOf(seed));
   expect(findings.map(findingText)).toEqual([]);

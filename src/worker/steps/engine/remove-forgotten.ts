@@ -81,7 +81,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for (const { key, task } of children) {
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
-    const ended = { id: task.id, since: task.stateRevision, guards };
+    const ended = { id: task.id, since: task.readRevision, guards };
     const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
     if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
     else left.add(key);
