@@ -5,8 +5,9 @@ import type { EtcdServer } from "../../test/support/etcd-server.ts";
 const FLAGS = ["--command-timeout=2s", "--dial-timeout=1s"];
 /**
  * On a busy machine, checking a password may take seconds when all clients have to log in again.
+ * etcdctl logs in while it dials.
  */
-const PATIENT_FLAGS = ["--command-timeout=10s", "--dial-timeout=1s"];
+const PATIENT_FLAGS = ["--command-timeout=10s", "--dial-timeout=10s"];
 const PATIENCE_MS_MAX = 60_000;
 const PAUSE_MS = 200;
 
