@@ -89,9 +89,13 @@ async function startChecks(cluster: PostgresCluster, bounds: ReadonlyMap<string,
   };
 }
 
-/** A producer has one because it also takes tasks by hand. */
+/**
+ * A worker's process runs a second worker, for the queue of reruns. A producer has a lease thread
+ * because it also takes tasks manually.
+ */
 function leaseThreadsOf({ kind }: Role): number {
-  return kind === "worker" || kind === "agent" || kind === "producer" ? 1 : 0;
+  if (kind === "worker") return 2;
+  return kind === "agent" || kind === "producer" ? 1 : 0;
 }
 
 async function urlOf(
