@@ -1,7 +1,6 @@
 /** Reads the configuration file of `etask agent`. */
 import { dirname, resolve } from "node:path";
-import { visit } from "jsonc-parser";
-import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
+import { InvalidOptionsError, isEtaskError, messageOf } from "../base/errors.ts";
 import { expandHome } from "../base/process/home-path.ts";
 import {
   requireBoolean,
@@ -11,10 +10,12 @@ import {
   shown,
 } from "../base/values/options.ts";
 import { type Codec, encrypt } from "../codec/index.ts";
-import { requireLabels } from "../task/keys/names.ts";
+import { requireLabels, requireTaskName } from "../task/keys/names.ts";
 import type { CommandMethodOptions } from "../tasks/command/command-method.ts";
 import type { AgentOptions, AgentTlsOptions } from "../tasks/rpc/agent-options.ts";
 import { readFlagFile } from "./arguments.ts";
+import { ConfigFile, ConfigFileError, type FieldPath } from "./config-file.ts";
+import { impliedDuration } from "./implied-units.ts";
 import { decodeText, parseJson } from "./json-text.ts";
 
 /** A method, as a flag or the file defines it. */
@@ -22,8 +23,6 @@ export interface MethodSetting {
   readonly options: CommandMethodOptions;
   /** What its paths are relative to. */
   readonly folder: string;
-  /** Where it is defined, for errors. */
-  readonly source: string;
 }
 
 /** What the flags or the file set. `serveAgent` validates the options that it shares. */
@@ -36,6 +35,12 @@ export interface AgentSettings
   readonly port?: number;
   readonly keysFile?: string;
   readonly methods?: Readonly<Record<string, MethodSetting>>;
+}
+
+/** A configuration file, and what it sets. */
+export interface AgentConfig {
+  readonly file: ConfigFile;
+  readonly settings: AgentSettings;
 }
 
 const FIELDS = [
@@ -55,29 +60,48 @@ const FIELDS = [
   "idle",
   "keysFile",
 ];
+const DURATION_FIELD =
+  /^(leaseTtl|callerGrace|drain|idle\/eventLoopDelay|methods\/[^/]+\/killGrace)$/;
 const PATH_LENGTH_MAX = 4_096;
 
 /**
  * Reads the file, and resolves its paths against its folder.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the file and the field or position.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the file, the line and the field.
  */
-export async function readAgentConfig(file: string): Promise<AgentSettings> {
-  const what = `The file ${shown(file)}`;
-  const text = decodeText(what, await readFlagFile(file, "--config"));
-  const given = parseJson(what, text) as Record<string, unknown>;
-  requireKnownKeys(what, given, FIELDS);
-  try {
-    refuseIgnoredValues(text);
-    return settingsOf(given, file);
-  } catch (error) {
-    throw settingError(file, error);
-  }
+export async function readAgentConfig(name: string): Promise<AgentConfig> {
+  const { text, given } = parseConfig(name, await readFlagFile(name, "--config"));
+  const file = new ConfigFile(name, text);
+  const folder = dirname(resolve(expandHome(name)));
+  const { labels = {}, methods = {} } = given;
+  await file.within([], () => requireKnownKeys("The file", given, FIELDS));
+  const settings = {
+    ...(await file.within([], () => settingsOf(given, folder))),
+    labels: await file.within(["labels"], () => requireLabels("labels", labels)),
+    methods: await file.within(["methods"], () => methodsOf(methods as object, folder)),
+  };
+  return { file, settings };
 }
 
-/** The codec for a file with one key per line. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
-export async function readKeysFile(file: string): Promise<Codec> {
-  const text = decodeText(`The file ${shown(file)}`, await readFlagFile(file, "--keys-file"));
+/** The notes that flags would get about their units, for the fields that are `inUse`. */
+export function unitNotes(file: ConfigFile, inUse: (path: FieldPath) => boolean): string[] {
+  return file.fields.flatMap((field) => {
+    const { path, value } = field;
+    if (!DURATION_FIELD.test(path.join("/")) || !inUse(path)) return [];
+    if (typeof value !== "number" && typeof value !== "string") return [];
+    const meaning = impliedDuration(value, "", '"');
+    const setting = `"${path.at(-1)}": ${shown(value)}`;
+    return meaning === undefined ? [] : [`${file.placeOf(field)}: ${setting} means ${meaning}`];
+  });
+}
+
+/**
+ * The codec for a file with one key per line. `option` is the flag or the field that names it.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`)
+ */
+export async function readKeysFile(file: string, option: string): Promise<Codec> {
+  const text = decodeText(`The file ${shown(file)}`, await readFlagFile(file, option));
   try {
     return encrypt({ keys: text.split(/[\r\n]+/).filter((line) => line.trim() !== "") });
   } catch (error) {
@@ -88,24 +112,32 @@ export async function readKeysFile(file: string): Promise<Codec> {
 /** Adds to an error where the setting came from. */
 export function settingError(source: string, error: unknown): unknown {
   if (!isEtaskError(error)) return error;
-  // Without quotes, the field would be shown as the flag of the same name.
-  const message = error.message.replace(/^[\w.-]+(?= (must|cannot|contains) )/, '"$&"');
-  return new InvalidOptionsError(`${source}: ${message}`, { cause: error });
+  return new InvalidOptionsError(`${source}: ${error.message}`, { cause: error });
 }
 
-function settingsOf(given: Record<string, unknown>, file: string): AgentSettings {
-  const folder = dirname(resolve(expandHome(file)));
-  const { store, host, port, insecure, labels, tls, keysFile, methods = {} } = given;
+function parseConfig(name: string, bytes: Uint8Array) {
+  // Not `shown`, which would cut a long path before the file's name.
+  const what = `The file ${JSON.stringify(name)}`;
+  try {
+    const text = decodeText(what, bytes);
+    const given = parseJson(what, text) as Record<string, unknown>;
+    requireKnownKeys(what, given, Object.keys(given ?? {}));
+    return { text, given };
+  } catch (cause) {
+    throw new ConfigFileError(messageOf(cause), { cause });
+  }
+}
+
+function settingsOf(given: Record<string, unknown>, folder: string): AgentSettings {
+  const { store, host, port, insecure, tls, keysFile } = given;
   return {
     ...given,
     ...(store !== undefined && { store: storeOf(store, folder) }),
     ...(host !== undefined && { host: requireText("host", host, 255) }),
     ...(port !== undefined && { port: requireInteger("port", port, 0, 65_535) }),
     ...(insecure !== undefined && { insecure: requireBoolean("insecure", insecure) }),
-    ...(labels !== undefined && { labels: requireLabels("labels", labels) }),
     ...(tls !== undefined && { tls: tlsOf(tls as object, folder) }),
     ...(keysFile !== undefined && { keysFile: pathOf("keysFile", keysFile, folder) }),
-    methods: methodsOf(methods as object, file, folder),
   };
 }
 
@@ -127,31 +159,11 @@ function pathOf(field: string, given: unknown, folder: string): string {
   return resolve(folder, expandHome(requireText(field, given, PATH_LENGTH_MAX)));
 }
 
-function methodsOf(given: object, file: string, folder: string): Record<string, MethodSetting> {
+function methodsOf(given: object, folder: string): Record<string, MethodSetting> {
   requireKnownKeys("methods", given, Object.keys(given));
   const methods = Object.entries(given).map(([name, value]) => {
     const options = typeof value === "object" && !Array.isArray(value) ? value : { command: value };
-    return [name, { options, folder, source: `${file}, method ${shown(name)}` }];
+    return [requireTaskName(name, "a method's name"), { options, folder }];
   });
   return Object.fromEntries(methods);
-}
-
-/** A repeated field would silently replace the first, and `null` would select the default. */
-function refuseIgnoredValues(text: string): void {
-  const seen = new Set<string>();
-  visit(text, {
-    onObjectProperty: (name, _offset, _length, line, _column, parents) => {
-      const path = JSON.stringify([...parents(), name]);
-      if (seen.has(path)) {
-        throw new InvalidOptionsError(
-          `${shown(name)} is repeated in line ${line + 1}. Remove one.`,
-        );
-      }
-      seen.add(path);
-    },
-    onLiteralValue: (value, _offset, _length, _line, _column, path) => {
-      if (value !== null) return;
-      throw new InvalidOptionsError(`${path().join(".")} cannot be null. Set it, or remove it.`);
-    },
-  });
 }

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { isDay } from "../base/time/date.ts";
-import { durationMs, durationText, typedDuration } from "../base/time/duration.ts";
+import { type Duration, durationMs, durationText, typedDuration } from "../base/time/duration.ts";
 
 /** Flags that take a duration. */
 const DURATION = /<duration>$|^--catch-up /;
@@ -28,15 +28,19 @@ function meaningOf(flags: string, text: string): string | undefined {
     return `${text}T00:00:00Z, the start of that day in UTC.`;
   }
   if (!isPast && !DURATION.test(flags)) return undefined;
-  const ago = isPast ? " ago" : "";
-  if (DOTTED.test(text)) {
-    const ms = durationMs(flags, text, 0, Number.MAX_SAFE_INTEGER);
+  return impliedDuration(typedDuration(text), isPast ? " ago" : "");
+}
+
+/** How a duration without a unit, or with a dot that may mislead, is read; else `undefined`. */
+export function impliedDuration(given: Duration, ago = "", quote = ""): string | undefined {
+  if (typeof given === "string") {
+    if (!DOTTED.test(given)) return undefined;
+    const ms = durationMs("A duration", given, 0, Number.MAX_SAFE_INTEGER);
     return `${durationText(ms)}${ago}: the dot is a decimal point.`;
   }
-  const ms = typedDuration(text);
-  if (typeof ms !== "number" || ms === 0) return undefined;
+  if (given <= 0) return undefined;
   return (
-    `${durationText(ms)}${ago}: a number without a unit is milliseconds. ` +
-    `For seconds, write ${ms}s.`
+    `${durationText(given)}${ago}: a number without a unit is milliseconds. ` +
+    `For seconds, write ${quote}${given}s${quote}.`
   );
 }

@@ -20,6 +20,7 @@ import { addStore } from "./commands/store.ts";
 import { addTasks } from "./commands/tasks.ts";
 import { addWorker } from "./commands/worker.ts";
 import { addWorkers } from "./commands/workers.ts";
+import { ConfigFileError } from "./config-file.ts";
 import { EXIT, reportFailure } from "./failure.ts";
 import { impliedUnits } from "./implied-units.ts";
 import { usageOf } from "./usage.ts";
@@ -64,6 +65,7 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
 /** Whether an error is about the command's arguments. */
 function isRefusal(error: unknown): error is Error {
   if (!isEtaskError(error)) return error instanceof CommanderError;
+  if (error instanceof ConfigFileError) return true;
   return error.code === "INVALID_OPTIONS" || error.code === "INVALID_SCHEDULE";
 }
 

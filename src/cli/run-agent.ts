@@ -4,11 +4,14 @@ import { fallbackWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText, isLoopback } from "../base/text/address-text.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
+import { requireTaskName } from "../task/keys/names.ts";
 import { commandMethod } from "../tasks/command/command-method.ts";
 import { serveAgent } from "../tasks/rpc/agent.ts";
 import type { AgentMethod } from "../tasks/rpc/agent-method.ts";
 import type { AgentOptions } from "../tasks/rpc/agent-options.ts";
-import { type AgentSettings, readAgentConfig, readKeysFile, settingError } from "./agent-config.ts";
+import type { AgentSettings } from "./agent-config.ts";
+import { readAgentConfig, readKeysFile } from "./agent-config.ts";
+import { AgentSources } from "./agent-sources.ts";
 import { type Cli, type StoreUse, storeAlone, storeUrlOf } from "./cli.ts";
 import { startLog } from "./start-log.ts";
 import { catchStopSignals } from "./stop-signal.ts";
@@ -26,12 +29,14 @@ export async function runAgent(
   given: AgentArguments,
   flags: AgentSettings,
 ): Promise<void> {
-  const { config } = given;
-  const file = config === undefined ? {} : await readAgentConfig(config);
-  const options = await agentOptionsOf(cli, merged(file, flags));
+  const config = given.config === undefined ? undefined : await readAgentConfig(given.config);
+  const sources = new AgentSources(flags, config);
+  for (const note of sources.unitNotes()) cli.output.note(note);
+  const options = await agentOptionsOf(cli, sources);
   const choice = await storeAlone(cli, given);
-  const named = choice.store ?? file.store;
-  const url = storeUrlOf(cli, named === undefined ? given : { store: named });
+  const named = choice.store ?? config?.settings.store;
+  const urlOf = () => storeUrlOf(cli, named === undefined ? given : { store: named });
+  const url = choice.store === undefined ? await sources.check(["store"], urlOf) : urlOf();
   using log = await startLog(cli.output, given.logLevel);
   const warning = named === undefined ? fallbackWarning(url, cli.env) : undefined;
   if (warning !== undefined) log.warn(warning);
@@ -39,56 +44,57 @@ export async function runAgent(
   const store = choice.storeConfig ?? url;
   const agent = await serveAgent({ codec: choice.codec, ...options, store }).catch(
     (error: unknown) => {
-      if (config === undefined || !(error instanceof InvalidOptionsError)) throw error;
-      const [field = ""] = error.message.split(/\W/);
-      throw field in file && !(field in flags) ? settingError(config, error) : error;
+      throw sources.startError(error);
     },
   );
   await agent.run({ signal: stop.signal });
 }
 
-function merged(file: AgentSettings, flags: AgentSettings): AgentSettings {
-  return {
-    ...file,
-    ...flags,
-    ...(flags.tls && { tls: { ...file.tls, ...flags.tls } }),
-    labels: { ...file.labels, ...flags.labels },
-    methods: { ...file.methods, ...flags.methods },
-  };
-}
-
 async function agentOptionsOf(
   { clock }: Cli,
-  settings: AgentSettings,
+  sources: AgentSources,
 ): Promise<Omit<AgentOptions, "store">> {
-  const { name, host = "127.0.0.1", port = 0, methods = {}, keysFile, ...others } = settings;
+  const { name, host, port, methods = {}, keysFile, ...others } = sources.settings;
   if (name === undefined) {
     throw new InvalidOptionsError('--name is required, or "name" in the configuration file.');
   }
+  await sources.check(["name"], () => requireTaskName(name, "name"));
   if (Object.keys(methods).length === 0) {
     throw new InvalidOptionsError('--method is required, or "methods" in the configuration file.');
   }
-  const bareHost = host.replace(/^\[(.*)\]$/, "$1");
-  if (!isIPv6(bareHost) && !/^[\w.-]+$/.test(bareHost)) {
-    throw new InvalidOptionsError(
-      `The host must be a name or an IP address, without a port; got ${shown(host)}.`,
-    );
-  }
-  if (!isLoopback(bareHost) && !others.tls && !others.insecure) {
-    throw new InvalidOptionsError(
-      `An agent on ${host} can be called from other hosts: use --tls-cert, --tls-key and ` +
-        "--tls-ca, or --insecure if only trusted hosts can reach it.",
-    );
-  }
-  const address = addressText({ host: bareHost, port: requireInteger("port", port, 0, 65_535) });
+  const address = addressText({
+    host: await sources.check(["host"], () => listenHostOf(host, sources)),
+    port: requireInteger("port", port ?? 0, 0, 65_535),
+  });
   const served = new Map<string, AgentMethod>();
-  for (const [method, { options, folder, source }] of Object.entries(methods)) {
+  for (const [method, { options, folder }] of Object.entries(methods)) {
     try {
       served.set(method, await commandMethod(options, { agent: name, folder, clock }));
     } catch (error) {
-      throw settingError(source, error);
+      throw sources.methodError(method, error);
     }
   }
-  const codec = keysFile !== undefined && { codec: await readKeysFile(keysFile) };
+  const option = sources.isInFile(["keysFile"]) ? '"keysFile"' : "--keys-file";
+  const codec = keysFile !== undefined && {
+    codec: await sources.check(["keysFile"], () => readKeysFile(keysFile, option)),
+  };
   return { ...others, ...codec, name, address, methods: Object.fromEntries(served) };
+}
+
+function listenHostOf(host: string | undefined = "127.0.0.1", sources: AgentSources): string {
+  const bareHost = host.replace(/^\[(.*)\]$/, "$1");
+  if (!isIPv6(bareHost) && !/^[\w.-]+$/.test(bareHost)) {
+    throw new InvalidOptionsError(
+      `host must be a name or an IP address, without a port; got ${shown(host)}.`,
+    );
+  }
+  const { tls, insecure } = sources.settings;
+  if (isLoopback(bareHost) || tls || insecure) return bareHost;
+  const remedy = sources.isInFile(["host"])
+    ? 'set "tls", or "insecure": true'
+    : "use --tls-cert, --tls-key and --tls-ca, or --insecure";
+  throw new InvalidOptionsError(
+    `An agent on ${host} can be called from other hosts: ${remedy} if only trusted hosts can ` +
+      "reach it.",
+  );
 }

@@ -2,12 +2,17 @@
 import { type Command, CommanderError } from "commander";
 import { shown } from "../base/values/options.ts";
 import { ModuleFailedError } from "./app-module.ts";
+import { ConfigFileError } from "./config-file.ts";
 import { remedyOf, type Usage } from "./failure.ts";
 
 /** Message and hint for an error about the arguments of `command`. */
 export function usageOf(error: Error, command: Command): Usage {
   if (error instanceof ModuleFailedError) {
     const hint = remedyOf(error.cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
+    return { message: error.message, hint };
+  }
+  if (error instanceof ConfigFileError) {
+    const hint = "See docs/guides/agents-in-other-languages.md for the fields of the file.";
     return { message: error.message, hint };
   }
   if (!(error instanceof CommanderError)) {

@@ -79,7 +79,7 @@ export function addAgent(program: Command, cli: Cli): void {
 function methodsOf({ method }: Options): Record<string, MethodSetting> {
   const methods = [...pairsOf("--method", "NAME=PROGRAM", method)].map(([name, program]) => [
     name,
-    { options: { command: expandHome(program) }, folder: ".", source: `--method ${name}` },
+    { options: { command: expandHome(program) }, folder: "." },
   ]);
   return Object.fromEntries(methods);
 }
