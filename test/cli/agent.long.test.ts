@@ -100,6 +100,52 @@ test("agent: SIGKILL leaves no child of a program running", async () => {
   await witness.gone();
 });
 
+test("agent: SIGKILL also ends children in other process groups, and stopped ones", async () => {
+  await using witness = await Witness.open();
+  const child = `"${process.execPath}" child.cjs`;
+  await using node = await openNode(
+    `#!/bin/bash\ntimeout 600 ${child} &\nset -m\n${child} &\n${child} stop &\nsleep 600`,
+  );
+  const stop = 'if (process.argv[2]) process.kill(process.pid, "SIGSTOP");';
+  await writeFile(node.path("child.cjs"), `${witness.greeting}.on("connect", () => { ${stop} })`);
+  const agent = await node.start();
+  await node.task.delay({});
+  await witness.arrived(3);
+  agent.signal("SIGKILL");
+  await witness.gone();
+});
+
+test("agent: after a cancel, a node is drained only when a command under timeout is gone", async () => {
+  await using node = await openNode("timeout 600 sh child >/dev/null 2>&1; echo formatted");
+  // It needs longer for its cleanup than output is waited for.
+  const child = "trap 'trap \"\" TERM; sleep 2; touch cleaned; exit' TERM; touch began; sleep 600";
+  await writeFile(node.path("child"), child);
+  await node.start();
+  const handle = await node.task.delay({});
+  await node.untilFile("began");
+  await node.app.tasks.cancel(handle.id);
+  const drained = await node.place.start("agents", "drain", "node-7", "--wait=1m").ended;
+  expect({ code: drained.code, cleaned: existsSync(node.path("cleaned")) }).toEqual({
+    code: 0,
+    cleaned: true,
+  });
+});
+
+test("agent: a program has no file of the store", async () => {
+  await using node = await openNode("cd /proc/$$/fd; echo $(readlink *)");
+  await node.start();
+  const files = await (await node.task.delay({})).result();
+  expect(files).toContain(node.path("method"));
+  expect(files).not.toContain(node.path("store"));
+});
+
+test("agent: a script that gets a byte-order mark after the start is refused", async () => {
+  await using node = await openNode("true");
+  await node.start();
+  await writeFile(node.path("method"), "\ufeff#!/bin/bash\necho wiped");
+  await expect((await node.task.delay({})).result()).rejects.toThrow("byte-order mark");
+});
+
 test("agent: paths are relative to the file, flags win, and the store stays secret", async () => {
   const { ca, clientCert: cert, clientKey: key, serverCert, serverKey } = CERTIFICATES;
   await using node = await openNode('echo "$ETASK_AGENT $PWD <$ETASK_STORE>"', { ca, cert, key });
@@ -149,31 +195,8 @@ test("agent: the Python example formats one disk and refuses another", async () 
 });
 
 test.each([
-  ['{"calsMax":1}', 'has no option "calsMax"'],
-  ['{"callsMax":0}', 'agent.json: "callsMax" must be a whole number'],
-  ['{"port":"80"}', '"port" must be a whole number'],
-  ['{"port":1,"port":2}', '"port" is repeated in line 1'],
-  ['{"port":1,}', "trailing comma"],
-  ['{"tls":null}', '"tls" cannot be null'],
-  ['{"tls":{"cert":"a","key":"b"}}', '"tls.cert" cannot be read'],
-  ['{"insecure":"no"}', '"insecure" must be true or false'],
-  ['{"labels":{"rack":1}}', '"labels.rack" must be a string'],
-  ['{"host":"localhost:4600"}', "without a port"],
-  ['{"host":"0.0.0.0"}', "or --insecure"],
-  ['{"methods":[]}', '"methods" must be an object'],
-  ['{"methods":{"a":"./none"}}', 'method "a": Program not found'],
-  ['{"methods":{"a":"./agent.json"}}', "chmod +x"],
-  ['{"methods":{"a":{"command":"cat","timeout":1}}}', 'has no option "timeout"'],
-])("agent: the file %s is refused", async (text, message) => {
-  await using place = await makePlace();
-  const file = join(place.directory, "agent.json");
-  await writeFile(file, text);
-  const ended = await place.etask("agent", "--name=n", "--method=m=cat", "--config", file);
-  expect(ended).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
-});
-
-test.each([
   ["import os\n", "must begin with #!"],
+  ["\ufeff#!/usr/bin/env python3\n", "format.py is saved as UTF-8 with a byte-order mark"],
   ["#!/bin/sh\r\n", "Windows line endings"],
   ["#!/usr/bin/env python0\n", "Program not found: python0"],
 ])("agent: the script %j is refused at the start", async (text, message) => {

@@ -1,15 +1,22 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
-import { commandMethod } from "../../src/tasks/command/command-method.ts";
+import {
+  type CommandMethodOptions,
+  commandMethod,
+} from "../../src/tasks/command/command-method.ts";
 import { type AgentCall, CallAbortedError } from "../../src/tasks/rpc/index.ts";
 
 const ANNOUNCE = "echo reboot 15m >&3; read -r ok <&3";
 
 /** Runs a shell script as a method. */
-async function run(script: string, call: Partial<AgentCall> = {}): Promise<unknown> {
+async function run(
+  script: string,
+  call: Partial<AgentCall> = {},
+  options: Partial<CommandMethodOptions> = {},
+): Promise<unknown> {
   const method = await commandMethod(
-    { command: ["sh", "-c", script], killGrace: "10m" },
+    { command: ["sh", "-c", script], killGrace: "10m", ...options },
     { agent: "node-7", folder: ".", clock: systemClock },
   );
   return method(undefined, {
@@ -35,7 +42,7 @@ test.each([
   [`${ANNOUNCE}; ${ANNOUNCE}; echo $ok`, "ok"],
   [`${ANNOUNCE}; echo 1; kill -TERM $$`, 1],
   [`${ANNOUNCE}; exit 143`, undefined],
-  [`${ANNOUNCE}; echo '{'; kill -KILL $$`, undefined],
+  [`${ANNOUNCE}; echo '{'; kill -KILL $$`, "{"],
 ])("command method: %s succeeds", async (script, result) => {
   expect(await run(script)).toEqual(result);
 });
@@ -45,6 +52,8 @@ test.each([
   ["kill -TERM $$", false, "killed by SIGTERM"],
   [`${ANNOUNCE}; exit 1`, false, "exited with code 1"],
   ["printf 'final mounted\\non /' >&3", true, "mounted\non /"],
+  ["echo '{'; echo final mounted >&3", true, "mounted"],
+  ["printf '%0300000d' 1", true, "longer than outputBytesMax"],
   ["echo rebot >&3; read ok <&3", true, "must begin with progress, final or reboot"],
   ["echo reboot 1800 >&3; read ok <&3", true, "needs a unit"],
 ])("command method: %s fails", async (script, final, text) => {
@@ -52,6 +61,23 @@ test.each([
     final,
     message: expect.stringContaining(text),
   });
+});
+
+test("command method: broken JSON is text with a note, unless the method demands JSON", async () => {
+  const script = `echo "{'a': 1}"`;
+  const log: string[] = [];
+  expect(await run(script, { log: (text) => log.push(text) })).toBe("{'a': 1}");
+  expect(log).toEqual([
+    "stdout: {'a': 1}",
+    expect.stringMatching(/^etask: the result is the text/),
+  ]);
+  await expect(run(script, {}, { result: "json" })).rejects.toMatchObject({
+    code: "COMMAND_BAD_OUTPUT",
+  });
+});
+
+test("command method: output that is too large does not fail a reboot", async () => {
+  expect(await run(`${ANNOUNCE}; printf '%0300000d' 1`)).toBeUndefined();
 });
 
 test("command method: progress takes a detail, and an invalid one is logged", async () => {
@@ -93,7 +119,8 @@ test("command method: a cancel stops the program, but does not withdraw its rebo
 test("command method: an agent that stops does not wait for a long killGrace", async () => {
   const stop = new AbortController();
   const progress = () => stop.abort(new CallAbortedError("stopping"));
-  const script = "trap '' TERM; echo progress 1 >&3; exec sleep 600";
+  // The program itself obeys; its child does not.
+  const script = "(trap '' TERM; echo progress 1 >&3; exec sleep 600) & wait";
   await expect(run(script, { signal: stop.signal, progress })).rejects.toMatchObject({
     reason: "stopping",
   });

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { chmod, mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, readdir, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
@@ -12,6 +12,7 @@ import { createAttempt, failureOf, run } from "./support/attempt.ts";
 /** A task that runs a text of shell. The shell is the program here, and the text its argument. */
 const sh = (script: string) => ["sh", "-c", script];
 const node = (script: string) => [process.execPath, "-e", script];
+const BASH_SCRIPT = "#!/bin/bash\ntouch ran\n";
 
 async function openFolder(): Promise<AsyncDisposable & { readonly path: string }> {
   // On a Mac the way there is a link, and programs name the place itself.
@@ -299,6 +300,24 @@ test("command: what cannot be found or executed fails for good and says what is 
     code: "COMMAND_FAILED",
     exitCode: 127,
   });
+});
+
+test.each([
+  ["UTF-8 with a byte-order mark", Buffer.from(`\ufeff${BASH_SCRIPT}`)],
+  ["UTF-8 with a byte-order mark", Buffer.from("\ufeff\ntouch ran\n")],
+  ["UTF-16 with a byte-order mark", Buffer.from(`\ufeff${BASH_SCRIPT}`, "utf16le")],
+  ["UTF-16 with a byte-order mark", Buffer.from(`\ufeff${BASH_SCRIPT}`, "utf16le").swap16()],
+  ["UTF-16,", Buffer.from(BASH_SCRIPT, "utf16le")],
+])("command: a script in %s is refused, and no shell runs it", async (encoding, script) => {
+  await using folder = await openFolder();
+  await writeFile(join(folder.path, "script"), script, { mode: 0o755 });
+  const task = commandTask({ name: "marked", command: "./script", cwd: folder.path });
+  expect(await failureOf(run(task))).toMatchObject({
+    code: "COMMAND_NOT_EXECUTABLE",
+    final: true,
+    message: expect.stringContaining(`${folder.path}/script is saved as ${encoding}`),
+  });
+  expect(await readdir(folder.path)).toEqual(["script"]);
 });
 
 test.each([

@@ -15,6 +15,7 @@ import type { AgentCall, AgentMethod } from "../rpc/agent-method.ts";
 import type { CallAbortedError } from "../rpc/rpc-errors.ts";
 import { CommandBadOutputError } from "./command-errors.ts";
 import {
+  type CommandOutput,
   type CommandResults,
   type CommandTaskOptions,
   type ResolvedCommandOptions,
@@ -71,7 +72,7 @@ export async function commandMethod(
   { agent, folder, clock }: { agent: string; folder: string; clock: Clock },
 ): Promise<AgentMethod> {
   requireKnownKeys("A method", given, OPTIONS);
-  const options = resolveCommandOptions({ name: agent, result: printedResult, ...given });
+  const options = resolveCommandOptions({ name: agent, result: "text", ...given });
   const [name, ...args] = requireCommand(options.command);
   const cwd = resolve(folder, options.cwd ?? ".");
   const { PATH, PYTHONUNBUFFERED = "1" } = commandVariables(options);
@@ -86,7 +87,9 @@ export async function commandMethod(
     };
     // A JSON parser fails without a value, and the shell's `read` without a newline.
     const stdin = `${JSON.stringify(input ?? null)}\n`;
-    return serve({ ...options, command: () => ({ program, args, cwd, env, stdin }) }, call, clock);
+    const command = () => ({ program, args, cwd, env, stdin });
+    const printed = (output: CommandOutput) => printedResult(output, (text) => call.log(text));
+    return serve({ ...options, command, result: given.result ?? printed }, call, clock);
   };
 }
 
@@ -97,10 +100,11 @@ async function serve(
 ): Promise<unknown> {
   let channel: ControlChannel | undefined;
   const context = { ...call, id: call.task };
+  let forget = () => {};
   const run = await runCommand(options, undefined, context, clock, (socket, group) => {
     channel = new ControlChannel(call, socket, () => group.kill());
-    killBeforeAgentStops(group, call.signal, clock);
-  });
+    forget = killBeforeAgentStops(group, call.signal, clock);
+  }).finally(() => forget());
   const reported = await channel?.finish();
   if (!reported?.reboots) return commandResultOf(options, run, call.signal);
   try {
@@ -120,11 +124,15 @@ function wasInterrupted(end: ProcessEnd | undefined): boolean {
   );
 }
 
-function killBeforeAgentStops(group: ProcessGroup, signal: AbortSignal, clock: Clock): void {
+/** Returns a function that withdraws this. */
+function killBeforeAgentStops(group: ProcessGroup, signal: AbortSignal, clock: Clock): () => void {
+  let cancel = () => {};
   const forget = onAbort(signal, () => {
     if ((signal.reason as CallAbortedError).reason !== "stopping") return;
-    const cancel = clock.after(STOPPING_GRACE_MS, () => group.kill());
-    void group.exited.then(cancel);
+    cancel = clock.after(STOPPING_GRACE_MS, () => group.kill());
   });
-  void group.exited.then(forget);
+  return () => {
+    forget();
+    cancel();
+  };
 }

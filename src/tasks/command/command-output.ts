@@ -15,9 +15,16 @@ const LINE_LENGTH_MAX = 65_536;
 /** Characters of a line that a progress pattern is matched with, because patterns may be slow. */
 const MATCHED_LENGTH_MAX = 1_024;
 
+/** The end of a stream, and how many earlier bytes were dropped. */
+export interface KeptOutput {
+  readonly text: string;
+  readonly cutBytes: number;
+}
+
 /** Processes one output stream while the program writes: logs it, finds progress, keeps its end. */
 export interface OutputStream {
-  readonly tail: TailBuffer;
+  /** What has been kept until now. */
+  kept(): KeptOutput;
   push(chunk: Buffer): void;
   /** The stream has ended. */
   end(): void;
@@ -41,7 +48,10 @@ export function createOutputStream(
     if (texts.length > 0) context.log(texts.map((text) => `${name}: ${text}`).join("\n"));
   };
   return {
-    tail,
+    kept: () => {
+      const rest = takesReports && !isReport(splitter.rest) ? splitter.rest : "";
+      return { text: tail.text() + (rest && `${rest}\n`), cutBytes: tail.cutBytes };
+    },
     push: (chunk) => {
       if (!takesReports) tail.push(chunk);
       read(splitter.push(chunk));
@@ -55,8 +65,12 @@ function reportMatch(pattern: RegExp, line: string, context: CommandReporter): v
   if (Number.isFinite(percent)) context.progress(percent);
 }
 
+function isReport(line: string): boolean {
+  return reportJson(line, { progress: () => {} });
+}
+
 /** Whether the line was a progress report: `{ "progress": 42, "detail": … }`. */
-function reportJson(line: string, context: CommandReporter): boolean {
+function reportJson(line: string, context: Pick<CommandReporter, "progress">): boolean {
   if (!line.startsWith("{") || !line.includes('"progress"')) return false;
   try {
     const { progress, detail } = decodeAnswer(Buffer.from(line)) as Record<string, unknown>;

@@ -1,14 +1,14 @@
 /**
  * A task that runs a program once, without a shell.
  *
- * One attempt: compute the call from the input → find the program → start it in its own process
- * group → log its output, keep the end of it, look for progress → when it has exited, kill what it
- * left behind → interpret the exit code.
+ * One attempt: compute the call from the input → find the program → start it in its own session →
+ * log its output, keep the end of it, look for progress → when it has exited, kill what it left
+ * behind → interpret the exit code.
  *
  * If the attempt has to stop (a cancel, a time limit, the end of the worker, a lost lease), the
- * group gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason, whatever
- * the exit code. If the worker is killed, the group is killed immediately (see `process-group.ts`),
- * and the next attempt starts once the worker's lease has expired.
+ * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason, whatever
+ * the exit code. If the worker is killed, the session is killed immediately (see
+ * `process-group.ts`), and the next attempt starts once the worker's lease has expired.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";

@@ -5,17 +5,41 @@ import { messageOf } from "../../base/errors.ts";
 import { CommandNotExecutableError } from "./command-errors.ts";
 import { findProgram } from "./find-program.ts";
 
+/** The first bytes of a file, and what they show. The longer marks come first. */
+const ENCODINGS: readonly (readonly [start: string, encoding: string])[] = [
+  ["\xef\xbb\xbf", "UTF-8 with a byte-order mark (BOM)"],
+  ["\xff\xfe\0\0", "UTF-32 with a byte-order mark (BOM)"],
+  ["\0\0\xfe\xff", "UTF-32 with a byte-order mark (BOM)"],
+  ["\xff\xfe", "UTF-16 with a byte-order mark (BOM)"],
+  ["\xfe\xff", "UTF-16 with a byte-order mark (BOM)"],
+  ["#\0!\0", "UTF-16"],
+  ["\0#\0!", "UTF-16"],
+];
+
+/**
+ * The kernel does not see a `#!` line behind such a mark, so `/bin/sh` would run the script,
+ * whatever its language.
+ *
+ * @throws CommandNotExecutableError when `program` has a byte-order mark, or is in UTF-16.
+ */
+export async function refuseByteOrderMark(program: string): Promise<void> {
+  const head = await headOf(program);
+  const [, encoding] = ENCODINGS.find(([start]) => head.startsWith(start)) ?? [];
+  if (encoding === undefined) return;
+  throw new CommandNotExecutableError(
+    `${program} is saved as ${encoding}, so the system cannot read its first line. Save it as ` +
+      "UTF-8 without a byte-order mark.",
+  );
+}
+
 /** @throws CommandNotExecutableError when `program` is a script whose `#!` line cannot work. */
 export async function requireInterpreter(
   program: string,
   cwd: string,
   path: string | undefined,
 ): Promise<void> {
-  // A binary may be executable without being readable.
-  const head = await text(createReadStream(program, { end: 255, encoding: "latin1" })).catch(
-    () => "",
-  );
-  const [line = ""] = head.split("\n");
+  await refuseByteOrderMark(program);
+  const [line = ""] = (await headOf(program)).split("\n");
   if (!line.startsWith("#!")) {
     // The shell would run it as a shell script.
     if (!program.endsWith(".py")) return;
@@ -36,4 +60,9 @@ export async function requireInterpreter(
       { cause },
     );
   }
+}
+
+function headOf(program: string): Promise<string> {
+  // A binary may be executable without being readable.
+  return text(createReadStream(program, { end: 255, encoding: "latin1" })).catch(() => "");
 }

@@ -30,6 +30,11 @@ export class LineSplitter {
     return [...whole, ...begun];
   }
 
+  /** The line that has begun and not ended. */
+  get rest(): string {
+    return this.#rest;
+  }
+
   /** The text after the last line end. */
   end(): readonly string[] {
     const last = this.#rest + this.#decoder.end();

@@ -1,43 +1,76 @@
 import { decodeAnswer } from "../../base/values/json.ts";
 import { shown } from "../../base/values/options.ts";
+import { payloadOf } from "../../base/values/payload.ts";
 import { CommandBadOutputError } from "./command-errors.ts";
 import type { CommandOutput } from "./command-options.ts";
 
 /** A line that begins or ends an object or a list, unlike a tool's `[ OK ]` or `[3/3] done`. */
-const MEANT_AS_JSON = /^\{|\}$|^\[["'{[]|["'}]\]$|^\[.*,.*\]$|^\]$/;
+const LOOKS_LIKE_JSON = /^\{|\}$|^\[["'{[]|["'}]\]$|^\[[^\]]*,[^\]]*\]$|^\]$/;
+/** The size is checked where the result is stored. */
+const ANY_SIZE = { what: "result", bytesMax: Number.POSITIVE_INFINITY };
 
 /**
  * What a program printed last: a JSON value of one or more lines, or else the last line as text.
- * `undefined` if it printed nothing.
+ * `undefined` if it printed nothing. If that text looks like broken JSON, `log` gets a note.
  *
- * @throws CommandBadOutputError when that is malformed JSON, or its beginning was dropped.
+ * @throws CommandBadOutputError when the beginning of the value or the line was dropped.
  */
-export function printedResult({ stdout, cutBytes }: CommandOutput): unknown {
+export function printedResult(
+  { stdout, cutBytes }: CommandOutput,
+  log: (text: string) => void,
+): unknown {
+  if (stdout.trim() === "") return undefined;
   const isCut = cutBytes.stdout > 0;
   const lines = stdout.trimEnd().split(/\r\n|\n|\r/);
   if (isCut) lines.shift();
-  const last = lines.at(-1)?.trim();
-  if (last === "") return undefined;
-  // In indented JSON, only the outermost bracket is at the start of a line.
-  const opening = lines.findLastIndex((line) => /^[{[]/.test(line));
-  for (const start of new Set([0, opening, -1])) {
-    try {
-      return decodeAnswer(Buffer.from(lines.slice(start).join("\n")));
-    } catch {
-      // The value may begin at a later line.
-    }
-  }
-  if (last !== undefined && !MEANT_AS_JSON.test(ends(last))) return last;
-  if (isCut && opening === -1) {
+  const start = startOfLastValue(lines);
+  if (isCut && start === -1) {
     throw new CommandBadOutputError(
       "The program succeeded, but its result is longer than outputBytesMax. Write large data to " +
         "a file, and print its path.",
     );
   }
-  throw new CommandBadOutputError(
-    `The program succeeded, but its output ends with invalid JSON: ${shown(last)}. Print the ` +
-      "result on a line of its own, in Python with print(json.dumps(result)).",
-  );
+  const value = start === undefined ? undefined : storableJson(lines.slice(start).join("\n"));
+  if (value !== undefined) return value;
+  const last = lines.at(-1)?.trim() ?? "";
+  if (LOOKS_LIKE_JSON.test(ends(last))) {
+    log(
+      `etask: the result is the text ${shown(last)}, because the output does not end with valid ` +
+        "JSON. For an object, print JSON on a line of its own, in Python with " +
+        "print(json.dumps(result)).",
+    );
+  }
+  return last;
+}
+
+/**
+ * The line in which the brackets of the last line are opened: -1 if that is before the first one,
+ * and `undefined` if a line on the way cannot be part of JSON.
+ */
+function startOfLastValue(lines: readonly string[]): number | undefined {
+  let depth = 0;
+  for (let index = lines.length - 1; index >= 0; index -= 1) {
+    const syntax = withoutStrings(lines[index] ?? "")?.replace(/true|false|null/g, "");
+    if (syntax === undefined || /[^\s\d{}[\],:.eE+-]/.test(syntax)) return undefined;
+    depth += syntax.replace(/[^}\]]+/g, "").length - syntax.replace(/[^{[]+/g, "").length;
+    if (depth <= 0) return index;
+  }
+  return -1;
+}
+
+/** `undefined` if a string is not closed; in JSON, none continues on the next line. */
+function withoutStrings(line: string): string | undefined {
+  const parts = line.replace(/\\./gs, "_").split('"');
+  return parts.length % 2 === 0 ? undefined : parts.filter((_, at) => at % 2 === 0).join("");
+}
+
+/** `undefined` also for JSON that no result can hold, such as the hash `12e4567`. */
+function storableJson(text: string): unknown {
+  try {
+    return payloadOf(decodeAnswer(Buffer.from(text.trim())), ANY_SIZE);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Leaves out the middle of a long line, to bound the time that a pattern takes. */

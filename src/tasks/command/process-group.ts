@@ -1,29 +1,28 @@
 /**
- * Runs a program in a process group of its own and makes sure that nothing of it remains.
+ * Runs a program as the leader of a new session and process group, and makes sure that nothing of
+ * that session remains.
  *
  * Two small processes of `/bin/sh` help with that. Their scripts are constant; the program and its
  * arguments are passed as arguments and are never part of a script.
  *
- * - The *gate* becomes the program. It starts a new session and process group, waits for a word on
- *   file descriptor 3, sets the limits, closes the descriptor and calls `exec`. So the program
- *   keeps the gate's process id, is our own child, and its exit code or signal reaches us
- *   unchanged.
- * - The *warden* waits for the end of its standard input, then kills the whole group. Only this
- *   process holds the other end of that pipe. So the warden acts when we close the pipe, and also
- *   when this process is killed by any signal, because the kernel then closes it.
+ * - The *gate* becomes the program. It starts the session, waits for a word on file descriptor 3,
+ *   sets the limits, closes the descriptor and calls `exec`. So the program keeps the gate's
+ *   process id, is our own child, and its exit code or signal reaches us unchanged.
+ * - The *warden* waits for the end of its standard input, then kills the whole session. Only this
+ *   process holds the other end of that pipe, and the kernel closes it when this process dies. The
+ *   warden ignores the signals that usually end programs, and has a session of its own.
  *
- * The order: start the gate; start the warden with the gate's id; open the other ends of the pipes
- * that the gate has created meanwhile (see `real-pipes.ts`); send the word. If this process dies
+ * The order: start the warden; start the gate; send its id to the warden; open the other ends of
+ * the pipes that the gate has created (see `real-pipes.ts`); send the word. If this process dies
  * before the word, the gate reads the end of its pipe and exits without starting the program. If it
  * dies later, the warden notices. There is no moment in between.
  *
  * The end: the program exits → the rest of its output is read for a short while, since a child of
- * its own may still be writing → the pipe to the warden is closed, which kills what is left of the
- * group. To stop a program early, the group gets SIGTERM, and SIGKILL after a grace period. The
- * warden ignores the signals that usually end programs, and has a session of its own.
+ * its own may still be writing → what is left of the session is killed → an empty line dismisses
+ * the warden. To stop a program early, the session gets SIGTERM, and SIGKILL after a grace period.
  *
- * Processes that leave the group (by `setsid`, as daemons do) cannot be reached; even then the wait
- * for their output is bounded. Limits apply to each process of the group separately.
+ * Processes that leave the session (by `setsid`, as daemons do) cannot be reached; even then the
+ * wait for their output is bounded. Limits apply to each process separately.
  */
 import {
   type ChildProcess,
@@ -35,8 +34,12 @@ import { once } from "node:events";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { createDeferred } from "../../base/async/deferred.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { within } from "../../base/async/within.ts";
+import { type Clock, nextTurn, unfakedClock } from "../../base/time/clock.ts";
 import { CommandFailedError, CommandNotExecutableError } from "./command-errors.ts";
+import { type Stdio, withoutInheritedFiles } from "./inherited-files.ts";
+import { KILL_SESSION, ProcessSession } from "./process-session.ts";
+import type { LiveProcess } from "./process-table.ts";
 import { MAKE_PIPES, openPipes, TAKE_PIPES } from "./real-pipes.ts";
 
 /** What {@link startProcessGroup} should start. */
@@ -53,7 +56,7 @@ export interface ProcessOrder {
   readonly control?: boolean;
 }
 
-/** Limits for each process of the group. `undefined`: those of the worker. */
+/** Limits for each process of the program. `undefined`: those of the worker. */
 export interface ProcessLimits {
   readonly cpuSeconds: number | undefined;
   readonly memoryBytes: number | undefined;
@@ -64,6 +67,12 @@ export interface ProcessLimits {
 export interface ProcessEnd {
   readonly exitCode: number | undefined;
   readonly signal: NodeJS.Signals | undefined;
+}
+
+/** Which streams count with what they received after the program had exited. */
+export interface LateOutput {
+  readonly stdout: boolean;
+  readonly stderr: boolean;
 }
 
 const SHELL = "/bin/sh";
@@ -84,15 +93,17 @@ shift 4
 `;
 const EXEC = 'exec "$@" 3<&-';
 /** The gate uses descriptors 3 to 6 itself, so it receives the control socket as 7. */
+const CONTROL_FD = 7;
 const CONTROL_STDIO = ["ignore", "ignore", "ignore", "pipe"] as const;
 const EXEC_WITH_CONTROL = 'exec "$@" 3<&7 7<&-';
 const WARDEN = `
 trap '' TERM INT HUP QUIT
-read -r nothing
-kill -s KILL -- "-$1"
+read -r session || exit
+read -r dismissed && exit
+${KILL_SESSION}
 `;
 
-/** How long the rest of the group may write after the program has exited. */
+/** How long the rest of the session may write after the program has exited. */
 const DRAIN_MS = 500;
 /** How long to wait for killed processes to disappear. */
 const KILL_MS = 5_000;
@@ -122,7 +133,8 @@ export class ProcessGroup implements AsyncDisposable {
   readonly #clock: Clock;
   /** Settles when all output has been read. */
   readonly #read: Promise<unknown>;
-  #hasExited = false;
+  readonly #session: ProcessSession;
+  #closed: Promise<readonly LiveProcess[]> | undefined;
 
   /** Use {@link startProcessGroup}. */
   constructor(started: Started, clock: Clock) {
@@ -132,82 +144,108 @@ export class ProcessGroup implements AsyncDisposable {
     this.stderr = stderr;
     this.#started = started;
     this.#clock = clock;
+    this.#session = new ProcessSession(leader, clock);
     this.#read = Promise.allSettled([
       finished(stdout),
       finished(stderr),
       finished(gate, { writable: false }),
       control && finished(control, { writable: false }),
     ]);
-    this.exited = ended(leader).then(() => {
-      this.#hasExited = true;
-      return { exitCode: leader.exitCode ?? undefined, signal: leader.signalCode ?? undefined };
-    });
+    this.exited = ended(leader).then(() => ({
+      exitCode: leader.exitCode ?? undefined,
+      signal: leader.signalCode ?? undefined,
+    }));
   }
 
   /**
-   * Stops the group: SIGTERM, and SIGKILL after `graceMs`. Resolves when the program has exited, or
-   * did not even react to SIGKILL in time.
+   * Stops the session: SIGTERM, and SIGKILL after `graceMs`. Resolves only when all its processes
+   * are gone, because the caller then releases what they were allowed to use. Calls `onSurvivors`
+   * if some outlast SIGKILL, in a system call or as another user.
    */
-  async terminate(graceMs: number): Promise<void> {
-    this.#signal("SIGTERM");
-    if (await this.#isOver(this.exited, graceMs)) return;
-    this.#signal("SIGKILL");
-    await this.#isOver(this.exited, KILL_MS);
+  async terminate(
+    graceMs: number,
+    onSurvivors: (survivors: readonly LiveProcess[]) => void,
+  ): Promise<void> {
+    await this.#session.terminate();
+    if ((await this.#remainingAfter(graceMs)).length === 0) return;
+    await this.#session.kill();
+    const survivors = await this.#remainingAfter(KILL_MS);
+    if (survivors.length === 0) return;
+    onSurvivors(survivors);
+    await this.#session.remainingAfter(Number.POSITIVE_INFINITY);
   }
 
-  /** Kills the group at once, so that no signal handler runs. */
+  /** Kills the session at once, so that no signal handler runs. */
   kill(): void {
-    this.#signal("SIGKILL");
+    void this.#session.kill();
   }
 
   /**
-   * Call this after the program has exited: reads the rest of its output, kills what is left of the
-   * group, and waits for that.
+   * Call this as soon as the program has exited: reads the rest of its output. `onRead` is called
+   * when all that the program itself wrote has been read, if more may follow.
+   *
+   * What follows counts if it comes from a filter such as `tee`, which is in the session and soon
+   * closes the stream. A daemon keeps the stream open, or has left the session.
+   */
+  async drain(onRead: () => void): Promise<LateOutput> {
+    const { stdout, stderr } = this;
+    const hasOwnGroup = this.#session.hasOwnGroup();
+    await readWhatIsReady();
+    const closed = () => ({ stdout: stdout.readableEnded, stderr: stderr.readableEnded });
+    const early = closed();
+    const isOpen = !early.stdout || !early.stderr;
+    if (isOpen) onRead();
+    const hasMembers = isOpen && (hasOwnGroup || (await this.#session.members()).length > 0);
+    await within(this.#read, { ms: DRAIN_MS, clock: this.#clock });
+    // The timer may have fired first only because the event loop was blocked.
+    await readWhatIsReady();
+    return hasMembers ? closed() : early;
+  }
+
+  /**
+   * Kills what is left of the session, and waits for that. Resolves to the processes that have
+   * outlasted SIGKILL.
    *
    * @throws CommandNotExecutableError when a limit could not be set; the program was not started.
    */
-  async close(): Promise<void> {
-    const { warden, stdin, stdout, stderr, gate, errorOutput } = this.#started;
-    await this.#isOver(this.#read, DRAIN_MS);
-    warden.stdin?.end();
-    await this.#isOver(ended(warden), KILL_MS);
-    await this.#isOver(this.#read, DRAIN_MS);
-    for (const stream of [stdin, stdout, stderr, gate, this.control]) stream?.destroy();
-    const limit = errorOutput().trim();
-    if (limit === "") return;
+  async close(): Promise<readonly LiveProcess[]> {
+    this.#closed ??= this.#release();
+    const survivors = await this.#closed;
+    const limit = this.#started.errorOutput().trim();
+    if (limit === "") return survivors;
     throw new CommandNotExecutableError(
       `limits.${limit} cannot be set on this system, or exceeds the worker's own limit.`,
     );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.#hasExited) await this.terminate(0);
     await this.close().catch(() => {});
   }
 
-  #signal(name: NodeJS.Signals): void {
-    // Once the leader is gone, its id may belong to another group.
-    const { pid } = this.#started.leader;
-    if (this.#hasExited || pid === undefined) return;
-    try {
-      process.kill(-pid, name);
-    } catch {
-      // The group has just ended, or runs as another user; in both cases the warden is the
-      // fallback.
-    }
+  async #release(): Promise<readonly LiveProcess[]> {
+    const { warden, stdin, stdout, stderr, gate } = this.#started;
+    await this.#session.kill();
+    const survivors = await this.#remainingAfter(KILL_MS);
+    warden.stdin?.end("\n");
+    await within(ended(warden), { ms: KILL_MS, clock: this.#clock });
+    await readWhatIsReady();
+    for (const stream of [stdin, stdout, stderr, gate, this.control]) stream?.destroy();
+    return survivors;
   }
 
-  async #isOver(what: Promise<unknown>, ms: number): Promise<boolean> {
-    const { promise, resolve } = createDeferred<boolean>();
-    const cancel = this.#clock.after(ms, () => resolve(false));
-    const over = () => resolve(true);
-    what.then(over, over);
-    try {
-      return await promise;
-    } finally {
-      cancel();
-    }
+  async #remainingAfter(ms: number): Promise<readonly LiveProcess[]> {
+    const clock = this.#clock;
+    const deadline = clock.monotonic() + ms;
+    // The leader's exit is an event; only the others have to be polled.
+    await within(this.exited, { ms, clock });
+    return this.#session.remainingAfter(deadline - clock.monotonic());
   }
+}
+
+/** The first turn may end before the event loop has polled again. */
+async function readWhatIsReady(): Promise<void> {
+  await nextTurn(unfakedClock);
+  await nextTurn(unfakedClock);
 }
 
 /**
@@ -218,46 +256,24 @@ export class ProcessGroup implements AsyncDisposable {
  * @throws CommandFailedError when the host lacks processes, files or memory for it; worth a retry.
  */
 export async function startProcessGroup(order: ProcessOrder, clock: Clock): Promise<ProcessGroup> {
-  const { program, args, cwd, env, stdin, limits } = order;
+  const { program, stdin, limits } = order;
   // Other systems accept the limit but do not enforce it.
   if (limits.memoryBytes !== undefined && process.platform !== "linux") {
     throw new CommandNotExecutableError(
       `limits.memoryBytes works on Linux only; this is ${process.platform}.`,
     );
   }
-  const leader = await startShell(
-    program,
-    [
-      GATE + (order.control ? EXEC_WITH_CONTROL : EXEC),
-      "etask",
-      ...limitArgs(limits),
-      program,
-      ...args,
-    ],
-    {
-      ...{ cwd, env, detached: true },
-      stdio: [
-        stdin === undefined ? "ignore" : "pipe",
-        "pipe",
-        "pipe",
-        "pipe",
-        ...(order.control ? CONTROL_STDIO : []),
-      ],
-    },
+  const warden = await spawned(program, () =>
+    spawnShell([WARDEN], { cwd: "/", env: {} }, ["pipe", "ignore", "ignore"]),
   );
-  const gate = leader.stdio[3] as Duplex;
-  const control = order.control ? (leader.stdio.at(-1) as Duplex) : undefined;
-  const { isReady, errorOutput } = listen(gate);
-  let warden: ChildProcess;
-  try {
-    warden = await startShell(program, [WARDEN, "etask", `${leader.pid}`], {
-      ...{ cwd: "/", env: {}, detached: true },
-      stdio: ["pipe", "ignore", "ignore"],
-    });
-  } catch (error) {
-    for (const stream of leader.stdio) stream?.destroy();
+  const leader = await spawned(program, () => spawnGate(order, warden)).catch((error: unknown) => {
+    warden.stdin?.destroy();
     throw error;
-  }
+  });
+  warden.stdin?.write(`${leader.pid}\n`);
+  const gate = leader.stdio[3] as Duplex;
+  const control = order.control ? (leader.stdio.at(CONTROL_FD) as Duplex) : undefined;
+  const { isReady, errorOutput } = listen(gate);
   await isReady;
   const pipes = openPipes(leader.pid as number, stdin !== undefined);
   if (pipes) for (const socket of leader.stdio.slice(0, 3)) socket?.destroy();
@@ -276,21 +292,31 @@ export async function startProcessGroup(order: ProcessOrder, clock: Clock): Prom
   return group;
 }
 
+function spawnGate(order: ProcessOrder, warden: ChildProcess): ChildProcess {
+  const { program, args, cwd, env, stdin, limits, control } = order;
+  const script = GATE + (control ? EXEC_WITH_CONTROL : EXEC);
+  const input = stdin === undefined ? "ignore" : "pipe";
+  const own: Stdio = [input, "pipe", "pipe", "pipe", ...(control ? CONTROL_STDIO : [])];
+  return withoutInheritedFiles(warden.pid as number, own, (stdio) =>
+    spawnShell([script, "etask", ...limitArgs(limits), program, ...args], { cwd, env }, stdio),
+  );
+}
+
+function spawnShell(args: readonly string[], options: SpawnOptions, stdio: Stdio): ChildProcess {
+  return spawn(SHELL, ["-c", ...args], { ...options, detached: true, stdio: [...stdio] });
+}
+
 function limitArgs({ cpuSeconds, memoryBytes, openFiles }: ProcessLimits): readonly string[] {
   const hardSeconds = cpuSeconds === undefined ? undefined : cpuSeconds + 2;
   const kibibytes = memoryBytes === undefined ? undefined : Math.ceil(memoryBytes / 1_024);
   return [cpuSeconds, hardSeconds, kibibytes, openFiles].map((each) => `${each ?? "-"}`);
 }
 
-async function startShell(
-  program: string,
-  args: readonly string[],
-  options: SpawnOptions,
-): Promise<ChildProcess> {
+async function spawned(program: string, start: () => ChildProcess): Promise<ChildProcess> {
   try {
-    const child = spawn(SHELL, ["-c", ...args], options);
+    const child = start();
     // Errors of these streams show elsewhere.
-    for (const stream of child.stdio) stream?.on("error", () => {});
+    for (const stream of child.stdio ?? []) stream?.on("error", () => {});
     await once(child, "spawn");
     return child;
   } catch (error) {

@@ -6,8 +6,8 @@
  * and runs `.bashrc`. Node has no call that creates a pipe, but a shell does: it passes short
  * here-documents through one, without another process. So the shell that will become the program
  * creates the pipes, this process opens their other ends in `/proc`, and the shell continues with
- * them. This happens while the warden starts and costs next to nothing. `mkfifo` would need another
- * process and a writable folder, and a program that opens its `/dev/stdin` late would wait forever.
+ * them. This costs next to nothing. `mkfifo` would need another process and a writable folder, and
+ * a program that opens its `/dev/stdin` late would wait forever.
  *
  * Bash up to 5.0 writes here-documents to files; there the pipes come from process substitution.
  *

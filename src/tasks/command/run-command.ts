@@ -1,7 +1,7 @@
 /** Runs a program once, for a command task or for the method of an agent. */
 import { basename, resolve } from "node:path";
 import type { Duplex } from "node:stream";
-import { createDeferred } from "../../base/async/deferred.ts";
+import { within } from "../../base/async/within.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { decodeAnswer } from "../../base/values/json.ts";
 import { encodePayload } from "../../base/values/payload.ts";
@@ -18,14 +18,16 @@ import {
   requireStdin,
   requireVariables,
 } from "./command-options.ts";
-import { type CommandReporter, createOutputStream } from "./command-output.ts";
+import { type CommandReporter, createOutputStream, type KeptOutput } from "./command-output.ts";
 import { findProgram } from "./find-program.ts";
+import { refuseByteOrderMark } from "./interpreter.ts";
 import {
   type ProcessEnd,
   type ProcessGroup,
   type ProcessOrder,
   startProcessGroup,
 } from "./process-group.ts";
+import type { LiveProcess } from "./process-table.ts";
 
 type CommandContext = CommandReporter &
   Pick<TaskContext, "id" | "idempotencyKey" | "attempt" | "fence" | "headers" | "signal">;
@@ -59,16 +61,37 @@ export async function runCommand(
   group.stdout.on("data", stdout.push);
   group.stderr.on("data", stderr.push);
   if (group.control) onControl?.(group.control, group);
-  const end = await endOf(group, signal, killGraceMs);
-  await group.close();
+  const end = await endOf(group, context, killGraceMs);
+  let atExit: Record<"stdout" | "stderr", KeptOutput> | undefined;
+  const late = await group.drain(() => {
+    atExit = { stdout: stdout.kept(), stderr: stderr.kept() };
+  });
+  const survivors = await group.close();
   for (const stream of [stdout, stderr]) stream.end();
+  if (survivors.length > 0) context.log(survivorsNote(survivors));
+  const out = (!late.stdout && atExit?.stdout) || stdout.kept();
+  const err = (!late.stderr && atExit?.stderr) || stderr.kept();
+  if (!late.stdout && out.text !== stdout.kept().text) context.log(LATE_OUTPUT_NOTE);
   const output = {
     exitCode: end?.exitCode ?? 0,
-    stdout: stdout.tail.text(),
-    stderr: stderr.tail.text(),
-    cutBytes: { stdout: stdout.tail.cutBytes, stderr: stderr.tail.cutBytes },
+    stdout: out.text,
+    stderr: err.text,
+    cutBytes: { stdout: out.cutBytes, stderr: err.cutBytes },
   };
   return { program: order.program, end, output };
+}
+
+const LATE_OUTPUT_NOTE =
+  "etask: a background process wrote to stdout after the program had exited. That output is " +
+  "not part of the result.";
+const SURVIVORS_SHOWN_MAX = 20;
+
+function survivorsNote(survivors: readonly LiveProcess[]): string {
+  const ids = survivors.slice(0, SURVIVORS_SHOWN_MAX).map(({ pid }) => pid);
+  return (
+    `etask: SIGKILL has not ended these processes of the program: ${ids.join(", ")}. They run as ` +
+    "another user, or wait for a device."
+  );
 }
 
 /** The result of a run. Throws if the program failed, or if `signal` stopped it. */
@@ -92,24 +115,17 @@ export function commandVariables({ env }: ResolvedCommandOptions): Record<string
   };
 }
 
-/** How the program ended by itself; `undefined` if it was stopped. */
+/** How the program ended by itself; `undefined` if it was stopped, once all of it is gone. */
 async function endOf(
   group: ProcessGroup,
-  signal: AbortSignal,
+  context: CommandContext,
   killGraceMs: number,
 ): Promise<ProcessEnd | undefined> {
-  const stopped = createDeferred<undefined>();
-  const stop = () => {
-    group.terminate(killGraceMs).then(() => stopped.resolve(undefined));
-  };
-  signal.addEventListener("abort", stop, { once: true });
-  if (signal.aborted) stop();
-  try {
-    const end = await Promise.race([group.exited, stopped.promise]);
-    return signal.aborted ? undefined : end;
-  } finally {
-    signal.removeEventListener("abort", stop);
-  }
+  const { signal } = context;
+  const end = await within(group.exited, { signals: [signal] });
+  if (!signal.aborted) return end;
+  await group.terminate(killGraceMs, (survivors) => context.log(survivorsNote(survivors)));
+  return undefined;
 }
 
 async function orderOf(
@@ -129,6 +145,7 @@ async function orderOf(
   });
   const environment = { ...commandVariables(options), ...variables, ...ownVariables(context) };
   const program = await findProgram(order.program, order.cwd, environment.PATH);
+  await refuseByteOrderMark(program);
   return { ...order, program, env: environment, limits };
 }
 

@@ -1,0 +1,111 @@
+/**
+ * Signals all processes of a program's POSIX session, and waits for their end.
+ *
+ * `timeout` and a shell with job control move their children to other process groups of the same
+ * session. Signals go to whole groups, so that they also reach a child that is being forked.
+ * Without a process table, as on macOS, only the program's own group is known.
+ *
+ * The kernel does not reuse the id of a session while it has a member. So a session that was found
+ * empty is never signalled again.
+ */
+import type { ChildProcess } from "node:child_process";
+import { type Clock, unfakedClock } from "../../base/time/clock.ts";
+import { HAS_PROCESS_TABLE, type LiveProcess, processesOf } from "./process-table.ts";
+
+const POLL_MS_MIN = 2;
+const POLL_MS_MAX = 250;
+
+/**
+ * Shell script that kills the session `$session`, for when this process is dead. It starts no
+ * program, and repeats its search until it finds no new group.
+ */
+export const KILL_SESSION: string = `kill -s KILL -- "-$session"${
+  !HAS_PROCESS_TABLE
+    ? ""
+    : `
+killed=" $session "
+for pass in 1 2 3 4 5 6 7 8; do
+  before=$killed
+  for file in /proc/[0-9]*/stat; do
+    stat=
+    while read -r line; do stat=$line; done <"$file"
+    set -- \${stat##*) }
+    [ "$4" = "$session" ] || continue
+    kill -s KILL -- "-$3"
+    case $killed in *" $3 "*) ;; *) killed="$killed$3 ";; esac
+  done
+  [ "$killed" != "$before" ] || break
+done`
+}`;
+
+/** The session of a process that was started with `detached`. */
+export class ProcessSession {
+  readonly #leader: ChildProcess;
+  readonly #id: number;
+  readonly #clock: Clock;
+  #isEmpty = false;
+  #isKilled = false;
+
+  constructor(leader: ChildProcess, clock: Clock) {
+    this.#leader = leader;
+    this.#id = leader.pid as number;
+    this.#clock = clock;
+  }
+
+  /** Whether the leader's own group has a process, which may be a zombie. Answers at once. */
+  hasOwnGroup(): boolean {
+    return !this.#isEmpty && signalGroup(this.#id, 0);
+  }
+
+  /** The processes that are still alive. */
+  async members(): Promise<readonly LiveProcess[]> {
+    if (this.#isEmpty) return [];
+    const listed = await processesOf(this.#id);
+    if (listed !== undefined && listed.length > 0) return listed;
+    // `/proc` may hide a leader that has changed its user.
+    const hasLeader = this.#leader.exitCode === null && this.#leader.signalCode === null;
+    // Without a table, zombies look alive, so a killed group counts as gone.
+    const hasGroup = listed === undefined && !this.#isKilled && this.hasOwnGroup();
+    this.#isEmpty = !hasLeader && !hasGroup;
+    return this.#isEmpty ? [] : [{ pid: this.#id, group: this.#id, session: this.#id }];
+  }
+
+  /** Sends SIGTERM, and SIGCONT so that stopped processes can handle it. */
+  async terminate(): Promise<void> {
+    signalGroups(await this.members(), "SIGTERM", "SIGCONT");
+  }
+
+  /** Sends SIGKILL: to the leader's group at once, and to all others that are found from now on. */
+  async kill(): Promise<void> {
+    this.#isKilled = true;
+    if (!this.#isEmpty) signalGroup(this.#id, "SIGKILL");
+    signalGroups(await this.members(), "SIGKILL");
+  }
+
+  /** Waits at most `ms` for the session to be empty. Resolves to the processes that remain. */
+  async remainingAfter(ms: number): Promise<readonly LiveProcess[]> {
+    const deadline = this.#clock.monotonic() + ms;
+    for (let pauseMs = POLL_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
+      const members = await this.members();
+      if (this.#isKilled) signalGroups(members, "SIGKILL");
+      const leftMs = deadline - this.#clock.monotonic();
+      if (members.length === 0 || leftMs <= 0) return members;
+      await new Promise<void>((resolve) => unfakedClock.after(Math.min(pauseMs, leftMs), resolve));
+    }
+  }
+}
+
+function signalGroups(members: readonly LiveProcess[], ...signals: NodeJS.Signals[]): void {
+  for (const group of new Set(members.map((each) => each.group))) {
+    for (const signal of signals) signalGroup(group, signal);
+  }
+}
+
+function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(-group, signal);
+  } catch {
+    // The group has just ended, or belongs to another user.
+    return false;
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Finds the processes of a POSIX session. No system call lists or signals them, so this reads
+ * `/proc`, on Linux only.
+ */
+import { closeSync, openSync, readdirSync, readlinkSync, readSync } from "node:fs";
+import { nextTurn, unfakedClock } from "../../base/time/clock.ts";
+
+/** A process that has not exited. */
+export interface LiveProcess {
+  readonly pid: number;
+  readonly group: number;
+  readonly session: number;
+}
+
+/** False also if `/proc` belongs to another PID namespace, whose ids mean other processes. */
+export const HAS_PROCESS_TABLE: boolean = process.platform === "linux" && showsThisProcess();
+
+/** How many processes are read in one turn of the event loop. */
+const PROCESSES_PER_TURN = 256;
+const LISTINGS_MAX = 4;
+const buffer = Buffer.alloc(1_024);
+
+let lastScan: Promise<unknown> = Promise.resolve();
+let nextScan: Promise<readonly LiveProcess[] | undefined> | undefined;
+
+/**
+ * The live processes of a session, read after this call; `undefined` if they cannot be listed.
+ * Concurrent callers share one scan.
+ */
+export async function processesOf(session: number): Promise<readonly LiveProcess[] | undefined> {
+  if (!HAS_PROCESS_TABLE) return undefined;
+  nextScan ??= lastScan.then(async () => {
+    await nextTurn(unfakedClock);
+    nextScan = undefined;
+    return scan().catch(() => undefined);
+  });
+  lastScan = nextScan;
+  return (await nextScan)?.filter((each) => each.session === session);
+}
+
+async function scan(): Promise<readonly LiveProcess[]> {
+  const seen = new Set<string>();
+  const found: LiveProcess[] = [];
+  // A process may fork and exit between the listing and the read, so the listing is repeated.
+  for (let listing = 0; listing < LISTINGS_MAX; listing += 1) {
+    const names = readdirSync("/proc").filter((name) => /^\d/.test(name) && !seen.has(name));
+    if (names.length === 0) break;
+    // The newest are the most likely to matter.
+    for (const name of names.reverse()) {
+      const live = readProcess(name);
+      if (live) found.push(live);
+      if (seen.add(name).size % PROCESSES_PER_TURN === 0) await nextTurn(unfakedClock);
+    }
+  }
+  return found;
+}
+
+function readProcess(pid: string): LiveProcess | undefined {
+  let file: number | undefined;
+  try {
+    file = openSync(`/proc/${pid}/stat`, "r");
+    const text = buffer.toString("latin1", 0, readSync(file, buffer));
+    // The name, in parentheses, may contain any character.
+    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", 18);
+    const [state = "", , group, session] = fields;
+    // A process whose first thread has exited is shown as a zombie while the others run.
+    if ("ZX".includes(state) && !(Number(fields[17]) > 1)) return undefined;
+    return { pid: Number(pid), group: Number(group), session: Number(session) };
+  } catch {
+    // It has exited, or is hidden from this user.
+    return undefined;
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
+function showsThisProcess(): boolean {
+  try {
+    return readlinkSync("/proc/self") === `${process.pid}`;
+  } catch {
+    return false;
+  }
+}
