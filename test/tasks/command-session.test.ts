@@ -7,11 +7,14 @@ import { describe, expect, test } from "vitest";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { openStore } from "../../src/index.ts";
 import { commandTask } from "../../src/tasks/command/index.ts";
+import { extent } from "../support/extent.ts";
 import { createAttempt, run } from "./support/attempt.ts";
 
 /** Shell that waits until the program has exited, and the worker has had time to notice. */
 const AFTER_EXIT = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.2";
 
+/** Shell that lasts a minute, and runs its traps without delay. */
+const LINGER = "while [ $((ticks += 1)) -lt 1200 ]; do sleep 0.05; done";
 const JSON_LINES = { progress: "json-lines" } as const;
 
 function bash(script: string): string[] {
@@ -28,7 +31,7 @@ function stateOf(pid: string | undefined): string {
 }
 
 /** Ways to start `sh -c "$CHILD"` in another process group. */
-const STARTS = ['timeout 600 sh -c "$CHILD"; :', 'set -m; sh -c "$CHILD" & sleep 600'];
+const STARTS = ['timeout 600 sh -c "$CHILD"; :', 'set -m; sh -c "$CHILD" & wait'];
 
 function start(script: string, CHILD: string, killGrace: string) {
   const attempt = createAttempt();
@@ -40,7 +43,7 @@ function start(script: string, CHILD: string, killGrace: string) {
 describe("session", () => {
   test.each(STARTS)("a cancel waits for the cleanup of: %s", async (script) => {
     const cleanup = 'trap "" TERM; sleep 0.7; echo cleaned; exit';
-    const child = `trap '${cleanup}' TERM; echo pid $$; while :; do sleep 0.05; done`;
+    const child = `trap '${cleanup}' TERM; echo pid $$; ${LINGER}`;
     const { attempt, ended, ...started } = start(script, child, "10m");
     const pid = await started.child;
     attempt.abort();
@@ -84,6 +87,14 @@ describe("session", () => {
   ])("output after the exit counts if it comes from %s", async (_what, script) => {
     const task = commandTask({ name: "late", command: bash(script), result: "lines" });
     expect(await run(task)).toEqual(["one", "two"]);
+  });
+
+  test("a tee in another group counts even if it ends just as the program's exit is seen", async () => {
+    const command = bash("timeout 9 bash -c 'exec > >(tee /dev/null); echo done'; :");
+    const task = commandTask({ name: "tee", command, result: "text" });
+    for (let round = 0; round < extent(15, 100); round += 1) {
+      expect(await Promise.all([run(task), run(task), run(task)])).toEqual(Array(3).fill("done"));
+    }
   });
 
   test.each([

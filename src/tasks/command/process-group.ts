@@ -189,13 +189,14 @@ export class ProcessGroup implements AsyncDisposable {
    */
   async drain(onRead: () => void): Promise<LateOutput> {
     const { stdout, stderr } = this;
-    const hasOwnGroup = this.#session.hasOwnGroup();
-    await readWhatIsReady();
     const closed = () => ({ stdout: stdout.readableEnded, stderr: stderr.readableEnded });
+    // Before the read: a filter that is not found here has already written all its output.
+    const wasInUse = !(stdout.readableEnded && stderr.readableEnded) && this.#session.seemsInUse();
+    await readWhatIsReady();
     const early = closed();
     const isOpen = !early.stdout || !early.stderr;
     if (isOpen) onRead();
-    const hasMembers = isOpen && (hasOwnGroup || (await this.#session.members()).length > 0);
+    const hasMembers = isOpen && (wasInUse || (await this.#session.members()).length > 0);
     await within(this.#read, { ms: DRAIN_MS, clock: this.#clock });
     // The timer may have fired first only because the event loop was blocked.
     await readWhatIsReady();

@@ -10,7 +10,12 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { type Clock, unfakedClock } from "../../base/time/clock.ts";
-import { HAS_PROCESS_TABLE, type LiveProcess, processesOf } from "./process-table.ts";
+import {
+  HAS_PROCESS_TABLE,
+  hasRecentProcess,
+  type LiveProcess,
+  processesOf,
+} from "./process-table.ts";
 
 const POLL_MS_MIN = 2;
 const POLL_MS_MAX = 250;
@@ -52,9 +57,9 @@ export class ProcessSession {
     this.#clock = clock;
   }
 
-  /** Whether the leader's own group has a process, which may be a zombie. Answers at once. */
-  hasOwnGroup(): boolean {
-    return !this.#isEmpty && signalGroup(this.#id, 0);
+  /** A quick look for members, which may count a zombie, or miss some in other groups. */
+  seemsInUse(): boolean {
+    return !this.#isEmpty && (signalGroup(this.#id, 0) || hasRecentProcess(this.#id));
   }
 
   /** The processes that are still alive. */
@@ -65,7 +70,7 @@ export class ProcessSession {
     // `/proc` may hide a leader that has changed its user.
     const hasLeader = this.#leader.exitCode === null && this.#leader.signalCode === null;
     // Without a table, zombies look alive, so a killed group counts as gone.
-    const hasGroup = listed === undefined && !this.#isKilled && this.hasOwnGroup();
+    const hasGroup = listed === undefined && !this.#isKilled && signalGroup(this.#id, 0);
     this.#isEmpty = !hasLeader && !hasGroup;
     return this.#isEmpty ? [] : [{ pid: this.#id, group: this.#id, session: this.#id }];
   }

@@ -38,6 +38,20 @@ export async function processesOf(session: number): Promise<readonly LiveProcess
   return (await nextScan)?.filter((each) => each.session === session);
 }
 
+/**
+ * Whether a session has a live process among the newest ones. Unlike {@link processesOf}, this
+ * answers at once, but misses processes on a busy host or after the ids have wrapped around.
+ */
+export function hasRecentProcess(session: number): boolean {
+  if (!HAS_PROCESS_TABLE) return false;
+  try {
+    const newer = readdirSync("/proc").filter((name) => Number(name) > session);
+    return newer.slice(-PROCESSES_PER_TURN).some((pid) => readProcess(pid)?.session === session);
+  } catch {
+    return false;
+  }
+}
+
 async function scan(): Promise<readonly LiveProcess[]> {
   const seen = new Set<string>();
   const found: LiveProcess[] = [];
