@@ -203,7 +203,7 @@ function remoteOf(act: Act & { kind: "enqueue" }, chance: Chance): Act {
       };
   return {
     ...act,
-    name: typeof input.agent === "string" && chance.happens(0.3) ? "format" : "remote",
+    name: chance.happens(0.3) ? "format" : "remote",
     input,
   };
 }

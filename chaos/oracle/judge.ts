@@ -172,7 +172,7 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 }
 
 /** Chaos runs have no operator of nodes, so only the simulation checks these. */
-type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15";
+type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
 type CommonInvariant = Exclude<Invariant, "C1" | "P1" | "P2" | OperatorInvariant | SagaInvariant>;

@@ -1,15 +1,18 @@
-/** Checks when methods begin, and what becomes of their results: A5 to A8, A10 and A12. */
+/** Checks when methods begin, and what becomes of their output: A5 to A7, A10, A12, A16, A17. */
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
+import { nodeKey } from "../../src/task/keys/node-keys.ts";
 import type { TaskView } from "../../src/task/read/view.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
 import type { Journal, MethodRun } from "./journal.ts";
-import { namesNode } from "./tasks.ts";
+import { callsAgent } from "./tasks.ts";
 
 /** Checks the calls of one world. */
 export class CallCheck {
   readonly #journal: Journal;
   readonly #storage: MemoryStorage;
+  /** By task, the revision at which it was last taken. */
+  readonly #takenAt = new Map<string, number>();
 
   constructor(journal: Journal, storage: MemoryStorage) {
     this.#journal = journal;
@@ -23,6 +26,7 @@ export class CallCheck {
     journal.events.on("change", (step) => {
       this.#checkRescue(step);
       this.#checkSuccess(step);
+      this.#checkMethod(step);
     });
   }
 
@@ -30,32 +34,56 @@ export class CallCheck {
   checkResult({ id, state, lateResult }: TaskView): void {
     const journal = this.#journal;
     const run = journal.runs.findLast((each) => each.id === id);
-    if (run?.end !== "returned" || !namesNode(run.kind) || journal.isForgotten(run)) return;
+    if (run?.end !== "returned" || !callsAgent(run.kind) || journal.isForgotten(run)) return;
     if (state === "succeeded" || lateResult || run.job.serial !== journal.jobOf(id).serial) return;
     if (run.hasRebooted) journal.fail("A12", id, "it does not show that its node is back");
     else if (!run.life.dead) journal.fail("A10", id, "its result is thrown away");
   }
 
-  /** At the end of a world without faults: a node began its tasks in the order of `ids`. */
-  checkOrder(node: string, ids: readonly string[]): void {
+  /** At the end: a log has no line twice, and has the last line of a method or marks the gap. */
+  checkLog({ id, state, resolved }: TaskView, lines: readonly string[]): void {
     const journal = this.#journal;
-    const asked = ids.filter((id) => journal.jobOf(id).node === node);
-    const begun = journal.runs.filter((run) => run.node === node).map(({ id }) => id);
-    if (asked.join() !== begun.join()) journal.fail("A8", node, `it began ${begun}`);
+    const own = lines.filter((line) => !line.startsWith("…"));
+    if (new Set(own).size < own.length) journal.fail("A17", id, `its log repeats lines: ${lines}`);
+    const runs = journal.runs.filter((run) => run.id === id && run.end === "returned");
+    const logged = runs.filter(({ kind, hasRebooted }) => callsAgent(kind) && !hasRebooted);
+    if (state !== "succeeded" || resolved || logged.length === 0) return;
+    const hasEnd = logged.some(({ number }) => own.includes(`ends ${number}`));
+    // Only a late result, which a manual retry takes, is stored without its log.
+    const isMarked = journal.generationOf(id) > 1 && own.length < lines.length;
+    if (!hasEnd && !isMarked) journal.fail("A17", id, `its log lacks its end: ${lines}`);
   }
 
-  #checkRepeat(before: MethodRun, { id, kind, job, generation, life }: MethodRun): void {
+  #checkRepeat(before: MethodRun, { id, kind, job, generation, node, fence }: MethodRun): void {
     const journal = this.#journal;
     const isRetried = before.generation !== generation;
     if (!isRetried && journal.history.tasks.get(id)?.spec?.atMostOnce) {
       journal.fail("A6", id, "it begins twice");
     }
-    if (before.job.serial !== job.serial || !namesNode(kind) || journal.isForgotten(before)) return;
-    const hasResult = before.end === "returned" && before.life === life && !before.call.isLost;
-    if (hasResult || before.call.hasStoredResult || before.hasRebooted) {
+    if (!callsAgent(kind) || journal.isForgotten(before)) return;
+    const isSameWork = before.job.serial === job.serial;
+    const hasResult = before.end === "returned" && !before.life.dead && !before.call.isLost;
+    // A node that was presumed dead may store its result while another one is being called.
+    const isStored = (before.call.resultAt ?? Infinity) < (before.node === node ? Infinity : fence);
+    if (isSameWork && (hasResult || isStored || before.hasRebooted)) {
       journal.fail(isRetried ? "A12" : "A5", id, "it begins again, although it was finished");
     }
-    if (journal.isActive(before)) journal.fail("A12", id, "it begins while it still runs");
+    // A new input may name another node.
+    if (journal.isActive(before) && (isSameWork || job.labels || before.node === node)) {
+      journal.fail("A12", id, "it begins while it still runs");
+    }
+  }
+
+  /** The first and the last node have every method. */
+  #checkMethod({ id, next, before, task, revision }: TaskStep): void {
+    if (next?.state === "running") this.#takenAt.set(id, revision);
+    if (next?.error?.code !== "AGENT_METHOD_UNKNOWN" || before?.state !== "running") return;
+    const takenAt = this.#takenAt.get(id) ?? 0;
+    const isKnown = (node: string) =>
+      (this.#storage.get(nodeKey(node))?.createRevision ?? Infinity) < takenAt;
+    if (task.spec?.name !== "scrub" || ["n1", "n3"].some(isKnown)) {
+      this.#journal.fail("A16", id, "it fails for a method that a known node has");
+    }
   }
 
   #checkExpiry({ id, call, life }: MethodRun): void {
@@ -86,7 +114,7 @@ export class CallCheck {
   /** A retry must not take the result of another input. */
   #checkSuccess({ id, next }: TaskStep): void {
     const journal = this.#journal;
-    if (next?.state !== "succeeded" || next.resolved || !namesNode(journal.kindOf(id))) return;
+    if (next?.state !== "succeeded" || next.resolved || !callsAgent(journal.kindOf(id))) return;
     const { serial } = journal.jobOf(id);
     const hasRun = journal.runs.some((run) => run.id === id && run.job.serial === serial);
     // A reboot has no result if it ended its agent before that was stored.

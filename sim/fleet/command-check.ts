@@ -5,7 +5,7 @@ import type { TaskView } from "../../src/task/read/view.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { LATE_MS_MAX } from "../network/network.ts";
 import type { Journal, OpenTask } from "./journal.ts";
-import { namesNode, RETRY_DELAY_MS } from "./tasks.ts";
+import { callsAgent, namesNode, RETRY_DELAY_MS } from "./tasks.ts";
 
 /** Checks the commands of one world. */
 export class CommandCheck {
@@ -22,6 +22,14 @@ export class CommandCheck {
         journal.fail("A9", id, `${agent} is drained`);
       }
     });
+    journal.events.on("change", ({ id, next }) => {
+      const [, node] = /^Node (\w+) was forgotten/.exec(next?.cancel?.reason ?? "") ?? [];
+      const task = { kind: journal.kindOf(id), job: journal.jobOf(id) };
+      const isEdited = journal.newInputs.has(task.job?.serial);
+      if (node && callsAgent(task.kind) && !isEdited && !namesNode(task, node)) {
+        journal.fail("A13", id, `it is cancelled with ${node}, which it does not name`);
+      }
+    });
     journal.events.on("begin", (run) => {
       if (this.isCancelledByForget(run, run.call.acceptedAt)) {
         journal.fail("A13", run.id, `it begins, although ${run.node} was forgotten with it`);
@@ -36,7 +44,7 @@ export class CommandCheck {
     await command();
     if (!this.#storage.get(drainKey(node))) return;
     for (const run of journal.runs) {
-      if (run.node !== node || !namesNode(run.kind) || !journal.isActive(run)) continue;
+      if (run.node !== node || !journal.isActive(run)) continue;
       // It may have begun while the answer was on its way.
       if (run.kind === "service" && run.call.acceptedAt > askedAt) continue;
       journal.fail("A13", run.id, `it runs, although ${node} is reported as drained`);
@@ -46,9 +54,7 @@ export class CommandCheck {
   /** Runs a forget. When it returns, the tasks of the node never begin, unless they are kept. */
   async forget(node: string, keepsTasks: boolean, command: () => Promise<unknown>): Promise<void> {
     const journal = this.#journal;
-    const tasks = journal
-      .openTasks()
-      .filter(({ kind, job }) => namesNode(kind) && job.node === node);
+    const tasks = journal.openTasks().filter((task) => namesNode(task, node));
     const request = { node, until: Infinity };
     journal.forgets.add(request);
     try {

@@ -29,11 +29,14 @@ interface Call {
   readonly fence: number;
   /** Its agent was presumed dead, so its outcome is unknown. */
   isLost?: boolean;
-  hasStoredResult?: boolean;
+  /** The revision at which its result was stored. */
+  resultAt?: Revision;
 }
 
 /** One run of a method, or of a handler with `atMostOnce`. */
 export interface MethodRun extends MethodStart {
+  /** Unique in its world. */
+  readonly number: number;
   readonly kind: string;
   /** 1, and one more for each manual retry of its task before it was taken. */
   readonly generation: number;
@@ -97,7 +100,8 @@ export class Journal {
     const { id, life, node, fence } = start;
     const call = this.#calls.get(`${node}/${id}`) ?? { acceptedAt: this.now, fence };
     const generation = this.generationOf(id, fence);
-    const run: MethodRun = { ...start, kind: this.kindOf(id), generation, call };
+    const [number, kind] = [this.runs.length, this.kindOf(id)];
+    const run: MethodRun = { ...start, number, kind, generation, call };
     this.#scheduler.note(`${life.name} begins ${id}: ${JSON.stringify(start.job)}`);
     this.events.emit("begin", run);
     this.runs.push(run);
@@ -184,7 +188,7 @@ export class Journal {
     const call = this.#calls.get(key);
     if (record.end) {
       if (call && record.end.is === "lost") call.isLost = true;
-      if (call && record.end.is === "result") call.hasStoredResult = true;
+      if (call && record.end.is === "result") call.resultAt ??= acceptance.revision;
     } else if (call?.fence !== record.fence) {
       this.#calls.set(key, { acceptedAt: this.now, fence: record.fence });
       this.events.emit("accept", acceptance);

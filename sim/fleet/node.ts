@@ -7,7 +7,7 @@ import type { Process } from "../network/network.ts";
 import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";
 import type { Journal, MethodRun } from "./journal.ts";
-import { type Job, work } from "./tasks.ts";
+import { type Job, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
 import type { Wires } from "./wires.ts";
 
 /** What the nodes of a world share. */
@@ -49,7 +49,8 @@ export class SimNode implements Victim {
     this.#agent = undefined;
     const methods = this.#methods(life);
     const given = { store, name: this.name, methods, callsMax: this.#callsMax, clock, random };
-    const options = resolveAgentOptions({ ...given, idle: false, drain: "2s" });
+    const labels = { rack: rackOf({ node: this.name }) };
+    const options = resolveAgentOptions({ ...given, labels, idle: false, drain: "2s" });
     const serve = async () => {
       const agent = new Agent(options, store, wires.dialFor(process));
       this.#agent = await agent.start(wires.listenFor(process, this.address));
@@ -88,9 +89,16 @@ export class SimNode implements Victim {
     const startOf = (job: Job, { task: id, fence, signal }: AgentCall) => {
       return { id, fence, signal, job, life, node: this.name };
     };
+    const works = (job: Job, call: AgentCall) =>
+      journal.during(startOf(job, call), async (run) => {
+        call.log(`begins ${run.number}`);
+        const result = await work(job, clock, call.signal);
+        call.log(`ends ${run.number}`);
+        return result;
+      });
     return {
-      work: (job: Job, call: AgentCall) =>
-        journal.during(startOf(job, call), () => work(job, clock, call.signal)),
+      work: works,
+      ...(this.name !== LACKS_SCRUB && { scrub: works }),
       reboot: (job: Job, call: AgentCall) =>
         journal.during(startOf(job, call), (run) => this.#reboot(run, call, clock)),
     };

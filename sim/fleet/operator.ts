@@ -5,11 +5,11 @@ import type { TaskView } from "../../src/task/read/view.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Fleet } from "./fleet.ts";
 import type { SimNode } from "./node.ts";
-import type { Job } from "./tasks.ts";
+import { type Job, rackOf } from "./tasks.ts";
 
 const KINDS = [
   ...["work", "format", "format", "reboot", "reboot", "wipe", "wipe", "window", "timed"],
-  ...["plain", "service", "any", "pay", "renew"],
+  ...["plain", "service", "once", "scrub", "pay", "renew"],
 ];
 const COMMANDS = [
   ...(["cancel", "cancel", "retry", "retry", "resolve", "edit", "edit"] as const),
@@ -40,7 +40,7 @@ export class Operator {
     const kinds = Array.from({ length: chance.pick([2, 5, 20]) }, () => chance.pick(KINDS));
     repeat(8 + chance.below(20), tasksMs, () => this.#enqueue(chance.pick(kinds), this.#job()));
     repeat(chance.below(3), tasksMs, () => {
-      const jobs = this.#fleet.nodes.map(({ name }) => ({ ...this.#job(), node: name }));
+      const jobs = this.#fleet.nodes.map(({ name }) => this.#job(name));
       return this.#enqueue("rollout", jobs);
     });
     repeat(chance.below(25), commandsMs, () => {
@@ -183,12 +183,15 @@ export class Operator {
     await this.run(`enqueue ${id}`, () => app.enqueue(kind, input, { id }));
   }
 
-  #job(): Job {
+  /** A third of all jobs choose their node by labels. */
+  #job(node = this.#chance.pick(this.#fleet.nodes).name): Job {
     const chance = this.#chance;
+    const labels = chance.pick([{}, { rack: rackOf({ node }) }, { rack: rackOf({ node }) }]);
     this.#serial += 1;
     return {
       serial: this.#serial,
-      node: chance.pick(this.#fleet.nodes).name,
+      node,
+      ...(chance.happens(1 / 3) && { labels }),
       ms: chance.pick([0, 20, 400, 3_000, 9_000]),
       isRough: chance.happens(0.3),
       fails: chance.happens(0.1),

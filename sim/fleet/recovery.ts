@@ -10,7 +10,7 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Invariant } from "../oracle/finding.ts";
 import { type Fleet, runUntil } from "./fleet.ts";
 import type { Operator } from "./operator.ts";
-import { namesNode } from "./tasks.ts";
+import { callsAgent, mayRunOn, namesNode } from "./tasks.ts";
 
 const WAIT_MS_MAX = 600_000;
 const ROUND_MS = 3_000;
@@ -36,8 +36,14 @@ export async function recover(fleet: Fleet, operator: Operator): Promise<void> {
   await expectNone(fleet, "I14", "it is left", () => transientKeys(fleet));
   let isListed = false;
   void operator.run("list", async () => {
-    for (const view of await operator.list(producer.app as App)) {
+    const app = producer.app as App;
+    for (const view of await operator.list(app)) {
       fleet.checks.calls.checkResult(view);
+      const { lines } = await app.tasks.log(view.id);
+      fleet.checks.calls.checkLog(
+        view,
+        lines.map(({ text }) => text),
+      );
     }
     isListed = true;
   });
@@ -53,8 +59,8 @@ async function expectNone(fleet: Fleet, invariant: Invariant, what: string, left
 /** The reboots that must end soon, even if their nodes stay down. */
 function shortReboots({ journal }: Fleet): string[] {
   const reboots = journal.openTasks().filter(({ id, job, generation }) => {
-    const run = journal.down.get(job.node);
-    return run?.id === id && run.generation === generation && job.withinMs < WAIT_MS_MAX;
+    const run = [...journal.down.values()].find((each) => each.id === id);
+    return run?.generation === generation && job.withinMs < WAIT_MS_MAX;
   });
   return reboots.map(({ id }) => id);
 }
@@ -64,7 +70,7 @@ function runnableServices({ journal, nodes }: Fleet): string[] {
   const intact = nodes.filter(({ isBroken }) => !isBroken).map(({ name }) => name);
   return journal
     .openTasks()
-    .filter(({ kind, job }) => kind === "service" && intact.includes(job.node))
+    .filter((task) => task.kind === "service" && intact.some((name) => mayRunOn(task, name)))
     .map(({ id }) => id);
 }
 
@@ -72,8 +78,11 @@ async function repairNodes(fleet: Fleet, operator: Operator, chance: Chance): Pr
   const { nodes } = fleet;
   const app = fleet.producer.app as App;
   const { items } = await app.agents.nodes();
-  // Tasks that choose their agent by labels need one.
-  if (nodes.every(({ isBroken }) => isBroken)) chance.pick(nodes).repair();
+  // A task that chooses its node by labels outlasts a forgotten one, so it needs another.
+  for (const task of fleet.journal.openTasks().filter(({ kind }) => callsAgent(kind))) {
+    const chosen = nodes.filter(({ name }) => mayRunOn(task, name) && !namesNode(task, name));
+    if (chosen.length > 0 && chosen.every(({ isBroken }) => isBroken)) chance.pick(chosen).repair();
+  }
   for (const node of nodes) {
     const view = items.find(({ name }) => name === node.name);
     if (view?.drain) await app.agents.resume(node.name);
@@ -88,7 +97,7 @@ async function repairNodes(fleet: Fleet, operator: Operator, chance: Chance): Pr
 /** Cancels the tasks of a forgotten node that were kept, or came later. */
 async function cancelLeftovers({ journal, checks }: Fleet, app: App, node: string): Promise<void> {
   for (const task of journal.openTasks()) {
-    if (!namesNode(task.kind) || task.job.node !== node) continue;
+    if (!namesNode(task, node)) continue;
     if (!checks.commands.isCancelledByForget(task, Infinity)) await app.tasks.cancel(task.id);
   }
 }

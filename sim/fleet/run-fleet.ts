@@ -9,6 +9,7 @@ import { noteErrors, type Report } from "../world/run.ts";
 import { planFaults } from "./faults.ts";
 import { createFleet, type Fleet, runUntil } from "./fleet.ts";
 import { Operator } from "./operator.ts";
+import { checkOrder } from "./order-check.ts";
 import { recover } from "./recovery.ts";
 
 /** The times at which the phases end. Late requests and long incidents last until the last one. */
@@ -25,6 +26,7 @@ export async function runFleet(seed: number): Promise<Omit<Report, "plan">> {
   using _errors = noteErrors(journal);
   const operator = new Operator(fleet);
   start(fleet);
+  if (checksOrder) checkOrder(journal);
   if (seed % 4 !== 0) planFaults(fleet, TASKS_MS);
   if (checksOrder) scheduler.after(500, () => void operator.enqueueInOrder());
   else operator.plan(TASKS_MS, COMMANDS_MS);
@@ -33,9 +35,6 @@ export async function runFleet(seed: number): Promise<Omit<Report, "plan">> {
   network.rates = NO_FAULTS;
   await runUntil(fleet, SETTLED_MS - FAULTS_MS);
   await recover(fleet, operator);
-  if (checksOrder && journal.findings.length === 0) {
-    for (const { name } of fleet.nodes) fleet.checks.calls.checkOrder(name, operator.ids);
-  }
   return reportOf(fleet, operator);
 }
 

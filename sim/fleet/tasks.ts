@@ -9,7 +9,9 @@ import type { Journal } from "./journal.ts";
 export interface Job {
   /** Unique in its world. Methods return it. */
   readonly serial: number;
+  /** The node that it names, unless it has labels. Limits count for this name in both cases. */
   readonly node: string;
+  readonly labels?: Readonly<Record<string, string>>;
   /** How long the work or the reboot takes. */
   readonly ms: number;
   /** The method ignores its signal; a reboot kills its agent. */
@@ -26,18 +28,34 @@ export interface Job {
 export const RETRY_DELAY_MS = 200;
 
 /** The first two nodes share a rack. */
-export function rackOf({ node }: Job): string {
+export function rackOf({ node }: Pick<Job, "node">): string {
   return node === "n3" ? "b" : "a";
 }
 
-/** Whether tasks of this kind call the agent that their input names. */
-export function namesNode(kind: string): boolean {
-  return !["any", "pay", "renew", "rollout"].includes(kind);
+/** The one node that lacks the method `scrub`. */
+export const LACKS_SCRUB = "n2";
+
+/** Whether tasks of this kind call an agent. */
+export function callsAgent(kind: string): boolean {
+  return !["pay", "renew", "rollout"].includes(kind);
+}
+
+/** Whether a task names this node. */
+export function namesNode({ kind, job }: { kind: string; job: Job }, node: string): boolean {
+  return mayRunOn({ kind, job }, node) && !job.labels && kind !== "scrub";
+}
+
+/** Whether a task names this node, or has labels that choose it. */
+export function mayRunOn({ kind, job }: { kind: string; job: Job }, node: string): boolean {
+  if (!callsAgent(kind)) return false;
+  if (kind === "scrub") return node !== LACKS_SCRUB;
+  if (!job.labels) return job.node === node;
+  return job.labels.rack === undefined || job.labels.rack === rackOf({ node });
 }
 
 /** Defines the tasks for one process. `limit-check.ts` says what their limits must achieve. */
 export function fleetTasks({ clock, process }: SimLife, journal: Journal): BaseTask[] {
-  const agent = ({ node }: Job) => node;
+  const agent = ({ node, labels }: Job) => (labels ? { labels } : node);
   const works = { agent, method: "work" };
   const reboots = { agent, method: "reboot", atMostOnce: true };
   const limit = { across: "disks", running: 2 };
@@ -56,12 +74,13 @@ export function fleetTasks({ clock, process }: SimLife, journal: Journal): BaseT
     ...[format, upgrade, renew],
     rpcTask({ name: "work", ...works, limit, retry }),
     rpcTask({ name: "reboot", ...reboots, limit: { running: 1 } }),
-    rpcTask({ name: "wipe", ...works, limit: { key: agent, running: 1 } }),
+    rpcTask({ name: "wipe", ...works, limit: { key: ({ node }: Job) => node, running: 1 } }),
     rpcTask({ name: "window", ...works, expiresIn: "4s", limit: { unfinished: 2 } }),
     rpcTask({ name: "timed", ...works, limit, retry, timeout: { hard: "2s" } }),
     rpcTask({ name: "plain", ...works }),
     rpcTask({ name: "service", ...works, whileDrained: true }),
-    rpcTask<Job>({ name: "any", ...works, agent: { labels: {} }, retry, atMostOnce: true }),
+    rpcTask({ name: "once", ...works, retry, atMostOnce: true }),
+    rpcTask<Job>({ name: "scrub", agent: { labels: {} }, method: "scrub", retry }),
     defineTask({
       ...{ name: "pay", atMostOnce: true, retry },
       run: (job: Job, { id, fence, signal }) => {

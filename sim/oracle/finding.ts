@@ -48,6 +48,8 @@ export type Invariant =
   | "A13"
   | "A14"
   | "A15"
+  | "A16"
+  | "A17"
   | "P1"
   | "P2";
 

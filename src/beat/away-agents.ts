@@ -3,7 +3,7 @@
  * moment an agent's key goes until the agent is back, for {@link KEPT_MS} at most.
  *
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
- * possible. Only explanations for people, and the list of nodes with older agents, depend on them.
+ * possible. They serve explanations, and keep nodes with older or foreign agents known.
  */
 import { Wakeup } from "../base/async/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
@@ -30,7 +30,7 @@ export function runAwayAgents(beat: BeatDeps, signal: AbortSignal): Promise<void
 
 class AwayAgents implements ActingSink {
   readonly #beat: BeatDeps;
-  /** Host and labels by name of each live agent. */
+  /** Host, labels and methods by name of each live agent. */
   readonly #hosts = new Map<string, Omit<AwayRecord, "since">>();
   /** Changes that are not recorded yet: an agent went away, or came back. */
   readonly #changes = new Map<string, AwayRecord | undefined>();
@@ -80,8 +80,8 @@ class AwayAgents implements ActingSink {
     const name = nameOfKey(entry.key);
     // Nothing has changed for agents that were alive already.
     if (!this.#hosts.has(name)) this.#changes.set(name, undefined);
-    const { host = "", labels = {} } = readOr(entry, decodeAgent) ?? {};
-    this.#hosts.set(name, { host, labels });
+    const { host = "", labels = {}, methods } = readOr(entry, decodeAgent) ?? {};
+    this.#hosts.set(name, { host, labels, ...(methods && { methods }) });
   }
 
   #left(name: string): void {

@@ -1,23 +1,25 @@
 /**
  * Releases tasks that wait for an agent.
  *
- * A task whose agent is absent or has no room is listed under `call/`, by that agent's name or by
- * the labels that its agent must have. It was only put there if the agent's key was unchanged since
+ * A task whose agent is absent or has no room is listed under `call/`, by that agent's name or by a
+ * selector (`task/node-selector.ts`). It was only put there if the agent's key was unchanged since
  * the worker had read it, so whatever happens to the agent later changes its key and is seen here.
- * Then as many tasks are released as the agent accepts, in their order. While more are waiting and
- * it still has room, others follow every {@link PACE_MS}.
+ * Then as many tasks are released as the agent accepts, in one order across all its lines. While
+ * more are waiting and it still has room, others follow every {@link PACE_MS}. If it has few free
+ * slots, one is reserved for each task with labels, so that a later task cannot take it meanwhile.
  *
  * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
  * some worker tries again. If none repeats its report, the record goes, and the others follow.
  *
- * A drained agent gets only the tasks that name it and have `whileDrained`.
+ * A drained agent gets only the tasks that have `whileDrained`.
  *
- * With labels there is no single key to guard. So such a task is also checked after some time, soon
- * at first (`tasks/rpc/put-off.ts`). All others are checked rarely, in case something was lost.
+ * A task with labels can be guarded by only one of its agents, so the others are checked every
+ * {@link PROBE_MS}. Each task also looks again by itself, rarely, in case something was lost.
  *
  * Each step is guarded by the entry and the task as they were read, so any number of these loops is
  * harmless. If the process dies, the next leader checks all agents.
  */
+import { inLanes } from "../base/async/lanes.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
@@ -25,11 +27,11 @@ import { listAll } from "../coordination/follower.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
-import { calleeOf, callRange, LABEL_CALLS_RANGE, parseCallKey } from "../task/keys/call-keys.ts";
+import { calleeOf, callRange, parseCallKey } from "../task/keys/call-keys.ts";
 import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
 import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
+import { CONTESTED_SLOTS, type LabelLine, readLabelLines, selects } from "../task/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
-import { decodeCall } from "../task/records/decode.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
 import { formOf } from "../task/records/form.ts";
 import type { AgentRecord } from "../task/records/member-records.ts";
@@ -53,6 +55,7 @@ export function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
 }
 
 interface Seen {
+  readonly name: string;
   readonly record: AgentRecord;
   readonly revision: Revision;
   /** Set if the agent is drained. */
@@ -108,11 +111,17 @@ class Callers implements ActingSink {
     }
   }
 
-  /** Reads the reports, deletes old ones, and checks the agents of both. */
+  /** Checks the agents that have a report or a line by labels, and deletes old reports. */
   async #probe(): Promise<void> {
     const { store, clock } = this.#beat;
-    const { entries } = await listAll(store, UNREACHABLE_RANGE);
+    const [{ entries }, { lines }] = await Promise.all([
+      listAll(store, UNREACHABLE_RANGE),
+      readLabelLines(store),
+    ]);
     const now = clock.monotonic();
+    for (const [name, agent] of this.#agents) {
+      if (!this.#due.has(name) && linesOf(agent, lines).length > 0) this.#due.set(name, now);
+    }
     const reports = new Map<string, Report>();
     for (const entry of entries) {
       const { key, modRevision: revision } = entry;
@@ -138,7 +147,7 @@ class Callers implements ActingSink {
     }
     const drained =
       record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedLine()) : undefined;
-    this.#agents.set(name, { record, revision: entry.modRevision, drained });
+    this.#agents.set(name, { name, record, revision: entry.modRevision, drained });
     this.#due.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
   }
@@ -150,73 +159,88 @@ class Callers implements ActingSink {
 
   /** Releases tasks that wait for these agents, by name or by labels. */
   async #answer(names: readonly string[]): Promise<void> {
-    const byLabels = await this.#labelled();
+    const { lines } = await readLabelLines(this.#beat.store);
     for (const name of names) {
       const agent = this.#agents.get(name);
       if (!agent) continue;
       const { record, drained } = agent;
-      const fitting = (drained ? [] : byLabels).filter(({ labels }) =>
-        Object.entries(labels).every(([label, value]) => record.labels[label] === value),
-      );
       const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
-      const free = drained ? record.freeWhileDrained : record.free;
-      let left = isUnreachable ? 1 : Math.min(free ?? ROOM, ROOM);
-      for (const callee of [name, ...fitting.map(({ callee }) => callee)]) {
-        const range = callRange(callee, record.room?.idle !== false);
-        if (left > 0) left -= await this.#letGoOn(range, left, agent);
-      }
+      const free = (drained ? record.freeWhileDrained : record.free) ?? ROOM;
+      const most = isUnreachable ? 1 : Math.min(free, ROOM);
+      const callees = [name, ...linesOf(agent, lines).map(({ callee }) => callee)];
+      const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
+      const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;
+      const hasMore = (await this.#release(agent, ranges, most, reserved)) >= most;
       // If the agent has changed meanwhile, it is checked again because of that.
-      if (left <= 0 && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
+      if (hasMore && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
         this.#due.set(name, this.#beat.clock.monotonic() + PACE_MS);
       }
     }
   }
 
-  /** The sets of labels by which tasks wait. Takes one read for each, and one more. */
-  async #labelled(): Promise<{ callee: string; labels: Readonly<Record<string, string>> }[]> {
-    const found = [];
-    let { start, end } = LABEL_CALLS_RANGE;
-    for (;;) {
-      const [entry] = (await this.#beat.store.range({ start, end }, { limit: 1 })).entries;
-      if (!entry) return found;
-      const { callee } = parseCallKey(entry.key) ?? {};
-      const labels = readOr(entry, decodeCall)?.labels;
-      if (callee !== undefined && labels) found.push({ callee, labels });
-      start = callee === undefined ? afterKey(entry.key) : callRange(callee, true).end;
-    }
-  }
-
   /**
-   * Releases up to `most` tasks of a range in their order, as of the agent's key or later.
-   * Returns their number; if some had changed meanwhile, `most`, so that others follow.
+   * Releases up to `most` tasks of these lines in their order, as of the agent's key or later. The
+   * first line is the agent's own. Returns their number; if some had changed meanwhile, `most`, so
+   * that others follow.
    */
-  async #letGoOn(range: KeyRange, most: number, agent: Seen): Promise<number> {
+  async #release(
+    agent: Seen,
+    lines: readonly KeyRange[],
+    most: number,
+    reserved: string | undefined,
+  ): Promise<number> {
     const { drained, revision: since } = agent;
     const { store, clock } = this.#beat;
-    const { entries, revision } = drained
-      ? { entries: await drained.firstExempt(store, range, most, since), revision: since }
-      : await store.range(range, { limit: most });
-    let changed = revision < since;
+    const heads = await inLanes([...lines.entries()], async ([index, line]) =>
+      drained && index === 0
+        ? { entries: await drained.firstExempt(store, line, most, since), revision: since }
+        : store.range(line, { limit: most }),
+    );
+    const entries = heads
+      .flatMap((head) => head.entries)
+      .sort(byOrder)
+      .slice(0, most);
+    let changed = heads.some(({ revision }) => revision < since);
     let skipped = 0;
     for (let index = 0; index < entries.length; index += READS_AT_ONCE) {
       const some = entries.slice(index, index + READS_AT_ONCE);
-      const parts = await Promise.all(some.map((entry) => partOf(store, entry, clock.now())));
+      const parts = await Promise.all(some.map((it) => partOf(store, it, clock.now(), reserved)));
       const wanted = parts.filter((part) => part !== undefined);
       skipped += parts.length - wanted.length;
       if ((await commitEach(store, wanted)).includes(false)) changed = true;
     }
     if (changed) return most;
     const released = entries.length - skipped;
-    const last = entries[most - 1];
-    if (skipped === 0 || !last || drained) return released;
+    if (skipped === 0 || entries.length < most || drained) return released;
     // Entries that stay must not block the tasks behind them.
-    const rest = { start: afterKey(last.key), end: range.end };
-    return released + (await this.#letGoOn(rest, skipped, agent));
+    const rest = lines.map(({ start, end }) => {
+      const last = entries.findLast(({ key }) => key >= start && key < end);
+      return { start: last ? afterKey(last.key) : start, end };
+    });
+    return released + (await this.#release(agent, rest, skipped, reserved));
   }
 }
 
+/** The lines by labels from which an agent can get tasks now. */
+function linesOf({ name, record, drained }: Seen, lines: readonly LabelLine[]): LabelLine[] {
+  return lines.filter(
+    ({ selector }) => selects(selector, name, record) && (!drained || selector.whileDrained),
+  );
+}
+
+/** Compares the parts of two keys that follow the callee. */
+function byOrder(one: Entry, other: Entry): number {
+  const orderOf = ({ key }: Entry) => key.slice(key.indexOf("/", "call/".length));
+  return orderOf(one) < orderOf(other) ? -1 : 1;
+}
+
 /** Releases the task of an entry, or drops an outdated entry. Skips an unreadable task. */
-async function partOf(store: Store, entry: Entry, now: number): Promise<Part | undefined> {
+async function partOf(
+  store: Store,
+  entry: Entry,
+  now: number,
+  reserved: string | undefined,
+): Promise<Part | undefined> {
   const { id, callee } = parseCallKey(entry.key) ?? {};
   if (id === undefined) return undefined;
   const read = await readRecords(store, id);
@@ -229,5 +253,6 @@ async function partOf(store: Store, entry: Entry, now: number): Promise<Part | u
   const isIts =
     calleeOf(state.calls) === callee &&
     formOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
-  return isIts ? promotePart(entry, task, now) : dropDuePart(entry, read);
+  if (!isIts) return dropDuePart(entry, read);
+  return promotePart(entry, task, now, typeof state.calls === "string" ? undefined : reserved);
 }

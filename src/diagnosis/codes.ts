@@ -36,6 +36,7 @@ export const CHECK_OF = {
   "failures-on-tag": "failures",
   "failures-on-node": "failures",
   "agents-unreachable": "agents",
+  "certificate-expired": "agents",
   "agents-outdated": "agents",
   "nodes-drained": "agents",
   "node-not-back": "agents",

@@ -19,7 +19,7 @@ import { checkClusters } from "./clusters.ts";
 import { checkDownNodes } from "./down-nodes.ts";
 import { error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkLasting } from "./lasting.ts";
-import { nodeFindings } from "./nodes.ts";
+import { checkNodes } from "./nodes.ts";
 import { checkSchedules } from "./schedules.ts";
 import { checkServers, withoutEffects } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
@@ -141,7 +141,7 @@ export async function checkWork(
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),
-    ...nodeFindings(nodes),
+    ...(await checkNodes(store, nodes, scene.now)),
     ...(await checkAbandonedCalls(store, scene.now)),
     ...beat,
     ok("schedules", "no schedule skips runs, or is left over from older code"),

@@ -1,21 +1,37 @@
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
+import type { Store } from "../store/store.ts";
+import { isExpiredCertificate } from "../task/nodes.ts";
+import { listLiveAgents } from "../task/read/live-agents.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
 /** Reports nodes that are unreachable, drained or not recording their calls. */
-export function nodeFindings(nodes: readonly NodeView[]): Finding[] {
+export async function checkNodes(
+  store: Store,
+  nodes: readonly NodeView[],
+  now: number,
+): Promise<Finding[]> {
   if (nodes.length === 0) return [];
+  const agents = await listLiveAgents(store);
+  const hasExpired = ({ name, unreachable = "" }: NodeView) =>
+    (agents.get(name)?.certifiedUntil ?? now) < now || isExpiredCertificate(unreachable);
+  const isCut = (node: NodeView) => node.unreachable && !hasExpired(node);
   const namesOf = (fits: (node: NodeView) => unknown) =>
     firstFew(
       nodes.filter(fits).map(({ name }) => name),
       5,
     );
-  const cut = nodes.find(({ unreachable }) => unreachable);
+  const cut = nodes.find(isCut);
   const live = nodes.filter(({ state }) => state !== "off");
   const findings: Finding[] = [];
+  if (nodes.some(hasExpired)) {
+    const text = `workers cannot call these agents, because a certificate has expired or is not valid yet: ${namesOf(hasExpired)}`;
+    const advice = "Renew the certificate in its file. No restart is needed, and the tasks wait.";
+    findings.push(error("certificate-expired", text, advice));
+  }
   if (cut) {
-    const names = namesOf(({ unreachable }) => unreachable);
+    const names = namesOf(isCut);
     const text = `workers cannot reach these registered agents: ${names} (${cut.unreachable})`;
     findings.push(
       error("agents-unreachable", text, "Check the agent's advertise option and the firewall."),

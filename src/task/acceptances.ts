@@ -40,7 +40,7 @@ import { decodeAcceptance, decodeAgent, decodeRestart } from "./records/decode-m
 import type { AcceptanceRecord, CallLoss, MethodEnd } from "./records/member-records.ts";
 import { encodeRecord } from "./records/records.ts";
 
-export type { AcceptanceRecord, CallLoss, MethodEnd } from "./records/member-records.ts";
+export type { AcceptanceRecord, CallLoss, LogTail, MethodEnd } from "./records/member-records.ts";
 
 /** A record with its agent and its task, as of the revision of its last write. */
 export interface Acceptance {

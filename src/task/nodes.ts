@@ -9,10 +9,12 @@ import { keyRange } from "../store/range.ts";
 import { getSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { acceptanceKey, expectedKey } from "./keys/call-keys.ts";
-import { taskKey, workerKey } from "./keys/keyspace.ts";
-import { drainKey, nodeKey, unreachableKey } from "./keys/node-keys.ts";
-import { readOr } from "./read/task-reader.ts";
+import { AWAY_RANGE, taskKey, workerKey } from "./keys/keyspace.ts";
+import { drainKey, NODES_RANGE, nodeKey, unreachableKey } from "./keys/node-keys.ts";
+import type { NodeFacts } from "./node-selector.ts";
+import { readNamed, readOr } from "./read/task-reader.ts";
 import { decodeSpec } from "./records/decode.ts";
+import { decodeAway, decodeNode } from "./records/decode-members.ts";
 import type { NodeRecord, UnreachableRecord } from "./records/member-records.ts";
 import { encodeRecord } from "./records/records.ts";
 
@@ -41,6 +43,22 @@ export async function enrolNode(
     if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
     throw error;
   }
+}
+
+/** What the nodes had when their agents last ran, also those that are off. */
+export async function readKnownNodes(store: Store): Promise<Map<string, NodeFacts>> {
+  const [away, known] = await Promise.all([
+    readNamed(store, AWAY_RANGE, decodeAway),
+    readNamed(store, NODES_RANGE, decodeNode),
+  ]);
+  const nodes = new Map<string, NodeFacts>(known);
+  for (const [name, { labels = {}, methods }] of away) {
+    // Only the Beat records the methods of an older or foreign agent.
+    if (!known.get(name)?.methods && (methods || !known.has(name))) {
+      nodes.set(name, { labels, methods });
+    }
+  }
+  return nodes;
 }
 
 /** Whether a node is drained. */
@@ -84,4 +102,9 @@ export async function noteUnreachable(
 ): Promise<void> {
   const record = encodeRecord({ ...facts, from: hostname() });
   await store.commit([{ guards: [], writes: [put(unreachableKey(name), record)] }]);
+}
+
+/** Whether the text of a connection's error says that a certificate is outside its validity. */
+export function isExpiredCertificate(error: string): boolean {
+  return /certificate (has expired|expired|is not yet valid)|CERT_HAS_EXPIRED/i.test(error);
 }

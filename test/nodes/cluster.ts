@@ -5,7 +5,7 @@ import { systemClock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
-import { isHeartbeatKey, workerKey } from "../../src/task/keys/keyspace.ts";
+import { agentKey, isHeartbeatKey, workerKey } from "../../src/task/keys/keyspace.ts";
 import { type AgentCall, type AgentOptions, serveAgent } from "../../src/tasks/rpc/index.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
@@ -64,7 +64,11 @@ export async function openCluster(tasks: readonly RegisteredTask[], shared: AppO
     const given = { store, name, methods: { work }, drain: 0, leaseTtl: "1m" } as const;
     const agent = await serveAgent({ ...given, idle: false, ...options });
     stops.push(() => agent.stop());
-    return { agent, store, stop: () => agent.stop() };
+    const kill = async () => {
+      store.away = true;
+      await app.store.revoke((await app.store.get(agentKey(name)))?.lease ?? "");
+    };
+    return { agent, store, stop: () => agent.stop(), kill };
   };
 
   return {

@@ -180,7 +180,7 @@ test("drain, reboot, resume: only tasks with whileDrained run, past all others",
   expect((await cluster.begun(4)).call.task).toBe(first?.id);
 });
 
-test("whileDrained applies to steps and to tasks by name, and only to named agents", async () => {
+test("whileDrained applies to steps and to tasks by name", async () => {
   const flow = defineTask({
     name: "flow",
     run: (_: undefined, ctx) => ctx.run(work, N, { whileDrained: true }),
@@ -196,6 +196,4 @@ test("whileDrained applies to steps and to tasks by name, and only to named agen
   expect((await cluster.begun(2)).call.task).toBe("by-name");
   await chain(reboot, work).delay(N, { id: "chain" });
   expect((await cluster.begun(3)).call.task).toBe("chain/1.reboot");
-  const byLabels = { name: "a", agent: { labels: {} }, method: "a", whileDrained: true };
-  expect(() => rpcTask(byLabels)).toThrow("does not work with labels");
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { freePort } from "../../scripts/etcd.mjs";
-import { nodeFindings } from "../../src/diagnosis/nodes.ts";
+import { checkNodes } from "../../src/diagnosis/nodes.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
@@ -67,7 +67,7 @@ test("unreachable: such a node takes no slot or attempt, and is reported", async
   expect(await first?.state()).toMatchObject({ attempt: 0 });
   const { items } = await cluster.app.agents.nodes();
   expect(items.map(({ state }) => state)).toEqual(["unreachable", "open"]);
-  expect(nodeFindings(items)).toMatchObject([
+  expect(await checkNodes(cluster.app.store, items, Date.now())).toMatchObject([
     {
       level: "error",
       message: expect.stringContaining("cannot reach these registered agents: cut"),

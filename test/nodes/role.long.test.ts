@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
+import { listen } from "../../src/base/events/events.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { textOf } from "../tidy/sources.ts";
@@ -13,16 +14,21 @@ function commandsOfGuide(): string[][] {
   return said.split("\n").flatMap((line) => (line ? [line.split(" ")] : []));
 }
 
-test.each([
-  ["of the guide lets an agent record its calls", /^$/, true],
-  ["from before these records still lets it serve", /\/(accepted|expected|node|drain)\//, false],
-])("role: the etcd role %s", async (_, leftOut, recordsCalls) => {
-  await using server = await startEtcd({ auth: true });
+/** Creates the user `node-7` with the role of the guide, without the commands that match. */
+async function grant(server: Awaited<ReturnType<typeof startEtcd>>, leftOut: RegExp) {
   for (const args of commandsOfGuide()) {
     if (!leftOut.test(args.join(" "))) await server.ctl(...args);
   }
   await server.ctl("user", "add", "node-7:s3cret");
   await server.ctl("user", "grant-role", "node-7", "node-7");
+}
+
+test.each([
+  ["of the guide lets an agent record its calls", /^$/, true],
+  ["from before these records still lets it serve", /\/(accepted|expected|node|drain)\//, false],
+])("role: the etcd role %s", async (_, leftOut, recordsCalls) => {
+  await using server = await startEtcd({ auth: true });
+  await grant(server, leftOut);
   const reboot = rpcTask({ name: "reboot", agent: "node-7", method: "reboot", atMostOnce: true });
   await using app = await createApp({ store: `${server.url}/fleet`, tasks: [reboot] });
   await app.createWorker().start();
@@ -49,4 +55,24 @@ test.each([
   await first.stop();
   await using _second = await boot();
   expect(await handle.result(WAIT)).toBe("rebooted");
+});
+
+test.each([
+  ["of the guide", /^$/],
+  ["of 0.4.0", /call\/@/],
+])("role: an agent with the etcd role %s gets its tasks by labels", async (_, leftOut) => {
+  await using server = await startEtcd({ auth: true });
+  await grant(server, leftOut);
+  const work = rpcTask<number>({ name: "work", agent: { labels: {} }, method: "work" });
+  await using app = await createApp({ store: `${server.url}/fleet`, tasks: [work] });
+  await app.createWorker().start();
+  const failures: unknown[] = [];
+  using _failures = { [Symbol.dispose]: listen("etask:loop:failed", (it) => failures.push(it)) };
+  await using _agent = await serveAgent({
+    store: `etcd://node-7:s3cret@127.0.0.1:${server.endpoint.port}/fleet`,
+    ...{ name: "node-7", callsMax: 1, methods: { work: (n: number) => n } },
+  });
+  const handles = await work.delayMany([1, 2, 3, 4, 5]);
+  expect(await Promise.all(handles.map((handle) => handle.result(WAIT)))).toEqual([1, 2, 3, 4, 5]);
+  expect(failures).toEqual([]);
 });

@@ -137,7 +137,7 @@ test("call: one that waits for an older one and is cancelled never begins", asyn
   await waiting.accepted;
   const request = { task: "task-1", fence: 2, reason: "cancelled" };
   expect(await world.caller.connection.cancel(request, systemClock)).toEqual({ found: true });
-  expect(await waiting.ended).toBe("failure");
+  expect(await waiting.ended).toBe("AGENT_BUSY");
   first.end.resolve(undefined);
   expect(await world.caller.connection.cancel(request, systemClock)).toEqual({ found: false });
   expect(world.calls.length).toBe(1);

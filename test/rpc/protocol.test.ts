@@ -41,6 +41,9 @@ test("protocol: a call is on the wire what agent.proto says", () => {
     expiresAt: 1_800_000_000_000,
     hasCodec: true,
     idempotencyKey: "0b70b5cc-f150-8dc8-87e2-fc4a9967599d",
+    byLabels: true,
+    mayMove: true,
+    countsLog: true,
   };
   const bytes = AGENT_SERVICE.Call.requestSerialize(request);
   expect(reread("CallRequest", bytes)).toEqual({ ...request, input: "e30=" });
@@ -50,7 +53,7 @@ test("protocol: a call is on the wire what agent.proto says", () => {
 test.each<CallEvent>([
   { event: "accepted", accepted: { waits: true, endsAgent: true } },
   { event: "progress", progress: { percent: 12.5, detail: Buffer.from("1") } },
-  { event: "log", log: { text: "a\nb" } },
+  { event: "log", log: { text: "a\nb", call: "9c41", first: 7 } },
   { event: "result", result: { output: Buffer.alloc(0) } },
   {
     event: "failure",

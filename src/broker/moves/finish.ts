@@ -300,7 +300,7 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   // A task that needed several attempts may be retried by hand, which must delete its entry.
   const shares = earlier === 0 && keepMs > 0;
   if (!shares) writes.push(expiryWrite(expiry));
-  if (task.agent !== undefined)
+  if (task.agent !== undefined || state.reserved !== undefined)
     writes.push(...expectedEntry(task, state).map(({ key }) => del(key)));
   if (acknowledge) writes.push(...acknowledgeWrites(id, state.worker));
   writes.push(...also);

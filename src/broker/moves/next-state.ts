@@ -10,7 +10,7 @@ export const DEFERRED_CHECK_MS = 10_000;
  * not count from `at`. A deferred run stays deferred, and only notes that time.
  */
 export function waitingState(
-  { dueAt: _before, dated: _then, asleep, calls, deferred, ...state }: StateRecord,
+  { dueAt: _before, dated: _then, reserved: _slot, asleep, calls, deferred, ...state }: StateRecord,
   dueAt: number | undefined,
   at: number,
   dated = false,

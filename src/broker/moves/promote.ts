@@ -11,18 +11,19 @@ import { specDamaged, unknownTask } from "./rescue.ts";
 
 /**
  * Makes a due task ready, if the due entry and the state are unchanged since they were read. Any
- * number of promoters may try.
+ * number of promoters may try. `reserved`: the agent that is to keep a slot for it.
  */
 export function promotePart(
   due: Entry,
   task: Pick<StoredTask, "id" | "spec" | "state" | "stateRevision">,
   at: number,
+  reserved?: string,
 ): Part {
   const { spec, state } = task;
   const waits = currentState(spec, state);
   const ready = waitingState({ ...waits, ...positionOf(spec, state) }, undefined, at);
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  return movePart(spec, waits, ready, { guards });
+  return movePart(spec, waits, reserved ? { ...ready, reserved } : ready, { guards });
 }
 
 /**

@@ -26,12 +26,20 @@ import { move } from "./move.ts";
 
 /** Its code fails a running task without another attempt, also on a worker of 0.3.0. */
 const FORGOTTEN = { is: "lost", code: "AGENT_NOT_BACK", forgotten: true } as const;
+const GONE = { is: "lost", code: "AGENT_GONE", forgotten: true } as const;
 
 /** Does nothing once the node has a live agent. Safe to repeat. */
 export async function releaseNode(store: Store, agent: string): Promise<void> {
   let since: Revision = 0;
   const end = async (call: Acceptance) => {
-    const part = callEndPart(call, FORGOTTEN, [keyAbsent(agentKey(agent))]);
+    const restart = await store.get(restartKey(agent, call.id));
+    // A task with labels can go on elsewhere, unless it has taken this node down.
+    const mayMove = call.record.byLabels && !restart && !isDown(call);
+    const asRead = mayMove ? [keyAbsent(restartKey(agent, call.id))] : [];
+    const part = callEndPart(call, mayMove ? GONE : FORGOTTEN, [
+      keyAbsent(agentKey(agent)),
+      ...asRead,
+    ]);
     const writes = [...part.writes, del(restartKey(agent, call.id))];
     const [result] = await store.commit([{ ...part, writes }]);
     since = Math.max(since, result?.revision ?? 0);

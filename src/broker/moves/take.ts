@@ -308,7 +308,8 @@ function freshState({ worker, release }: TakerFacts, hand: number, at: number): 
 /** The state of any other task, with its counts and its position. */
 function stateAgain(fresh: StateRecord, { record, position }: ReadyEntry): StateRecord {
   const counts = countsOf(record);
-  return { ...fresh, ...counts, attempt: counts.attempt + 1, ...position };
+  const state = { ...fresh, ...counts, attempt: counts.attempt + 1, ...position };
+  return record.reserved === undefined ? state : { ...state, reserved: record.reserved };
 }
 
 /** The state with the permits that the task gets. */

@@ -176,13 +176,12 @@ function neverBegun({ kept: _returned, ...state }: StateRecord): StateRecord {
 }
 
 /** Holds while nothing has happened to the agent that would release or cancel the task. */
-function agentAsSeen({ choice, seen, unreachable, forgottenSeen }: AgentWait): Guard[] {
-  // If any agent with some labels will do, no single key shows whether one has changed.
-  if (typeof choice !== "string") return [];
+function agentAsSeen({ agent, seen, unreachable, forgottenSeen }: AgentWait): Guard[] {
+  if (agent === undefined) return [];
   return [
-    keyUnchanged(agentKey(choice), seen),
-    ...(unreachable ? [keyPresent(unreachableKey(choice))] : []),
-    ...(forgottenSeen === undefined ? [] : [keyUnchanged(forgottenNodeKey(choice), forgottenSeen)]),
+    keyUnchanged(agentKey(agent), seen),
+    ...(unreachable ? [keyPresent(unreachableKey(agent))] : []),
+    ...(forgottenSeen === undefined ? [] : [keyUnchanged(forgottenNodeKey(agent), forgottenSeen)]),
   ];
 }
 
@@ -201,8 +200,8 @@ export function snoozeAgain(
   found: ReadonlyMap<string, Entry>,
 ): Snoozed | undefined {
   const { calls, unguarded } = outcome;
-  if (typeof calls?.choice !== "string" || unguarded) return undefined;
-  const entry = found.get(agentKey(calls.choice));
+  if (calls?.agent === undefined || unguarded) return undefined;
+  const entry = found.get(agentKey(calls.agent));
   const seen = entry?.modRevision ?? 0;
   const agent = entry && agentIn(entry);
   const hasRoom = agent && (agent.free !== 0 || agent.freeWhileDrained) && !agent.leaving;
@@ -222,7 +221,8 @@ export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): Fini
 /** The state of a task that waits again, at its old position unless the caller changes it. */
 function waiting({ state, position }: Attempt, attempt: number, at: number): StateRecord {
   // An older version may have left the agent for which the task had waited.
-  const { calls: _past, began: _over, adopted: _too, pausedAt: _resumed, ...rest } = state;
+  const { calls: _past, reserved: _used, began: _over, adopted: _too, ...paused } = state;
+  const { pausedAt: _resumed, ...rest } = paused;
   return { ...rest, state: "pending", attempt, at, ...position };
 }
 

@@ -47,8 +47,8 @@ export async function recordedCall(
 }
 
 /**
- * All calls of a node. Calls by labels, and those of agents that record nothing, are only known
- * from their tasks, so this reads all running tasks.
+ * All calls of a node. Those that are not recorded are only known from their tasks, so this reads
+ * all running tasks.
  */
 export async function readNodeCalls(store: Store, agent: string): Promise<NodeCall[]> {
   const recorded = await readRecordedCalls(store, agent);

@@ -52,7 +52,7 @@ export async function drainNode(
   const [result] = await store.commit([
     { guards: [keyAbsent(key)], writes: [put(key, record)], witness: key },
   ]);
-  // Calls by labels are not guarded by the key, so the agent has to know of it.
+  // Calls without a record are not guarded by the key, so the agent has to know of it.
   await pollUntil(clock, CONFIRM_MS, async () => !(await readAgent(store, name))?.free);
   const isDone = () => hasNoCalls(store, name, result?.revision ?? 0);
   if (waitMs === undefined || (await pollUntil(clock, waitMs, isDone))) {

@@ -99,8 +99,9 @@ async function cancelTasksOf(
     const { id, spec, state } = task;
     if (state?.state !== "running") return agentOfTask(task) === agent;
     const call = calls.get(id);
-    // A call by labels has no record, and its next attempt goes to another node.
-    if (!call || !isOfEdition(call, editionOf(spec, state))) return spec.agent === agent;
+    // The next attempt of a task with labels goes to another node.
+    if (!call || call.byLabels || !isOfEdition(call, editionOf(spec, state)))
+      return spec.agent === agent;
     // A result, or a reboot, ends the task without another attempt.
     const reboots = !call.retriedAs && restarts.get(id)?.edition === call.edition;
     return call.end?.is !== "result" && !reboots;

@@ -29,6 +29,7 @@ export type WhyCode =
   | "agent-busy"
   | "agent-drained"
   | "agent-unreachable"
+  | "no-such-agent"
   | "steps"
   | "earlier-steps"
   | "debounced"

@@ -139,6 +139,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,
+  "no-such-agent": { ...AGENT, advice: "Start an agent with these labels, or correct the task's." },
   "agent-busy": {
     ...AGENT,
     afterMs: BACKLOG_MS,

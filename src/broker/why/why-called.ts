@@ -1,3 +1,4 @@
+import { groupBy } from "../../base/collections/group-by.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -5,6 +6,14 @@ import type { Store } from "../../store/store.ts";
 import { type AgentChoice, restartKey } from "../../task/keys/call-keys.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
 import { drainKey, unreachableKey } from "../../task/keys/node-keys.ts";
+import {
+  decodeSelector,
+  labelsText,
+  type NodeSelector,
+  selects,
+} from "../../task/node-selector.ts";
+import { readKnownNodes } from "../../task/nodes.ts";
+import { listLiveAgents } from "../../task/read/live-agents.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import {
@@ -16,6 +25,7 @@ import {
 } from "../../task/records/decode-members.ts";
 import type { AgentRecord } from "../../task/records/member-records.ts";
 import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
+import { listNodes, type NodeState } from "../nodes/list.ts";
 import { because, stalled, type WhyReason } from "./reason.ts";
 
 const REMEDY = "etask agents list";
@@ -27,17 +37,67 @@ export async function whyCalled(
   calls: AgentChoice,
   seen: TaskView,
 ): Promise<WhyReason> {
+  if (typeof calls === "string") return whyAtAgent(store, now, calls, seen);
+  const selector = decodeSelector(calls.labels);
+  return selector.only === undefined
+    ? whyByLabels(store, now, selector, seen)
+    : whyAtAgent(store, now, selector.only, seen);
+}
+
+/** The words for the states of nodes, in the order in which a task can expect to get one. */
+const STATE_WORDS: Readonly<Record<NodeState, string>> = {
+  open: "busy",
+  leaving: "stopping",
+  unreachable: "unreachable",
+  draining: "drained",
+  drained: "drained",
+  off: "off",
+};
+
+/** Explains the node that is nearest to taking the task, and counts all that could. */
+async function whyByLabels(
+  store: Store,
+  now: number,
+  selector: NodeSelector,
+  seen: TaskView,
+): Promise<WhyReason> {
+  const { labels, method } = selector;
+  const [views, known, live] = await Promise.all([
+    listNodes(store, { labels }),
+    readKnownNodes(store),
+    listLiveAgents(store),
+  ]);
+  const states = Object.keys(STATE_WORDS);
+  const nodes = views
+    .filter((view) =>
+      selects(selector, view.name, live.get(view.name) ?? known.get(view.name) ?? view),
+    )
+    .sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state));
+  const hasLabels = Object.keys(labels).length > 0;
+  const these = seen.waitsFor === undefined ? "its labels" : `the labels ${labelsText(labels)}`;
+  if (!nodes[0]) {
+    const lacks =
+      views.length > 0 ? `${hasLabels ? `${these} and ` : ""}the method ${method}` : these;
+    const text = hasLabels || views.length > 0 ? `no node has ${lacks}` : "no node has registered";
+    return because("no-such-agent", `It is waiting for an agent, but ${text}`, `${REMEDY} --all`);
+  }
+  const reason = await whyAtAgent(store, now, nodes[0].name, seen);
+  if (nodes.length === 1) return reason;
+  const counts = [...groupBy(nodes, ({ state }) => STATE_WORDS[state])].map(
+    ([word, { length }]) => `${length} ${length === 1 ? "is" : "are"} ${word}`,
+  );
+  const all = `Any of ${nodes.length} nodes${hasLabels ? ` with ${these}` : ""} will do: ${counts.join(", ")}`;
+  return { ...reason, text: `${reason.text}. ${all}` };
+}
+
+async function whyAtAgent(
+  store: Store,
+  now: number,
+  calls: string,
+  seen: TaskView,
+): Promise<WhyReason> {
   // The name and labels of the agent are hidden from readers who may not see the task's input.
   const shows = seen.waitsFor !== undefined;
-  if (typeof calls !== "string") {
-    const labels = Object.entries(calls.labels).map(([name, value]) => `${name}=${value}`);
-    const which = shows && labels.length > 0 ? ` with the labels ${labels.join(", ")}` : "";
-    return because(
-      "agent-away",
-      `It is waiting for an agent${which} that has free capacity`,
-      REMEDY,
-    );
-  }
   const name = shows ? `agent ${calls}` : "its agent";
   const entry = await store.get(agentKey(calls));
   const agent = entry && readOr(entry, decodeAgent);

@@ -421,6 +421,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "next",
           "no-beat",
           "no-idle-host",
+          "no-such-agent",
           "no-worker",
           "outcome-unknown",
           "over-budget",

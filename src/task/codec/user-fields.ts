@@ -68,7 +68,7 @@ const MAIL: Shape = {
 };
 const START: Shape = { value: "input" };
 /** The end of a call at an agent, or the result of a reboot. */
-const CALL: Shape = { end: { result: "value", failure: "failure" }, result: "value" };
+const CALL: Shape = { end: { result: "value", failure: "failure", log: "value" }, result: "value" };
 
 const TASK_FIELD = new RegExp(`"(?:${Object.keys(TASK).join("|")})"`);
 /** A larger record of a task nearly always has user data, so a search would save nothing. */

@@ -44,8 +44,15 @@ export interface AgentCalls {
   readonly order: string;
   /** How often an agent has begun a method for the task. */
   readonly begun: number;
-  /** How many times the task was offered without any agent accepting it. */
-  readonly refused: number;
+  /** Whether an earlier attempt may have begun a method. */
+  readonly isRepeat: boolean;
+  /** The agents at which this attempt has calls. */
+  readonly agents: readonly string[];
+  /** The agent that keeps a slot for this task, which chooses by labels. */
+  readonly reserved: string | undefined;
+  readonly whileDrained: true | undefined;
+  /** Whether a worker older than 0.5.0 may be live. */
+  readonly hasOlderPeers: boolean;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string): void;
   /** The worker has a codec, so an agent that stores results may need one too. */
@@ -67,6 +74,12 @@ export interface AgentCalls {
   beginUnrecorded(): Promise<void>;
   /** An agent has begun a method for the task, for the `begun`th time. */
   accepted(agent: string, begun: number): void;
+  /** Reads how many lines of earlier calls the task's log has. */
+  recallLog(): Promise<void>;
+  /** How many lines the log has of one run of a method. */
+  linesOf(call: string): number;
+  /** Notes that number, which is stored with the lines that were just logged. */
+  logged(call: string, lines: number): void;
   /** Releases the handler's slot and pauses its timeout. The returned function restores both. */
   rest(): () => Promise<void>;
 }

@@ -24,11 +24,11 @@ export interface Snooze {
   readonly unbegun?: true;
 }
 
-/**
- * The agent that a task waits for, and the revision at which its key was read; 0: it was absent.
- */
+/** The agents that a task waits for. */
 export interface AgentWait {
   readonly choice: AgentChoice;
+  /** The one that it names or has just tried, and the revision of its key; 0: that was absent. */
+  readonly agent: string | undefined;
   readonly seen: Revision;
   /** It is registered, and recorded as unreachable. */
   readonly unreachable?: true;

@@ -7,5 +7,5 @@ export { clampPercent, detailOf } from "../progress.ts";
 export type { AgentCalls, AttemptFacts, MayBeKeyed, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
-export { isSnooze, type Snooze, snooze } from "./outcome.ts";
+export { type AgentWait, isSnooze, type Snooze, snooze } from "./outcome.ts";
 export { type BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";

@@ -9,10 +9,10 @@ import { del, put, type Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
+  type AgentChoice,
   callRange,
   expectedKey,
   expectedRange,
-  LABEL_CALLS_RANGE,
   parseCallKey,
   restartKey,
   restartsRange,
@@ -20,7 +20,6 @@ import {
   type WaitingCall,
 } from "../keys/call-keys.ts";
 import { AGENTS_RANGE, LEADER_KEY } from "../keys/keyspace.ts";
-import { isIdleOrder } from "../keys/ready-keys.ts";
 import { decodeAgent, decodeLeader, decodeRestart } from "../records/decode-members.ts";
 import type { AgentRecord, RestartRecord } from "../records/member-records.ts";
 import { encodeRecord } from "../records/records.ts";
@@ -28,6 +27,7 @@ import { readNamed, readOr } from "./task-reader.ts";
 
 export type { AgentChoice } from "../keys/call-keys.ts";
 export { agentKey } from "../keys/keyspace.ts";
+export { isIdleOrder } from "../keys/ready-keys.ts";
 export type { AgentRecord, RestartRecord, RoomRecord } from "../records/member-records.ts";
 
 /** Reads an agent's record; a damaged one is reported and read as `undefined`. */
@@ -55,9 +55,13 @@ export function followAgents(
   return follow(store, AGENTS_RANGE, sink, signal, clock, true);
 }
 
-/** The first tasks that wait for an agent by its name, in their order. */
-export async function readLine(store: Store, agent: string, limit: number): Promise<WaitingCall[]> {
-  const { entries } = await store.range(callRange(agent, true), { limit });
+/** The first tasks in the line of an agent or a selector, in their order. */
+export async function readLine(
+  store: Store,
+  callee: string,
+  limit: number,
+): Promise<WaitingCall[]> {
+  const { entries } = await store.range(callRange(callee, true), { limit });
   return entries.flatMap(({ key }) => parseCallKey(key) ?? []);
 }
 
@@ -77,21 +81,11 @@ export async function forgetExpected(store: Store, calls: readonly WaitingCall[]
     await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);
 }
 
-/** Which kind of task waits for an agent, given the order of the first one that names it. */
-export async function waitingFor(
-  store: Store,
-  first: string | undefined,
-): Promise<"ordinary" | "idle" | undefined> {
-  if (first !== undefined && !isIdleOrder(first)) return "ordinary";
-  const byLabels = await store.range(LABEL_CALLS_RANGE, { limit: 1 });
-  if (byLabels.entries.length > 0) return "ordinary";
-  return first === undefined ? undefined : "idle";
-}
-
-/** Whether the leading Beat resumes tasks when an agent has room. */
-export async function beatKnowsCalls(store: Store): Promise<boolean> {
-  const leader = await store.get(LEADER_KEY).catch(() => undefined);
-  return leader !== undefined && readOr(leader, decodeLeader)?.calls === true;
+/** Whether the leading Beat resumes tasks that wait like this when an agent has room. */
+export async function beatReleases(store: Store, choice: AgentChoice): Promise<boolean> {
+  const entry = await store.get(LEADER_KEY).catch(() => undefined);
+  const leader = entry && readOr(entry, decodeLeader);
+  return (typeof choice === "string" ? leader?.calls : leader?.defers) === true;
 }
 
 /** The outcomes of calls that stopped an agent, by task; damaged records are `undefined`. */

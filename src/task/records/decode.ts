@@ -109,7 +109,8 @@ export function decodeReady(bytes: Uint8Array): ReadyRecord {
 
 /** The copy in a ready entry is mixed with counts, which would be stale if it were stored again. */
 function withoutCounts(spec: SpecRecord): SpecRecord {
-  const own = Object.entries(spec).filter(([member]) => !(member in COUNTED) && member !== "since");
+  const isOfState = (name: string) => name in COUNTED || name === "since" || name === "reserved";
+  const own = Object.entries(spec).filter(([member]) => !isOfState(member));
   return Object.fromEntries(own) as unknown as SpecRecord;
 }
 

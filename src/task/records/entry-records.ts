@@ -137,6 +137,8 @@ const LOG = {
 export interface LogRecord extends RecordOf<typeof LOG, EntryKinds> {
   /** With a codec: the encoded texts of the lines, which are then empty. */
   readonly texts?: unknown;
+  /** How many lines the log has got from each of the last calls at agents, as of this write. */
+  readonly relayed?: Readonly<Record<string, number>>;
   /** For a task with steps: `told` and `toldAt` of its state, as of this write. */
   readonly told?: {
     readonly told: number;

@@ -118,12 +118,9 @@ function uniqueEntry({ id, name, unique }: IndexedTask): IndexEntry[] {
 
 /** The entry by which an agent keeps the place of a task that is ready, or was just taken. */
 export function expectedEntry(task: IndexedTask, state: StateRecord | undefined): IndexEntry[] {
-  if (task.agent === undefined) return [];
-  const key = expectedKey({
-    callee: task.agent,
-    order: callOrder(positionOf(task, state)),
-    id: task.id,
-  });
+  const callee = task.agent ?? state?.reserved;
+  if (callee === undefined) return [];
+  const key = expectedKey({ callee, order: callOrder(positionOf(task, state)), id: task.id });
   return [{ key, stays: true, value: () => new Uint8Array() }];
 }
 
@@ -242,7 +239,7 @@ function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Arr
   const since = (task.parent || state.steps === 1 || state.snoozed !== undefined) && {
     since: state.at,
   };
-  const counted = { ...countsOf(state), ...since };
+  const counted = { ...countsOf(state), ...since, reserved: state.reserved };
   if (isWhole(task)) {
     const full = form.encode({ ...task, ...counted });
     if (full.byteLength <= SPEC_COPY_BYTES_MAX) return full;

@@ -162,7 +162,7 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 export interface LeaderRecord extends Knowledge {
   /** It resumes tasks that wait for an agent. */
   readonly calls?: true;
-  /** It starts deferred runs. */
+  /** It starts deferred runs, and knows all fields of a `NodeSelector`. */
   readonly defers?: true;
 }
 
@@ -174,6 +174,7 @@ export const AWAY = {
   host: "text",
   /** Absent in records of older versions. */
   labels: "textsByName?",
+  methods: "texts?",
 } as const;
 
 /** `away/{name}` */
@@ -183,6 +184,8 @@ export interface AwayRecord extends RecordOf<typeof AWAY> {}
 export const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
+  /** Absent if its agent is older than 0.5.0. */
+  methods: "texts?",
   /** The newest layout of the store that its agent reads; absent: 1. */
   layout: "number?",
   /** When its agent last registered. */
@@ -215,15 +218,25 @@ export interface UnreachableRecord extends RecordOf<typeof UNREACHABLE> {}
 /** Why the outcome of a call is unknown, as the code of its error. */
 export type CallLoss = "AGENT_GONE" | "AGENT_RESTARTED" | "AGENT_NOT_BACK";
 
-/** How the method of an accepted call has ended. */
-export type MethodEnd =
+/** Consecutive lines of a method's log. */
+export interface LogTail {
+  /** Identifies this run of the method. */
+  readonly call: string;
+  /** How many lines it has logged before these. */
+  readonly first: number;
+  readonly lines: readonly string[];
+}
+
+/** How the method of an accepted call has ended, with its last lines if its agent says so. */
+export type MethodEnd = { readonly log?: LogTail } & (
   | { readonly is: "result"; readonly result?: unknown }
   /** `failure` has the fields of `Failure` in `agent.proto`. */
   | { readonly is: "failure"; readonly failure: TaskFailure }
   /** It was told to stop, by its agent or a worker that stopped in good order, or preempted. */
   | { readonly is: "stopped" }
   /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
-  | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true };
+  | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true }
+);
 
 /** The fields of {@link AcceptanceRecord}. */
 export const ACCEPTANCE = {
@@ -239,6 +252,8 @@ export const ACCEPTANCE = {
   /** How often a method has begun for the task, including this time. */
   begun: "number",
   at: "number",
+  /** 1 if the task has chosen the node by labels, and may go to another. */
+  byLabels: "number?",
   /** The edition of the manual retry that takes the call's result. */
   retriedAs: "text?",
   /** Absent while the method runs. */
@@ -290,6 +305,8 @@ export const AGENT = {
   free: "number?",
   /** While its node is drained: the same for tasks with `whileDrained`. */
   freeWhileDrained: "number?",
+  /** When the certificate that it serves expires. */
+  certifiedUntil: "number?",
   /** Its host's room for idle calls; absent: not reported. */
   room: "room?",
 } as const;

@@ -325,6 +325,8 @@ export const READY = {
   name: "text",
   /** When it became ready, if its place in the queue is that of an earlier time. */
   since: "number?",
+  /** As in its state. */
+  reserved: "text?",
   expiresAt: "number?",
   parent: "parent?",
   limits: "limits?",
@@ -396,6 +398,8 @@ export const STATE = {
   dueAt: "number?",
   /** 1: `dueAt` was given as a date, or is older than `at`, and so does not count from `at`. */
   dated: "number?",
+  /** Pending or running: the agent for whose free slot the Beat has released a task with labels. */
+  reserved: "text?",
   /** Asleep between two of its steps: what wakes it. */
   asleep: "asleep?",
   /** Scheduled: a new run that waits until the tasks of earlier ones have ended. */

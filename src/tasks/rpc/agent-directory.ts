@@ -21,12 +21,8 @@ import { systemRandom } from "../../base/values/random.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { nameOfKey } from "../../task/keys/keyspace.ts";
-import {
-  type AgentChoice,
-  type AgentRecord,
-  agentIn,
-  followAgents,
-} from "../../task/read/live-agents.ts";
+import { type NodeSelector, selects } from "../../task/node-selector.ts";
+import { type AgentRecord, agentIn, followAgents } from "../../task/read/live-agents.ts";
 import { type DialRuntime, dialByGrpc } from "./agent-connection.ts";
 import { KnownAgent } from "./known-agent.ts";
 
@@ -100,15 +96,12 @@ export class AgentDirectory {
   }
 
   /** The live agents that match a choice, including those that are leaving. */
-  find(choice: AgentChoice): readonly KnownAgent[] {
+  find(choice: string | NodeSelector): readonly KnownAgent[] {
     if (typeof choice === "string") {
       const agent = this.#agents.get(choice);
       return agent ? [agent] : [];
     }
-    const labels = Object.entries(choice.labels);
-    return [...this.#agents.values()].filter(({ record }) =>
-      labels.every(([name, value]) => record.labels[name] === value),
-    );
+    return [...this.#agents.values()].filter(({ name, record }) => selects(choice, name, record));
   }
 
   /** The agent with this name, if it has a key now. */

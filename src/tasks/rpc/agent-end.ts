@@ -39,9 +39,9 @@ export class AgentEnd {
     this.#withinMs = durationMs("endsAgent.within", within, 1_000, WITHIN_MS_MAX);
     if (request.keep !== true) {
       throw new InvalidOptionsError(
-        "call.endsAgent requires a task that selects its agent by name, because the restarted " +
-          "agent reports the outcome. This task selected it by labels, or its worker runs an " +
-          "older version.",
+        "call.endsAgent is not possible, because the task's next attempt could go to another " +
+          "node: the task chose this one by labels, and the call is not recorded. Upgrade all " +
+          "workers and check the agent's role in the store (etask doctor), or name the agent.",
       );
     }
     this.#deps = deps;

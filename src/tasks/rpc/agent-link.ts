@@ -15,16 +15,18 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 import { within } from "../../base/async/within.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
+import { isOlderVersion } from "../../base/version.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
-import type { AgentChoice } from "../../task/read/live-agents.ts";
+import type { NodeSelector } from "../../task/node-selector.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
+import { type CallChange, type CallState, changeOfStatus } from "./call-state.ts";
 import { type CallEnd, ClientCall } from "./client-call.ts";
-import { errorTextOf, isConnectionLost, unavailable } from "./grpc-client.ts";
+import { errorTextOf, isConnectionLost, isPermissionDenied, unavailable } from "./grpc-client.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
 import type { KnownAgent } from "./known-agent.ts";
-import { type CallRequest, CODE_TRAILER, PROTOCOL } from "./protocol.ts";
+import { BEGUN_TRAILER, type CallRequest, CODE_TRAILER, PROTOCOL } from "./protocol.ts";
 import {
   AgentBusyError,
   AgentGoneError,
@@ -44,7 +46,8 @@ const QUIET_MS = 10_000;
 /** A call that a task wants to make. */
 export interface CallOptions {
   readonly directory: AgentDirectory;
-  readonly choice: AgentChoice;
+  /** The name of its agent, or what selects one. */
+  readonly choice: string | NodeSelector;
   readonly method: string;
   readonly input: Buffer;
   /** Isolated handlers and those of `runHandler` lack the facts. */
@@ -55,11 +58,14 @@ export interface CallOptions {
   readonly isRecorded?: boolean;
 }
 
-/** How a stream has ended. */
-export type LinkEnd = { readonly hasBegun: boolean; readonly endsAgent: boolean } & (
+/** How a stream has ended, and the last state that the agent has reported on it. */
+export type LinkEnd = { readonly state: CallState } & (
   | Exclude<CallEnd, { kind: "status" }>
-  /** The agent has ended it with a code, or with a status that no other connection would change. */
-  | { readonly kind: "refused"; readonly error: Error }
+  /**
+   * The agent has ended it with a code, or with a status that no other connection would change.
+   * `change` is `refuse` if it says that the method has not begun.
+   */
+  | { readonly kind: "status"; readonly error: Error; readonly change: CallChange }
   /** Its connection broke, or this side gave it up. `found`: the agent has no key, and is gone. */
   | { readonly kind: "broken"; readonly error: Error; readonly found?: Whereabouts }
 );
@@ -90,25 +96,32 @@ export async function link(
   const stopping = cancelWhenAborted(call, options, agent);
   try {
     const end = await endOf(call, options, agent);
-    const facts = { hasBegun: call.hasBegun, endsAgent: call.endsAgent };
-    if (call.waits && context.signal.aborted) {
+    const { state } = call;
+    if (state === "waiting" && context.signal.aborted) {
       const text = `This call was waiting for an earlier call to end at ${agent.text}.`;
-      return { ...facts, kind: "refused", error: new AgentBusyError(text) };
+      return { state, kind: "status", error: new AgentBusyError(text), change: "end" };
     }
     if (typeof end === "string") {
-      return { ...facts, kind: "broken", error: lossOf(agent, end), found: end };
+      return { state, kind: "broken", error: lossOf(agent, end), found: end };
     }
-    return { ...facts, ...(end.kind === "status" ? endOfStatus(agent, end.error) : end) };
+    return { state, ...(end.kind === "status" ? endOfStatus(agent, end.error, state) : end) };
   } finally {
     stopping.end();
     call.close();
   }
 }
 
+/** Whether the task's next attempt will come to this agent, so that it can take the call over. */
+export function isKept({ choice, isRecorded }: CallOptions): boolean {
+  return typeof choice === "string" || isRecorded === true;
+}
+
 function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
-  const { method, input, context, choice, isRecorded } = options;
+  const { method, input, context, choice, isRecorded, directory } = options;
   const { edition, outcomes, idle, preemptible, calls } = context;
-  const isNamed = typeof choice === "string";
+  const mayMove = directory.find(choice).some((other) => other !== agent && other.open);
+  // An older agent would keep a place for a task that has gone to another node.
+  const order = mayMove && isOlderVersion(agent.record.version ?? "", "0.5.0") ? "" : calls?.order;
   return {
     protocol: PROTOCOL,
     incarnation: agent.record.incarnation,
@@ -121,8 +134,9 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
     headers: context.headers,
     begun: (calls?.begun ?? 0) + 1,
     expiresAt: calls?.expiresAt ?? 0,
-    ...(isNamed && calls && { keep: true, edition, outcomes, order: calls.order }),
-    ...(isNamed && calls?.hasCodec && { hasCodec: true }),
+    byLabels: typeof choice !== "string",
+    ...(calls && { order, mayMove, countsLog: true }),
+    ...(isKept(options) && calls && { keep: true, edition, outcomes, hasCodec: calls.hasCodec }),
     ...(isRecorded && calls && { worker: calls.worker, revision: calls.revision }),
     ...(idle === true && { idle, preemptible: preemptible === true }),
   } as CallRequest;
@@ -147,7 +161,8 @@ async function endOf(
         void agent.probe(options.tls).failure.then((error) => error && call.break(error.details));
       continue;
     }
-    const found = await whereabouts(options, agent, options.context.signal, call.endsAgent);
+    const isExpected = call.state === "rebooting";
+    const found = await whereabouts(options, agent, options.context.signal, isExpected);
     if (found !== "alive") return found;
     // It is alive without a key, and may register again at any moment.
     await within(call.ending, { ms: ASK_MS, clock });
@@ -165,7 +180,7 @@ function reasonOf(reason: unknown): string {
 
 /** Tells the agent when the attempt must stop, and by `notify` if it had to before the call. */
 function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownAgent) {
-  const { directory, context, tls, choice } = options;
+  const { directory, context, tls } = options;
   const { clock } = directory.runtime;
   const { signal } = context;
   const wasAborted = signal.aborted;
@@ -175,8 +190,7 @@ function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownA
     cancelTimer = clock.after(ms, () => call.cancel());
   };
   const onAbort = async () => {
-    const isKept = typeof choice === "string" && agent.record.keeps;
-    if (isKept && isLeftToNext(signal)) return call.cancel();
+    if (isKept(options) && agent.record.keeps && isLeftToNext(signal)) return call.cancel();
     giveUpAfter(OBEY_MS);
     const request = { task: context.id, fence: context.fence, reason: reasonOf(signal.reason) };
     const answer = agent.connection(tls).cancel(request, clock);
@@ -201,23 +215,25 @@ const ALWAYS_AGAIN: GrpcVerdicts = {
   UNAUTHENTICATED: "retry",
 };
 
-function endOfStatus(agent: KnownAgent, error: ServiceError) {
-  const reported = reportedBy(agent, error);
+function endOfStatus(agent: KnownAgent, error: ServiceError, state: CallState) {
+  const [code, begun] = [CODE_TRAILER, BEGUN_TRAILER].map((name) => error.metadata?.get(name)[0]);
+  const reported = reportedBy(agent, error, code);
   // Its key may remain for a while, but no other call needs to find out again.
   if (reported instanceof AgentGoneError || reported instanceof AgentRestartedError)
     agent.trust = "lost";
   if (!reported && isConnectionLost(error)) {
     return { kind: "broken", error: unavailable(agent.text, error) } as const;
   }
+  if (isPermissionDenied(error)) agent.trust = "suspect";
   return {
-    kind: "refused",
+    kind: "status",
     error: reported ?? statusError(agent.text, error, ALWAYS_AGAIN),
+    change: changeOfStatus({ code: code?.toString(), notBegun: begun === "no" }, state),
   } as const;
 }
 
 /** The error that the agent itself expressed by its status. */
-function reportedBy(agent: KnownAgent, error: ServiceError): Error | undefined {
-  const [code] = error.metadata?.get(CODE_TRAILER) ?? [];
+function reportedBy(agent: KnownAgent, error: ServiceError, code: unknown): Error | undefined {
   const text = `The ${agent.text} rejected the call: ${errorTextOf(error)}`;
   switch (code) {
     case "AGENT_GONE":

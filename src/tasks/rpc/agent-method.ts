@@ -52,7 +52,7 @@ export interface AgentCall {
    *
    * From then on the agent accepts no other call. While the store is away, this waits for it.
    *
-   * @throws InvalidOptionsError for another time, and for tasks that choose their agent by labels.
+   * @throws InvalidOptionsError for another time, and for a call by labels that is not recorded.
    * @throws AgentGoneError if the agent was cut off for so long that the call counts as lost.
    * @throws the store's error if the call must stop first, or for good: then the method must not go
    *   on.

@@ -54,8 +54,7 @@ export interface AgentOptions {
   readonly callsMax?: number;
   /**
    * How long a call continues after its worker is gone, so that the next attempt can take it over.
-   * Default 5 min, at most 1 h; 0 tells its method to stop immediately. That is always done for
-   * tasks that choose their agent by labels.
+   * Default 5 min, at most 1 h; 0 tells its method to stop immediately.
    */
   readonly callerGrace?: Duration;
   /**

@@ -31,6 +31,8 @@ export interface AgentHandlers {
   call(stream: CallStream): void;
   cancel(request: CancelRequest): { readonly found: boolean };
   health(): HealthResponse;
+  /** Called when the server has begun to use a renewed certificate. */
+  renewed?(): void;
 }
 
 /** A server that listens. */
@@ -50,7 +52,7 @@ export type Listen = (
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an address that cannot be listened on. */
 export const listenByGrpc: Listen = async (handlers, options, stop) => {
   const { clock, advertise } = options;
-  const credentials = agentCredentials(options.tls, clock, stop);
+  const credentials = agentCredentials(options.tls, clock, stop, () => handlers.renewed?.());
   const server = new Server({
     "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
     // Detects a worker that disappeared without closing its connection.
@@ -96,6 +98,7 @@ function agentCredentials(
   tls: TlsFiles | undefined,
   clock: Clock,
   signal: AbortSignal,
+  renewed: () => void,
 ): ServerCredentials {
   let shown = tls?.();
   if (shown?.cert === undefined || shown.key === undefined) {
@@ -108,7 +111,10 @@ function agentCredentials(
   let cancelTimer: CancelTimer;
   const look = () => {
     const now: TlsMaterial | undefined = tls?.();
-    if (now !== shown && now !== undefined) renewable.updateSecureContextOptions?.(now);
+    if (now !== shown && now !== undefined) {
+      renewable.updateSecureContextOptions?.(now);
+      renewed();
+    }
     shown = now;
     cancelTimer = clock.after(POLL_MS, look);
   };

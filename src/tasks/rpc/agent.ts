@@ -28,7 +28,7 @@ import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
 import { LayoutMonitor } from "../../task/layout-monitor.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes.ts";
-import { waitingFor } from "../../task/read/live-agents.ts";
+import { isIdleOrder } from "../../task/read/live-agents.ts";
 import { LAYOUT_MAX } from "../../task/records/meta.ts";
 import { AgentCodec } from "./agent-codec.ts";
 import { type Dial, dialByGrpc } from "./agent-connection.ts";
@@ -44,7 +44,7 @@ import { CallBook } from "./call-book.ts";
 import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallLine } from "./call-line.ts";
 import { CapacityReporter } from "./capacity-reporter.ts";
-import { type AgentPresence, newIncarnation, register } from "./presence.ts";
+import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
@@ -93,7 +93,7 @@ export class Agent implements AsyncDisposable {
     this.#layout = new LayoutMonitor(store, options);
     this.#dial = dial;
     this.#standstill = new Standstill(clock);
-    this.#line = new CallLine(store, name, clock);
+    this.#line = new CallLine(store, name, factsOf(options), clock);
     const [address, giveUp] = [() => this.address, this.#giveUp.signal];
     this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
     this.#drain = new AgentDrain(store, options);
@@ -116,8 +116,9 @@ export class Agent implements AsyncDisposable {
   /** @internal Listens and registers. If that fails, the agent has stopped. */
   async start(listen: Listen): Promise<this> {
     const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
+    const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
     try {
-      this.#server = await listen(handlersOf(dispatcher), options, stop);
+      this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
       await this.#layout.open();
       await this.#register(newIncarnation(options.random));
     } catch (error) {
@@ -126,7 +127,10 @@ export class Agent implements AsyncDisposable {
     }
     const report = async (what: Parameters<AgentPresence["report"]>[0]) =>
       this.#presence?.report(what);
-    const waits = async () => waitingFor(this.#store, await this.#line.read());
+    const waits = async () => {
+      const first = await this.#line.read();
+      return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
+    };
     this.#lives = Promise.all([
       this.#live(),
       runLoop("drain", options, stop, () => this.#followDrain()),
@@ -224,12 +228,9 @@ export class Agent implements AsyncDisposable {
 
   /** Reads the store only now, because an earlier life could write there while it had the name. */
   async #open(incarnation: string): Promise<void> {
-    const [store, dispatcher, { name, labels, clock }] = [
-      this.#store,
-      this.#dispatcher,
-      this.#options,
-    ];
-    const node = { host: hostname(), labels, at: clock.now(), layout: LAYOUT_MAX };
+    const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
+    const { labels, methods } = factsOf(this.#options);
+    const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
     const enrolledAt = await enrolNode(store, name, node);
     this.#records = enrolledAt !== undefined;
     this.#line.expects = this.#records;
@@ -334,6 +335,10 @@ export async function serveAgent(given: AgentOptions): Promise<Agent> {
   const { store: named, clock, random } = options;
   const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
+}
+
+function factsOf({ labels, methods, tls }: ResolvedAgentOptions) {
+  return { labels, methods: [...methods.keys()], tls: tls !== undefined };
 }
 
 function handlersOf(dispatcher: CallDispatcher): AgentHandlers {

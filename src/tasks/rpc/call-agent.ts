@@ -4,13 +4,13 @@
  * If the agent records the call, that record decides whenever the stream does not
  * (`follow-call.ts`). Otherwise a call whose connection breaks continues on a new one, if the agent
  * is alive and keeps calls; it fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE` if
- * not.
+ * not. Its method is assumed to have begun unless the agent says otherwise (`call-state.ts`).
  */
-import type { TlsFiles } from "../../base/security/tls-files.ts";
-import { type CallOptions, link, lossOf } from "./agent-link.ts";
+import { type CallOptions, isKept, link, lossOf } from "./agent-link.ts";
+import { type CallState, isBegun, nextState } from "./call-state.ts";
 import { offerRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
-import { NotAccepted, RpcDeniedError } from "./rpc-errors.ts";
+import { NotAccepted } from "./rpc-errors.ts";
 import { whereabouts } from "./whereabouts.ts";
 
 /** Most connections in a row that may break before the agent has accepted the call. */
@@ -29,7 +29,6 @@ export async function callAgent(
   seen: number,
 ): Promise<unknown> {
   const { context, tls, ifAbsent, isRecorded } = options;
-  requireSameTls(agent, tls);
   const failure = await agent.reach(tls, context.signal, ifAbsent === "fail");
   context.signal.throwIfAborted();
   if (failure) throw new NotAccepted(failure);
@@ -39,30 +38,24 @@ export async function callAgent(
 }
 
 async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<unknown> {
-  const { context, choice } = options;
-  const { calls, signal } = context;
+  const { calls, signal } = options.context;
   const count = (calls?.begun ?? 0) + 1;
   const events = { begun: () => calls?.accepted(agent.name, count), endsAgent: () => {} };
-  for (let [breaks, isFirst] = [0, true]; ; [breaks, isFirst] = [breaks + 1, false]) {
+  let state: CallState = "offered";
+  for (let breaks = 0; ; breaks += 1) {
     signal.throwIfAborted();
     const end = await link(options, agent, events);
+    state = nextState(state, end.kind === "status" ? end.change : "begin");
     if (end.kind === "result") return end.output;
-    if (end.kind === "refused" && isFirst && !end.hasBegun) throw new NotAccepted(end.error);
+    if (state === "refused") throw new NotAccepted(end.error);
+    events.begun();
     if (end.kind !== "broken") throw end.error;
-    const found = end.found ?? (await whereabouts(options, agent, signal, end.endsAgent));
+    const found =
+      end.found ?? (await whereabouts(options, agent, signal, end.state === "rebooting"));
     signal.throwIfAborted();
     if (found === "gone" || found === "restarted") throw lossOf(agent, found);
-    if (end.hasBegun) breaks = 0;
-    const isKept = typeof choice === "string" && agent.record.keeps === true;
-    if (found !== "alive" || !isKept || breaks >= BREAKS_MAX) throw end.error;
+    if (isBegun(end.state)) breaks = 0;
+    const continues = found === "alive" && isKept(options) && agent.record.keeps;
+    if (!continues || breaks >= BREAKS_MAX) throw end.error;
   }
-}
-
-/** A task with certificates must never talk without TLS, whatever the store says. */
-function requireSameTls(agent: KnownAgent, tls: TlsFiles | undefined): void {
-  if (agent.record.tls === (tls !== undefined)) return;
-  const text = agent.record.tls
-    ? "requires TLS: set tls on the task"
-    : "does not use TLS, but the task does: set tls on the agent too";
-  throw new RpcDeniedError(`The ${agent.text} ${text}.`);
 }

@@ -67,6 +67,7 @@ export class CallBook {
         fence,
         begun,
         at: clock.now(),
+        ...(request.byLabels && { byLabels: 1 }),
       };
       const offerer = { worker, revision, order, ...conditions };
       const found = await acceptCall(store, this.#deps, { agent, id, record }, offerer, giveUp);

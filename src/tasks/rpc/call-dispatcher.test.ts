@@ -10,7 +10,13 @@ import { createVirtualClock, type VirtualClock } from "../../testing/virtual-clo
 import type { AgentMethod } from "./agent-method.ts";
 import { CallDispatcher, type CallDispatcherOptions } from "./call-dispatcher.ts";
 import type { CallStream } from "./outbox.ts";
-import { type CallEvent, type CallRequest, CODE_TRAILER, encodeValue } from "./protocol.ts";
+import {
+  BEGUN_TRAILER,
+  type CallEvent,
+  type CallRequest,
+  CODE_TRAILER,
+  encodeValue,
+} from "./protocol.ts";
 
 /** A stream whose other side accepts everything, and the events that it got. */
 function createStream(fence: number, facts = {}) {
@@ -26,12 +32,14 @@ function createStream(fence: number, facts = {}) {
   const emitter = new EventEmitter();
   emitter.on("error", (error: ServiceError) => {
     told.push(String(error.metadata.get(CODE_TRAILER)[0]));
+    if (error.metadata.get(BEGUN_TRAILER)[0] === "no") told.push("not begun");
   });
   const stream = Object.assign(emitter, {
     writableNeedDrain: false,
     cancelled: false,
     request: { ...task, protocol: 1, incarnation: "", fence },
-    write: ({ event }: CallEvent) => told.push(event) > 0,
+    write: (message: CallEvent) =>
+      told.push(message.event === "accepted" && message.accepted.waits ? "waits" : message.event),
     end: () => void told.push("end"),
   });
   return { stream: stream as unknown as CallStream, told };
@@ -90,18 +98,18 @@ test("dispatcher: a handler that ignores its signal keeps its task, and the newe
   await clock.settle();
   const newer = admit(2);
   await clock.settle();
-  expect([older, newer]).toEqual([["accepted", "ATTEMPT_STALE"], ["accepted"]]);
+  expect([older, newer]).toEqual([["accepted", "ATTEMPT_STALE"], ["waits"]]);
   await clock.advance(29_000);
-  expect(newer).toEqual(["accepted"]);
+  expect(newer).toEqual(["waits"]);
   await clock.advance(2_000);
-  expect(newer).toEqual(["accepted", "AGENT_BUSY"]);
+  expect(newer).toEqual(["waits", "AGENT_BUSY", "not begun"]);
   expect([dispatcher.running, ends.length]).toEqual([1, 1]);
   const newest = admit(3);
   ends[0]?.();
   await clock.settle();
   ends[1]?.();
   await clock.settle();
-  expect(newest).toEqual(["accepted", "result", "end"]);
+  expect(newest).toEqual(["waits", "accepted", "result", "end"]);
   expect(dispatcher.running).toBe(0);
 });
 
@@ -128,7 +136,7 @@ test("dispatcher: when closed, it refuses new calls and lets running ones contin
   const call = admit(1);
   await clock.settle();
   dispatcher.open = false;
-  expect(admit(2)).toEqual(["AGENT_GONE"]);
+  expect(admit(2)).toEqual(["AGENT_GONE", "not begun"]);
   ends[0]?.();
   await clock.settle();
   expect(call).toEqual(["accepted", "result", "end"]);
@@ -194,6 +202,37 @@ test("dispatcher: failures and progress count towards the size of ended calls", 
   expect(calls).toBe(1_701);
 });
 
+test("dispatcher: a call that waits when the agent stops says that it has not begun", async () => {
+  const { clock, dispatcher, ends, admit } = createDispatcher();
+  admit(1);
+  await clock.settle();
+  const waiting = admit(2);
+  dispatcher.abortAll("stopping");
+  ends[0]?.();
+  await dispatcher.idle();
+  expect([waiting, ends.length]).toEqual([["waits", "AGENT_GONE", "not begun"], 1]);
+});
+
+test("dispatcher: a call that is not its turn is refused without having been accepted", async () => {
+  const { clock, admit } = createDispatcher({ line: { admits: async () => false, refused() {} } });
+  const call = admit(1);
+  await clock.settle();
+  expect(call).toEqual(["AGENT_BUSY", "not begun"]);
+});
+
+test("dispatcher: it remembers the fences of the latest tasks only", async () => {
+  const clock = createVirtualClock();
+  const dispatcher = dispatcherOf(() => {}, clock);
+  const call = async (task: string, fence: number) => {
+    const { stream, told } = createStream(fence, { task });
+    dispatcher.admit(stream);
+    await dispatcher.idle();
+    return told[0];
+  };
+  for (let n = 0; n <= 10_000; n += 1) await call(`${n}`, 5);
+  expect([await call("1", 4), await call("0", 4)]).toEqual(["ATTEMPT_STALE", "accepted"]);
+});
+
 const RECORDED = { worker: "w", keep: true, edition: "1.1", outcomes: 1 };
 
 /** A dispatcher whose store answers after `resume`, and the fences that it asks to record. */
@@ -221,7 +260,7 @@ test.each(["expires", "is aborted"])(
     resume();
     await clock.settle();
     expect(ends).toEqual([]);
-    expect(call).toEqual(["AGENT_BUSY"]);
+    expect(call).toEqual(["AGENT_BUSY", "not begun"]);
   },
 );
 

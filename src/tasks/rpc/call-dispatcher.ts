@@ -1,12 +1,11 @@
 /**
- * Decides which calls an agent accepts, and runs them.
+ * Decides which calls an agent accepts, and takes them through their states (`call-state.ts`).
  *
  * A task has at most one handler here at a time. Every call has the fence of its attempt, which
  * grows from attempt to attempt, so of two calls for one task the higher fence is the current
  * attempt:
  *
- * - A call with a lower fence than the highest seen for its task is refused. Fences are remembered
- *   for running tasks and the last {@link TASKS_REMEMBERED} others.
+ * - A call with a lower fence than the highest that is remembered for its task is refused.
  * - A call with the same request as the running one takes that over, with its progress so far. The
  *   same applies to a call that has ended, if its result may have been lost on the way
  *   (`served-call.ts`).
@@ -39,10 +38,10 @@
  * If the agent dies, its calls die with it.
  */
 import { status } from "@grpc/grpc-js";
-import { aborted } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import type { IdleRoom } from "../../host/room/idle-room.ts";
+import type { MethodEnd } from "../../task/acceptances.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { RoomRecord } from "../../task/read/live-agents.ts";
 import type { AgentCodec } from "./agent-codec.ts";
@@ -50,18 +49,18 @@ import type { AgentDrain } from "./agent-drain.ts";
 import type { AgentMethod } from "./agent-method.ts";
 import type { CallBook } from "./call-book.ts";
 import type { CallLine, LinePlaces } from "./call-line.ts";
-import { EndedCalls } from "./ended-calls.ts";
-import { FenceBook } from "./fence-book.ts";
+import { isBegun } from "./call-state.ts";
+import { CallTable } from "./call-table.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
 import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
 import { busy, GONE, STALE, undecodable } from "./refusals.ts";
 import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
 import { type KeepOptions, ServedCall } from "./served-call.ts";
 
-const TASKS_REMEMBERED = 10_000;
 const SUPERSEDE_MS = 30_000;
 /** How long to wait for the store's answer whether a call is still wanted. */
 const WANTED_MS = 1_000;
+const STOPPED = { is: "stopped" } as const;
 
 /** The options of a dispatcher. */
 export interface CallDispatcherOptions extends KeepOptions {
@@ -90,26 +89,17 @@ export class CallDispatcher {
   /** The node is to get no new calls. */
   isDrained = false;
   readonly #deps: CallDispatcherOptions;
-  readonly #fences = new FenceBook(TASKS_REMEMBERED);
-  /** By task, the call whose handler is running. */
-  readonly #running = new Map<string, ServedCall>();
-  /** By task, the call that waits for the end of the running one. */
-  readonly #waiting = new Map<string, ServedCall>();
-  readonly #ended: EndedCalls;
-  /** The running calls that end the agent. */
-  readonly #ending = new Set<ServedCall>();
-  /** The calls that were found to have `whileDrained`. */
-  readonly #exempt = new WeakSet<CallRequest>();
+  readonly #calls: CallTable;
   #idle: Deferred<void> | undefined;
 
   constructor(options: CallDispatcherOptions) {
     this.#deps = options;
-    this.#ended = new EndedCalls(options.clock, options.graceMs);
+    this.#calls = new CallTable(options.clock, options.graceMs);
   }
 
   /** Number of calls whose handler has not ended. */
   get running(): number {
-    return this.#running.size;
+    return this.#calls.open.filter(hasSlot).length;
   }
 
   /** Number of calls that can be accepted besides those under way. */
@@ -119,18 +109,21 @@ export class CallDispatcher {
 
   /** The same for tasks with `whileDrained`. */
   get freeWhileDrained(): number {
-    if (this.#ending.size > 0) return 0;
-    return Math.max(0, this.callsMax - this.#running.size - this.#waiting.size);
+    return this.#isRebooting ? 0 : Math.max(0, this.callsMax - this.#calls.open.length);
   }
 
-  #whyShut(request: CallRequest): string | undefined {
-    if (this.isDrained && !this.#exempt.has(request)) return "The node is drained.";
-    return this.#ending.size > 0 ? "The agent has announced that it will exit." : undefined;
+  get #isRebooting(): boolean {
+    return this.#calls.open.some(({ state }) => state === "rebooting");
+  }
+
+  #whyShut(isExempt: boolean): string | undefined {
+    if (this.isDrained && !isExempt) return "The node is drained.";
+    return this.#isRebooting ? "The agent has announced that it will exit." : undefined;
   }
 
   /** Whether a call of the task has a place. */
   has(task: string): boolean {
-    return this.#running.has(task);
+    return this.#calls.of(task).some(hasSlot);
   }
 
   /** Most concurrent calls. */
@@ -140,14 +133,14 @@ export class CallDispatcher {
 
   /** The room for idle calls. */
   get room(): RoomRecord {
-    const others = this.#calls().filter(({ request }) => request.idle !== true);
+    const others = this.#calls.open.filter(({ request }) => request.idle !== true);
     return this.#deps.idleRoom.recordWith(others.length);
   }
 
   /** Tells idle calls to stop if they are in the way, and may be stopped. */
   preempt(): void {
     if (this.#deps.idleRoom.work.running === 0 || this.room.idle) return;
-    const inTheWay = this.#calls().filter(({ request }) => request.idle && request.preemptible);
+    const inTheWay = this.#calls.open.filter(({ request }) => request.idle && request.preemptible);
     for (const call of inTheWay) call.abort("preempted");
     if (inTheWay.length > 0) this.#deps.refused();
   }
@@ -156,94 +149,84 @@ export class CallDispatcher {
   admit(stream: CallStream): void {
     const { request } = stream;
     // Only recorded calls can be exempt. One that continues must not wait for the store.
-    const known = this.#running.get(request.task) ?? this.#ended.get(request.task);
-    if (!this.isDrained || !request.worker || known?.isFor(request)) {
-      if (known && this.#exempt.has(known.request)) this.#exempt.add(request);
-      this.#admit(stream);
+    if (!this.isDrained || !request.worker || this.#calls.newest(request.task)?.isFor(request)) {
+      this.#admit(stream, false);
       return;
     }
     void this.#deps.drain.exempts(request.task, request.revision).then((isExempt) => {
-      if (isExempt) this.#exempt.add(request);
-      this.#admit(stream);
+      this.#admit(stream, isExempt);
       if (isExempt) this.#deps.drain.changed();
     });
   }
 
-  #admit(stream: CallStream): void {
+  #admit(stream: CallStream, isExempt: boolean): void {
     const { request } = stream;
     const { task, fence } = request;
     const refusal = this.#refusalOf(request);
     if (refusal) {
-      refuse(stream, refusal);
+      refuse(stream, refusal, true);
       return;
     }
-    const known = this.#waiting.get(task) ?? this.#running.get(task) ?? this.#ended.get(task);
-    const isNewest = fence >= Math.max(this.#fences.highest(task), known?.request.fence ?? 0);
-    if (isNewest && known?.isFor(request)) {
-      this.#fences.note(task, fence);
+    const known = this.#calls.newest(task);
+    const isStale = fence < this.#calls.highestFence(task);
+    if (!isStale && known?.isFor(request)) {
+      this.#calls.noteFence(task, fence);
       known.takeOver(stream);
-      if (this.#exempt.has(request)) this.#exempt.add(known.request);
-      if (known.hasBegun && known === this.#running.get(task)) this.#recordTakeover(known);
+      known.isExempt ||= isExempt;
+      this.#recordTakeover(known);
       return;
     }
-    const claim = this.open ? this.#claim(request) : GONE;
+    const claim = !this.open ? GONE : isStale ? STALE : this.#claim(request, isExempt);
     if (claim) {
       this.#refuseWhenStored(stream, claim);
       return;
     }
     const older = this.#before(request);
-    const announced = () => this.#ending.add(call);
-    const call: ServedCall = new ServedCall(
-      stream,
-      { ...this.#deps, announced },
-      older !== undefined,
-    );
-    if (older) {
-      this.#waiting.set(task, call);
-      if (older.request.task === task) {
-        older.refuse(STALE);
-        older.abort("superseded");
-      } else older.abort("preempted");
-      // Neither promise rejects.
-      this.#follow(older, call);
-    } else this.#run(call);
+    const call = new ServedCall(stream, this.#deps);
+    call.isExempt = isExempt;
+    if (older) call.change("wait");
+    if (older?.request.task === task) {
+      older.refuse(STALE);
+      older.abort("superseded");
+    } else older?.abort("preempted");
+    this.#calls.add(call);
+    void this.#serve(call, older);
     if (!request.idle) this.preempt();
   }
 
   /** The record of a call that was taken over may be that of an earlier attempt, or be missing. */
-  #recordTakeover({ request, isRecorded, outcome }: ServedCall): void {
-    if (isRecorded && !outcome) void this.#record(request, () => true);
+  #recordTakeover(call: ServedCall): void {
+    const runs = isBegun(call.state) && call.state !== "ended";
+    if (runs && call.isRecorded) void this.#record(call, () => true);
   }
 
-  #record(request: CallRequest, isWanted: () => boolean): Promise<boolean> {
-    const whileDrained = this.#exempt.has(request);
-    return this.#deps.book.accept(request, this.incarnation, { whileDrained, isWanted });
+  #record({ request, isExempt }: ServedCall, isWanted: () => boolean): Promise<boolean> {
+    return this.#deps.book.accept(request, this.incarnation, { whileDrained: isExempt, isWanted });
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */
   cancel({ task, fence, reason }: CancelRequest): boolean {
-    const calls = [this.#running.get(task), this.#waiting.get(task)];
-    const call = calls.find((each) => each?.request.fence === fence);
+    const call = this.#calls.of(task).find((each) => each.request.fence === fence);
     call?.abort(abortReasonOf(reason));
     return call !== undefined;
   }
 
   /** Tells all handlers to stop. */
   abortAll(reason: CallAbortReason): void {
-    for (const call of this.#calls()) call.abort(reason);
+    for (const call of this.#calls.open) call.abort(reason);
   }
 
   /** Tells all callers that the agent is gone, whether or not its handlers have ended. */
   refuseAll(): void {
-    for (const call of this.#calls()) {
+    for (const call of this.#calls.open) {
       call.refuse(GONE);
-      if (!call.endsAgent) this.#deps.book.ended(call.request.task, { is: "stopped" }, false);
+      if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, STOPPED, false);
     }
   }
 
   /** Whether there are no calls. */
   get isIdle(): boolean {
-    return this.#calls().length === 0;
+    return this.#calls.open.length === 0;
   }
 
   /** Resolves when there are no more calls. */
@@ -251,10 +234,6 @@ export class CallDispatcher {
     if (this.isIdle) return;
     this.#idle ??= createDeferred<void>();
     await this.#idle.promise;
-  }
-
-  #calls(): ServedCall[] {
-    return [...this.#running.values(), ...this.#waiting.values()];
   }
 
   #refusalOf({ protocol, incarnation, method, fence }: CallRequest): Refusal | undefined {
@@ -276,25 +255,20 @@ export class CallDispatcher {
   }
 
   /** Takes the task for the call's fence, or returns why that is refused. */
-  #claim(request: CallRequest): Refusal | undefined {
+  #claim(request: CallRequest, isExempt: boolean): Refusal | undefined {
     const { task, fence, idle } = request;
-    const running = this.#running.get(task);
-    const waiting = this.#waiting.get(task);
-    const newest = waiting ?? running;
-    if (fence < Math.max(this.#fences.highest(task), newest?.request.fence ?? 0)) return STALE;
+    const newest = this.#calls.of(task).at(-1);
     if (newest?.request.fence === fence) return busy("The agent is already serving this attempt.");
     const full = `The agent is at its limit of ${this.#deps.callsMax} concurrent calls.`;
     const lack =
-      this.#whyShut(request) ??
+      this.#whyShut(isExempt) ??
       (this.freeWhileDrained === 0 && !this.#before(request) ? full : undefined) ??
       (idle && !this.room.idle ? "The agent has no capacity for idle tasks." : undefined);
     if (lack) return this.#refused(request, lack);
-    this.#fences.note(task, fence);
-    this.#ended.remove(task);
-    if (waiting) {
-      this.#waiting.delete(task);
-      waiting.drop(STALE);
-      waiting.abort("superseded");
+    if (newest?.state === "waiting") {
+      newest.refuse(STALE);
+      newest.abort("superseded");
+      this.#calls.remove(newest);
     }
     return undefined;
   }
@@ -302,8 +276,8 @@ export class CallDispatcher {
   /** The caller may take a refusal to mean that the record of an earlier call has no end. */
   #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
     const [{ book }, { task }] = [this.#deps, stream.request];
-    if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal));
-    else refuse(stream, refusal);
+    if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal, true));
+    else refuse(stream, refusal, true);
   }
 
   #refused(request: CallRequest, why: string): Refusal {
@@ -317,61 +291,45 @@ export class CallDispatcher {
    * it takes.
    */
   #before({ task, idle }: CallRequest): ServedCall | undefined {
-    const older = this.#running.get(task);
+    const older = this.#calls.of(task).find(hasSlot);
     if (older || idle || this.freeWhileDrained > 0) return older;
-    return [...this.#running.values()].find(
-      ({ request, signal }) => request.idle && request.preemptible && !signal.aborted,
-    );
+    return this.#calls.open
+      .filter(hasSlot)
+      .find(({ request, signal }) => request.idle && request.preemptible && !signal.aborted);
   }
 
-  /** Runs the newer call once the handler of the older one has ended, if that is in time. */
-  async #follow(older: ServedCall, call: ServedCall): Promise<void> {
-    const { task } = call.request;
-    const late = createDeferred<"late">();
-    const cancel = this.#deps.clock.after(SUPERSEDE_MS, () => late.resolve("late"));
-    const over = [older.done, call.done, aborted(call.signal), late.promise];
-    const outcome = await Promise.race(over);
-    cancel();
-    if (this.#waiting.get(task) === call) {
-      this.#waiting.delete(task);
-      if (outcome === "late") {
-        call.drop(this.#refused(call.request, "An earlier call is still running on the agent."));
+  /** Takes a call to its end. Never rejects. */
+  async #serve(call: ServedCall, older: ServedCall | undefined): Promise<void> {
+    const { book, idleRoom, clock } = this.#deps;
+    if (older) {
+      const bounds = { ms: SUPERSEDE_MS, clock, signals: [call.signal] };
+      if (!(await within(this.#calls.untilRemoved(older), bounds))) {
+        const late = "An earlier call is still running on the agent.";
+        call.refuse(call.abortRefusal ?? this.#refused(call.request, late));
       }
-      // Only reports that the call was not started.
-      else if (call.signal.aborted) await call.run(this.#methodOf(call));
-      else await this.#run(call);
     }
+    if (call.change("admit")) {
+      const ended = call.request.idle ? idleRoom.work.begin() : () => {};
+      const end = await this.#run(call);
+      ended();
+      if (end) book.ended(call.request.task, end, call.isSent);
+      if (end?.is === "stopped") this.#deps.refused();
+    }
+    this.#calls.remove(call);
     this.#settle();
   }
 
-  async #run(call: ServedCall): Promise<void> {
+  /** Runs the method of an admitted call, or refuses it. Resolves to what its record is to say. */
+  async #run(call: ServedCall): Promise<MethodEnd | undefined> {
     const offered = call.request;
-    const { task, idle } = offered;
-    const { book, restarts, idleRoom } = this.#deps;
-    this.#running.set(task, call);
-    const ended = idle ? idleRoom.work.begin() : () => {};
-    const before = restarts()?.resultOf(call.request);
-    const checked = call.request.hasCodec ? await this.#checkKey(call, before?.result) : before;
-    if (checked && "code" in checked) call.drop(checked);
-    else {
-      const lack = await this.#whyNot(call);
-      if (lack) call.drop(this.#refused(call.request, lack));
-      else {
-        if (call.request !== offered) this.#recordTakeover(call);
-        await call.run(before ? () => checked?.result : this.#methodOf(call));
-      }
-    }
-    ended();
-    if (call.outcome) book.ended(task, call.outcome, call.isSent);
-    if (call.outcome?.is === "stopped") this.#deps.refused();
-    this.#ending.delete(call);
-    // The task's next call may have taken over already.
-    if (this.#running.get(task) === call) this.#running.delete(task);
-    const { bytes } = call;
-    if (call.isKept && bytes !== undefined && !call.signal.aborted) {
-      this.#ended.add(task, call, bytes);
-    }
-    this.#settle();
+    const before = this.#deps.restarts()?.resultOf(offered);
+    const checked = offered.hasCodec ? await this.#checkKey(call, before?.result) : before;
+    const refusal = checked && "code" in checked ? checked : await this.#whyNot(call);
+    if (refusal) return void call.refuse(refusal);
+    const promised = checked && "result" in checked ? checked.result : undefined;
+    const end = call.run(before ? () => promised : this.#methodOf(call));
+    if (call.request !== offered) this.#recordTakeover(call);
+    return end;
   }
 
   /** Decodes the result that an earlier life has promised, or refuses a call for lack of a key. */
@@ -384,24 +342,22 @@ export class CallDispatcher {
     }
   }
 
-  /** Why the method of a call that has a place must not begin. */
-  async #whyNot(call: ServedCall): Promise<string | undefined> {
+  /** Why the method of an admitted call must not begin. The last step is to record the call. */
+  async #whyNot(call: ServedCall): Promise<Refusal | undefined> {
     const { line, wasAway } = this.#deps;
-    if (!(await line.admits(call.request, this.#places()))) return "An earlier task is waiting.";
-    if (call.hasExpired) return "The task has expired.";
+    const later = (why: string) => this.#refused(call.request, why);
+    if (!(await line.admits(call.request, this.#places()))) {
+      return later("An earlier task is waiting.");
+    }
+    if (call.hasExpired) return later("The task has expired.");
     if (!call.isRecorded) {
       if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
-      return undefined;
+      return call.abortRefusal;
     }
-    const { request } = call;
     const isWanted = () => !call.hasExpired && !call.signal.aborted;
-    const isAccepted = !this.#whyShut(request) && (await this.#record(request, isWanted));
-    if (!isAccepted)
-      return (
-        this.#whyShut(request) ?? "The agent could not record the call as accepted in the store."
-      );
-    await call.accept();
-    return undefined;
+    if (!this.#whyShut(call.isExempt) && (await this.#record(call, isWanted))) return undefined;
+    const unrecorded = "The agent could not record the call as accepted in the store.";
+    return later(this.#whyShut(call.isExempt) ?? unrecorded);
   }
 
   #places(): LinePlaces {
@@ -427,8 +383,12 @@ export class CallDispatcher {
   #settle(): void {
     this.#deps.freed();
     if (this.isDrained) this.#deps.drain.changed();
-    if (this.#calls().length > 0) return;
+    if (!this.isIdle) return;
     this.#idle?.resolve();
     this.#idle = undefined;
   }
+}
+
+function hasSlot({ state }: ServedCall): boolean {
+  return state !== "waiting";
 }

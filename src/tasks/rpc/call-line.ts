@@ -4,13 +4,23 @@
  * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
  * those that wait in the agent's line (`call/`), and those that are on their way (`expected/`). A
  * task whose producer did not know its agent is in neither while it is taken or given back, so the
- * agent also remembers those that it has refused or seen in the line.
+ * agent also remembers those that it has refused or seen in the line. It does not remember a task
+ * that may go to another node: that counts only while it is in a line by labels, or reserved here.
  *
  * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
  * worker, or is cancelled meanwhile, holds up the others.
  */
+import { inLanes } from "../../base/async/lanes.ts";
+import { isEtaskError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
+import type { WaitingCall } from "../../task/keys/call-keys.ts";
+import {
+  CONTESTED_SLOTS,
+  type NodeFacts,
+  readLabelLines,
+  selects,
+} from "../../task/node-selector.ts";
 import { forgetExpected, readExpected, readLine } from "../../task/read/live-agents.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import type { CallRequest } from "./protocol.ts";
@@ -18,13 +28,17 @@ import { isTaskWanted } from "./task-wanted.ts";
 
 const KEPT_MS = 5_000;
 /** Most tasks whose places are kept. With more free places, all of these can start anyway. */
-const HEAD = 32;
+const HEAD = CONTESTED_SLOTS;
+/** If it takes several reads to find the lines by labels, they are cached this long for each. */
+const LINES_CACHED_MS = 100;
+/** How soon a role that lacks access to those lines is tried again. */
+const DENIED_MS = 30_000;
 
-/** The time of an expected task counts from when it first holds up another one. */
+/** The time of a task that is not remembered counts from when it first holds up another one. */
 const NOT_YET = Number.POSITIVE_INFINITY;
 
 /** Tasks by id, with their order and until when their place is kept. */
-type Kept = Map<string, { readonly order: string; readonly until: number }>;
+type Kept = Map<string, { readonly order: string; until: number }>;
 
 /** The places of an agent. */
 export interface LinePlaces {
@@ -45,33 +59,44 @@ export class CallLine {
   readonly #clock: Clock;
   readonly #waiting: Kept = new Map();
   #expected: Kept = new Map();
+  readonly #node: NodeFacts;
+  /** The lines by labels that select this node, and their first tasks. */
+  #lines = { callees: [] as readonly string[], until: 0 };
+  #labelled: Kept = new Map();
   /** The Beat neither releases nor removes these tasks, so no place is kept for them. */
   #unreadable: readonly string[] = [];
 
-  constructor(store: Store, agent: string, clock: Clock) {
+  constructor(store: Store, agent: string, node: NodeFacts, clock: Clock) {
+    this.#node = node;
     this.#store = store;
     this.#agent = agent;
     this.#clock = clock;
   }
 
-  /** Reads the head of the line. Returns the order of its first task. */
+  /** Reads the heads of the lines. Returns the order of the first task. */
   async read(): Promise<string | undefined> {
-    const head = await readLine(this.#store, this.#agent, HEAD);
-    for (const { id, order } of head) this.#keep(id, order);
-    return head[0]?.order;
+    const [named, labelled] = await Promise.all([
+      readLine(this.#store, this.#agent, HEAD),
+      this.#readLabelled(),
+    ]);
+    for (const { id, order } of named) this.#keep(id, order);
+    this.#labelled = keptOf(labelled, this.#labelled);
+    return [...named, ...labelled].map(({ order }) => order).sort()[0];
   }
 
   /** Notes that a call was refused, and will come again. */
-  refused({ task, order }: CallRequest): void {
-    if (order) this.#keep(task, order);
+  refused({ task, order, mayMove }: CallRequest): void {
+    if (order && !mayMove) this.#keep(task, order);
   }
 
   /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
   async admits({ task, order }: CallRequest, places: LinePlaces): Promise<boolean> {
     if (order && places.free < HEAD) {
-      await Promise.all([this.read(), this.#readExpected()]).catch(() => {});
+      // In this order, because a task with labels that leaves its line becomes an expected one.
+      await this.read().catch(() => {});
+      await this.#readExpected().catch(() => {});
       const now = this.#clock.monotonic();
-      let before = [...this.#waiting, ...this.#expected].filter(
+      let before = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
         ([id, other]) => other.order < order && other.until > now && !places.has(id),
       );
       const { isOpenTo } = places;
@@ -80,12 +105,11 @@ export class CallLine {
         before = before.filter((_, index) => competes[index]);
       }
       if (new Map(before).size > places.free) {
-        for (const [id, { order }] of before) {
-          if (this.#expected.get(id)?.until === NOT_YET)
-            this.#expected.set(id, { order, until: now + KEPT_MS });
-        }
+        for (const [, other] of before) other.until = Math.min(other.until, now + KEPT_MS);
         return false;
       }
+      // The tasks behind this one hold up no slot for now.
+      for (const other of this.#labelled.values()) if (other.order > order) other.until = NOT_YET;
     }
     this.#waiting.delete(task);
     return true;
@@ -110,11 +134,23 @@ export class CallLine {
    */
   async #readExpected(): Promise<void> {
     const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
-    const [known, now] = [this.#expected, this.#clock.monotonic()];
-    const untilOf = (id: string) => known.get(id)?.until ?? NOT_YET;
-    this.#expected = new Map(head.map(({ id, order }) => [id, { order, until: untilOf(id) }]));
-    const late = head.filter(({ id }) => untilOf(id) <= now);
+    const [expected, now] = [keptOf(head, this.#expected), this.#clock.monotonic()];
+    this.#expected = expected;
+    const late = head.filter(({ id }) => (expected.get(id)?.until ?? NOT_YET) <= now);
     await forgetExpected(this.#store, late);
+  }
+
+  async #readLabelled(): Promise<WaitingCall[]> {
+    if (this.#lines.until <= this.#clock.monotonic()) {
+      const { lines, reads } = await readLabelLines(this.#store).catch((error: unknown) => {
+        if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
+        return { lines: [], reads: DENIED_MS / LINES_CACHED_MS };
+      });
+      const own = lines.filter(({ selector }) => selects(selector, this.#agent, this.#node));
+      const until = this.#clock.monotonic() + (reads - 1) * LINES_CACHED_MS;
+      this.#lines = { callees: own.map(({ callee }) => callee), until };
+    }
+    return (await inLanes(this.#lines.callees, (line) => readLine(this.#store, line, HEAD))).flat();
   }
 
   #keep(task: string, order: string): void {
@@ -127,4 +163,11 @@ export class CallLine {
     this.#waiting.clear();
     for (const [id, kept] of current.slice(0, HEAD)) this.#waiting.set(id, kept);
   }
+}
+
+/** The places of these tasks, with the times that they had before. */
+function keptOf(calls: readonly WaitingCall[], before: Kept): Kept {
+  return new Map(
+    calls.map(({ id, order }) => [id, { order, until: before.get(id)?.until ?? NOT_YET }]),
+  );
 }

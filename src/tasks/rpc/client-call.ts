@@ -1,8 +1,9 @@
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { createDeferred } from "../../base/async/deferred.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { TaskContext } from "../../task/define/task-kind.ts";
 import type { CallOptions, LinkEvents } from "./agent-link.ts";
+import { relayLog } from "./call-log.ts";
+import { type CallState, changeOfEvent, isBegun, nextState } from "./call-state.ts";
 import { errorOf } from "./failure-message.ts";
 import { type CallEvent, decodeValue } from "./protocol.ts";
 import { AgentProtocolError } from "./rpc-errors.ts";
@@ -23,16 +24,15 @@ export type CallEnd =
 /** The caller's side of a call; progress and log lines go to the task's context. */
 export class ClientCall {
   readonly #stream: ClientReadableStream<CallEvent>;
-  readonly #context: TaskContext<never>;
+  readonly #context: CallOptions["context"];
   readonly #ending = createDeferred<CallEnd>();
   readonly #clock: Clock;
   readonly #events: LinkEvents;
   readonly #cancelLate: CancelTimer;
+  #state: CallState = "offered";
+  /** Of the stream: whether `ending` has resolved, and whether the status has arrived. */
   #settled = false;
   #closed = false;
-  #hasBegun = false;
-  #waits = false;
-  #endsAgent = false;
 
   constructor(
     stream: ClientReadableStream<CallEvent>,
@@ -61,19 +61,9 @@ export class ClientCall {
     return this.#ending.promise;
   }
 
-  /** Whether the agent has said that the method runs, or has run. */
-  get hasBegun(): boolean {
-    return this.#hasBegun;
-  }
-
-  /** Whether the call waits there for the end of an older attempt, as far as is known. */
-  get waits(): boolean {
-    return this.#waits;
-  }
-
-  /** Whether the method has announced that it ends the agent. */
-  get endsAgent(): boolean {
-    return this.#endsAgent;
+  /** The last state that the agent has reported on this stream. */
+  get state(): CallState {
+    return this.#state;
   }
 
   /** Ends the call as if its connection had broken. */
@@ -102,13 +92,10 @@ export class ClientCall {
   #take(event: CallEvent): void {
     this.#cancelLate();
     if (this.#settled) return;
-    if (event.event === "accepted") {
-      this.#waits = event.accepted.waits === true;
-      this.#endsAgent = event.accepted.endsAgent === true;
-    } else if (event.event !== "failure") this.#waits = false;
-    if (!this.#hasBegun && !this.#waits) this.#events.begun();
-    this.#hasBegun ||= !this.#waits;
-    if (this.#endsAgent) this.#events.endsAgent();
+    const before = this.#state;
+    this.#state = nextState(before, changeOfEvent(event, before));
+    if (isBegun(this.#state) && !isBegun(before)) this.#events.begun();
+    if (this.#state === "rebooting" && before !== "rebooting") this.#events.endsAgent();
     try {
       this.#notify(event);
     } catch (cause) {
@@ -125,9 +112,12 @@ export class ClientCall {
         this.#context.progress(percent, decodeValue(detail) as never);
         return;
       }
-      case "log":
-        this.#context.log(event.log.text);
+      case "log": {
+        const { text, call, first = 0 } = event.log;
+        if (call) relayLog(this.#context, { call, first, lines: text.split("\n") });
+        else this.#context.log(text);
         return;
+      }
       case "result":
         this.#end({ kind: "result", output: decodeValue(event.result.output) });
         return;

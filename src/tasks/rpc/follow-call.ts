@@ -13,8 +13,6 @@ import {
   type CallLoss,
   callDigest,
   decides,
-  isDown,
-  isUnderWay,
   judgeCall,
   type MethodEnd,
   readAcceptance,
@@ -22,6 +20,8 @@ import {
 import type { AgentCalls } from "../../task/define/task-kind.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { type CallOptions, isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
+import { LOG_END_MISSING, relayLog } from "./call-log.ts";
+import { isBegun } from "./call-state.ts";
 import { errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { deadlineOfCall } from "./restarts.ts";
@@ -32,18 +32,6 @@ import { whereabouts } from "./whereabouts.ts";
 const POLL_MS = 1_000;
 /** How long an attempt that must stop tries to tell its agent. */
 const NOTIFY_MS = 60_000;
-
-/** The record of the task at the agent that it names, if there may be one. */
-export async function recordOf(options: CallOptions): Promise<Acceptance | undefined> {
-  const { choice, context } = options;
-  const mayBe = typeof choice === "string" && context.calls?.mayBeAt(choice);
-  return mayBe ? new RecordedCall(options).readJudged() : undefined;
-}
-
-/** Whether a manual retry has to wait for the end of a call that the task has made before. */
-export function mustAwaitCall({ context }: CallOptions, call: Acceptance): boolean {
-  return call.record.retriedAs === context.edition && (isUnderWay(call) || isDown(call));
-}
 
 /** Whether a record decides this call, so that it must be followed and not offered again. */
 export function isRecordOf(
@@ -60,13 +48,13 @@ export function offerRecorded(
   agent: KnownAgent,
   seen: number,
 ): Promise<unknown> {
-  const call = new RecordedCall(options);
+  const call = new RecordedCall(options, agent.name);
   return call.to(() => call.offer(agent, seen));
 }
 
 /** Resolves to the result of a call that an agent has accepted before. Throws like `callAgent`. */
 export function followRecorded(options: CallOptions, accepted: Acceptance): Promise<unknown> {
-  const call = new RecordedCall({ ...options, isRecorded: true });
+  const call = new RecordedCall({ ...options, isRecorded: true }, accepted.agent);
   return call.to(() => call.follow(accepted));
 }
 
@@ -84,13 +72,15 @@ class RecordedCall {
   /** Reads must be as of this revision or later. */
   #since: number;
   #attachedAt = Number.NEGATIVE_INFINITY;
+  /** The method's log has come by a stream. */
+  #hasListened = false;
   /** Set once the method has announced that it ends its agent. */
   #wake: (() => Promise<void>) | undefined;
 
-  constructor(options: CallOptions) {
+  constructor(options: CallOptions, agent: string) {
     this.#options = options;
     this.#calls = options.context.calls as AgentCalls;
-    this.#agent = options.choice as string;
+    this.#agent = agent;
     this.#since = options.context.fence;
   }
 
@@ -103,18 +93,9 @@ class RecordedCall {
     }
   }
 
-  read(): Promise<Acceptance | undefined> {
+  #read(): Promise<Acceptance | undefined> {
     const { id, store } = this.#options.context;
     return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }, this.#since));
-  }
-
-  /** Reads the record, and first ends a call that {@link mustAwaitCall} if its node is back. */
-  async readJudged(): Promise<Acceptance | undefined> {
-    const { context, directory } = this.#options;
-    const found = await this.read();
-    if (!found || !mustAwaitCall(this.#options, found)) return found;
-    const judge = () => judgeCall(context.store, found, undefined, directory.runtime.clock.now());
-    return (await this.#patiently(judge)) === "ended" ? this.read() : found;
   }
 
   async offer(agent: KnownAgent, seen: number): Promise<unknown> {
@@ -122,11 +103,11 @@ class RecordedCall {
     const end = await this.#link(agent, this.#calls.begun + 1);
     if (end.kind === "result") return end.output;
     if (end.kind === "failure") throw end.error;
-    if (end.kind === "refused" && !end.hasBegun) throw new NotAccepted(end.error);
+    if (end.kind === "status" && !isBegun(end.state)) throw new NotAccepted(end.error);
     if (isLeftToNext(this.#options.context.signal)) throw end.error;
-    const read = await this.read();
+    const read = await this.#read();
     const isIts = read !== undefined && isRecordOf(this.#options, read);
-    if (isIts || end.hasBegun) {
+    if (isIts || isBegun(end.state)) {
       const found = isIts ? read : await this.#readAgain();
       return this.follow(found, found.record.end ? {} : await this.#doubtAfter(agent, end));
     }
@@ -187,44 +168,49 @@ class RecordedCall {
   async #link(agent: KnownAgent, begun: number): Promise<LinkEnd> {
     const end = await link(this.#options, agent, {
       begun: () => {
+        this.#hasListened = true;
         this.#calls.note(this.#agent, { is: "open" });
         this.#calls.accepted(this.#agent, begun);
       },
       endsAgent: () => {
         // If this fails, the time starts when the call is judged.
-        deadlineOfCall(this.#options).catch(() => {});
+        deadlineOfCall(this.#options, this.#agent).catch(() => {});
         this.#wake ??= this.#calls.rest();
       },
     });
     if (end.kind === "result" || end.kind === "failure") {
       this.#calls.note(this.#agent, { is: "returned" });
     }
-    if (end.kind === "refused" && end.error instanceof AttemptStaleError) throw end.error;
+    if (end.kind === "status" && end.error instanceof AttemptStaleError) throw end.error;
     return end;
   }
 
   async #doubtAfter(
     agent: KnownAgent,
-    end: LinkEnd & { kind: "refused" | "broken" },
+    end: LinkEnd & { kind: "status" | "broken" },
   ): Promise<Doubt> {
     const { signal } = this.#options.context;
     const { code } = end.error as { code?: string };
-    if (end.kind === "refused") {
+    const endsAgent = end.state === "rebooting";
+    if (end.kind === "status") {
       if (code === "AGENT_RESTARTED") return { loss: code };
-      if (end.endsAgent || (code !== "AGENT_GONE" && code !== "AGENT_BUSY")) return {};
+      if (endsAgent || (code !== "AGENT_GONE" && code !== "AGENT_BUSY")) return {};
       // If the agent still had the call, it would have attached it to this stream.
-      return end.hasBegun ? { stop: end.error } : { loss: "AGENT_GONE" };
+      return isBegun(end.state) ? { stop: end.error } : { loss: "AGENT_GONE" };
     }
     if (isLeftToNext(signal) || this.#wake) return {};
     const until = signal.aborted ? new AbortController().signal : signal;
     const found = end.found ?? (await whereabouts(this.#options, agent, until, false));
     // The store tells us whether another process has taken over the agent's name.
     if (found === "restarted" && !agent.replaced) return { loss: "AGENT_RESTARTED" };
-    return found === "gone" && !end.endsAgent ? { loss: "AGENT_GONE" } : {};
+    return found === "gone" && !endsAgent ? { loss: "AGENT_GONE" } : {};
   }
 
   #resultOf({ record }: Acceptance, end: MethodEnd): unknown {
     const text = `agent ${this.#agent} at ${record.address}`;
+    const { context } = this.#options;
+    if (end.log) relayLog(context, end.log);
+    else if (!this.#hasListened) context.log(LOG_END_MISSING);
     const isUsed = end.is === "result" || end.is === "failure";
     this.#calls.note(this.#agent, { is: isUsed ? "returned" : end.is });
     if (end.is === "result") return end.result;
@@ -246,7 +232,7 @@ class RecordedCall {
   async #readAgain(): Promise<Acceptance> {
     const { directory, context } = this.#options;
     for (let tries = 0; tries < 3; tries += 1) {
-      const found = await this.read();
+      const found = await this.#read();
       if (found && isRecordOf(this.#options, found)) return found;
       await untilOver({ ms: POLL_MS, clock: directory.runtime.clock, signals: [context.signal] });
     }

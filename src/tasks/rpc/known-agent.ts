@@ -15,6 +15,10 @@ const PROBE_MS = 20_000;
 const UNTRIED_MS = 2_000;
 const SUSPECT_MS = 200;
 const REPORT_MS = 1_000;
+/** How often a suspect is asked while tasks go to other agents. */
+const RECHECK_MS = 2_000;
+/** How long a refusal counts if the agent's key does not change. */
+const REFUSAL_MS = 1_000;
 
 /** A question whether an agent is there. */
 export interface AgentProbe {
@@ -51,6 +55,9 @@ export class KnownAgent {
   readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
+  #recheckAt = 0;
+  /** The revision of its key when it last refused a call, and until when that counts. */
+  #refusal: { readonly seen: Revision; readonly until: number } | undefined;
   #gone = sharedAbort();
   #replaced = false;
   #retired = false;
@@ -80,10 +87,16 @@ export class KnownAgent {
     return !this.gone.aborted && this.record.leaving !== true && this.trust !== "lost";
   }
 
-  /** Whether it accepts one more call, or one more idle call, as far as is known. */
+  /** False if it has just refused a call, or if the call is idle and its host is busy. */
   isReady(idle = false): boolean {
-    const { free, room } = this.record;
-    return this.open && this.trust !== "suspect" && free !== 0 && !(idle && room?.idle === false);
+    const { seen, until = 0 } = this.#refusal ?? {};
+    const hasRefused = seen === this.revision && this.#runtime.clock.monotonic() < until;
+    return !hasRefused && !(idle && this.record.room?.idle === false);
+  }
+
+  /** Notes that it has refused a call that was sent when its key had this revision. */
+  refused(seen: Revision): void {
+    this.#refusal = { seen, until: this.#runtime.clock.monotonic() + REFUSAL_MS };
   }
 
   /**
@@ -130,6 +143,17 @@ export class KnownAgent {
     });
     this.#probe = { connection, at: clock.monotonic(), failure };
     return this.#probe;
+  }
+
+  /** Asks a suspect in the background, so that it is used again, or reported as unreachable. */
+  recheck(tls: TlsFiles | undefined, store: Store): void {
+    const now = this.#runtime.clock.monotonic();
+    if (this.trust !== "suspect" || now < this.#recheckAt) return;
+    this.#recheckAt = now + RECHECK_MS;
+    void this.probe(tls).failure.then((error) => {
+      if (!error || !this.open || this.#retired) return;
+      return this.reportUnreachable(store, unavailable(this.text, error).message);
+    });
   }
 
   /** Records that this worker cannot reach the agent, at most once a second. Never rejects. */

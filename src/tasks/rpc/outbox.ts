@@ -2,26 +2,22 @@
  * What a call at an agent still has to send to its caller.
  *
  * A handler never waits for its caller. If the stream is blocked, because the network or the worker
- * is slow, only this much is kept: the newest progress, {@link LOG_BYTES_MAX} of log lines (the
- * oldest are dropped, and the log says how many), and the end. Once the stream has room again, they
- * are sent in the order lines, progress, end. So a call needs a bounded amount of memory, however
- * much its handler reports.
+ * is slow, only this much is kept: the newest progress, the last log lines (`call-log.ts`), and the
+ * end. Once the stream has room again, they are sent in the order lines, progress, end. So a call
+ * needs a bounded amount of memory, however much its handler reports.
  *
- * The same is kept while there is no caller. The next one always gets the newest progress and the
- * end, since nobody knows what had reached the one before.
+ * The next caller gets all of that again, since it is unknown what has reached the one before.
  */
 import { Metadata, type ServerWritableStream, type status } from "@grpc/grpc-js";
 import type { ErrorCode } from "../../base/errors.ts";
-import { logLines } from "../../task/log.ts";
+import { type CallLog, linesAfter } from "./call-log.ts";
 import {
   type AcceptedMessage,
+  BEGUN_TRAILER,
   type CallEvent,
   type CallRequest,
   CODE_TRAILER,
 } from "./protocol.ts";
-
-/** Approximate limit for the waiting log lines of a call, in bytes. */
-export const LOG_BYTES_MAX = 65_536;
 
 /** The server's side of a call's stream. */
 export type CallStream = ServerWritableStream<CallRequest, CallEvent>;
@@ -33,25 +29,31 @@ export interface Refusal {
   readonly text: string;
 }
 
-/** Ends a stream with a status. */
-export function refuse(stream: CallStream, { status, code, text }: Refusal): void {
+/** Ends a stream with a status. `notBegun`: the method has not begun, and never will. */
+export function refuse(stream: CallStream, refusal: Refusal, notBegun: boolean): void {
+  const { status, code, text } = refusal;
   const metadata = new Metadata();
   metadata.set(CODE_TRAILER, code);
+  if (notBegun) metadata.set(BEGUN_TRAILER, "no");
   stream.emit("error", { code: status, details: text, metadata });
 }
 
 /** Buffers the messages of one call. */
 export class Outbox {
   #stream: CallStream | undefined;
-  readonly #lines: string[] = [];
-  #bytes = 0;
-  #leftOut = 0;
+  readonly #log: CallLog;
+  /** How many lines of the log have been sent, or skipped. */
+  #linesSent = 0;
   /** The newest progress, and whether it still has to be sent. */
   #progress: CallEvent | undefined;
   #progressWaits = false;
   #end: CallEvent | undefined;
   #sent = false;
   #closed = false;
+
+  constructor(log: CallLog) {
+    this.#log = log;
+  }
 
   /** The result or failure, once there is one. */
   get last(): CallEvent | undefined {
@@ -60,7 +62,7 @@ export class Outbox {
 
   /** Approximate size of all that it keeps. */
   get bytes(): number {
-    return this.#bytes + bytesIn(this.#progress) + bytesIn(this.#end);
+    return this.#log.bytes + bytesIn(this.#progress) + bytesIn(this.#end);
   }
 
   /** Whether the result was sent to any caller. */
@@ -72,16 +74,17 @@ export class Outbox {
   attach(stream: CallStream, how: AcceptedMessage | undefined): void {
     this.#stream = stream;
     this.#progressWaits = this.#progress !== undefined;
+    if (stream.request.countsLog) this.#linesSent = 0;
     stream.on("drain", () => {
       if (stream === this.#stream) this.#flush();
     });
-    if (how) this.accept(how);
+    this.accept(how);
     this.#flush();
   }
 
   /** Tells the caller the state of the call. */
-  accept(accepted: AcceptedMessage): void {
-    this.#stream?.write({ event: "accepted", accepted });
+  accept(accepted: AcceptedMessage | undefined): void {
+    if (accepted) this.#stream?.write({ event: "accepted", accepted });
   }
 
   /** A caller is gone. Returns whether the call has no caller now. */
@@ -95,7 +98,7 @@ export class Outbox {
   dismiss(refusal: Refusal): void {
     const stream = this.#stream;
     this.#stream = undefined;
-    if (stream && !stream.cancelled) refuse(stream, refusal);
+    if (stream && !stream.cancelled) refuse(stream, refusal, false);
   }
 
   /** Sends the progress, unless a newer one replaces it first. */
@@ -108,16 +111,8 @@ export class Outbox {
 
   /** Sends lines of the log. */
   log(text: string): void {
-    if (this.#over || text === "") return;
-    // Only the end of a text that is too long.
-    for (const line of logLines(text.slice(-LOG_BYTES_MAX))) {
-      this.#lines.push(line);
-      this.#bytes += sizeOf(line);
-    }
-    while (this.#bytes > LOG_BYTES_MAX) {
-      this.#bytes -= sizeOf(this.#lines.shift() ?? "");
-      this.#leftOut += 1;
-    }
+    if (this.#end || text === "") return;
+    this.#log.add(text);
     this.#flush();
   }
 
@@ -129,17 +124,16 @@ export class Outbox {
   }
 
   /** Ends the call with a status; unsent messages are dropped. */
-  refuse(refusal: Refusal): void {
+  refuse(refusal: Refusal, notBegun: boolean): void {
     const stream = this.#stream;
     this.close();
-    if (stream) refuse(stream, refusal);
+    if (stream) refuse(stream, refusal, notBegun);
   }
 
-  /** Drops everything, because nobody listens any more. */
+  /** Sends nothing more, because the call will have no other caller. */
   close(): void {
     this.#closed = true;
     this.#stream = undefined;
-    this.#lines.length = 0;
     this.#progress = undefined;
     this.#end = undefined;
   }
@@ -152,7 +146,7 @@ export class Outbox {
     for (;;) {
       const stream = this.#stream;
       if (!stream || stream.writableNeedDrain) return;
-      const next = this.#next();
+      const next = this.#next(stream.request);
       if (next === undefined) return;
       stream.write(next);
       if (next !== this.#end) continue;
@@ -162,23 +156,20 @@ export class Outbox {
     }
   }
 
-  #next(): CallEvent | undefined {
-    if (this.#lines.length > 0) return { event: "log", log: { text: this.#takeLines() } };
+  #next(request: CallRequest): CallEvent | undefined {
+    if (this.#linesSent < this.#log.count) return this.#nextLines(request);
     const progress = this.#progressWaits ? this.#progress : undefined;
     this.#progressWaits = false;
     return progress ?? this.#end;
   }
 
-  #takeLines(): string {
-    const notice =
-      this.#leftOut === 0
-        ? []
-        : [`… ${this.#leftOut} lines were dropped: they came faster than they could be sent`];
-    const text = [...notice, ...this.#lines].join("\n");
-    this.#lines.length = 0;
-    this.#bytes = 0;
-    this.#leftOut = 0;
-    return text;
+  #nextLines({ countsLog }: CallRequest): CallEvent {
+    const tail = this.#log.from(this.#linesSent);
+    const log = countsLog
+      ? { text: tail.lines.join("\n"), call: tail.call, first: tail.first }
+      : { text: linesAfter(tail, this.#linesSent).join("\n") };
+    this.#linesSent = this.#log.count;
+    return { event: "log", log };
   }
 }
 
@@ -187,9 +178,4 @@ function bytesIn(message: CallEvent | undefined): number {
   if (message.event === "result") return message.result.output.byteLength;
   if (message.event === "progress") return message.progress.detail.byteLength;
   return Buffer.byteLength(JSON.stringify(message));
-}
-
-/** A character has up to three bytes in UTF-8. */
-function sizeOf(line: string): number {
-  return 3 * line.length + 1;
 }

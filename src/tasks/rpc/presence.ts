@@ -12,6 +12,7 @@
  *
  * If the process dies at any step, the lease expires and the key goes.
  */
+import { X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
 import { VERSION } from "../../base/version.ts";
@@ -41,8 +42,17 @@ export interface AgentPresence {
    * @throws what the store throws.
    */
   report(
-    changes: Pick<AgentRecord, "leaving" | "free" | "room" | "drained" | "freeWhileDrained">,
+    changes: Pick<
+      AgentRecord,
+      "leaving" | "free" | "room" | "drained" | "freeWhileDrained" | "certifiedUntil"
+    >,
   ): Promise<void>;
+}
+
+/** When the certificate of an agent expires, if it has one. */
+export function certificateOf({ tls }: ResolvedAgentOptions): Pick<AgentRecord, "certifiedUntil"> {
+  const { cert } = tls?.() ?? {};
+  return cert ? { certifiedUntil: Date.parse(new X509Certificate(cert).validTo) } : {};
 }
 
 /** A new id for one life of an agent. */
@@ -81,6 +91,7 @@ export async function register(
     ttlMs: leaseTtlMs,
     ...(options.callerGraceMs > 0 ? { keeps: true } : undefined),
     ...(await open(incarnation)),
+    ...certificateOf(options),
   };
   const session = await enter(store, { clock, random }, key, record);
   return {

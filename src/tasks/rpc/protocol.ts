@@ -13,6 +13,9 @@ export const MESSAGE_BYTES_MAX = 4_194_304;
 /** The trailer with one of etask's error codes. */
 export const CODE_TRAILER = "etask-code";
 
+/** The trailer that is `no` if the method has not begun, and never will. */
+export const BEGUN_TRAILER = "etask-begun";
+
 /** Asks an agent to run a method for one attempt. */
 export interface CallRequest {
   readonly protocol: number;
@@ -35,6 +38,9 @@ export interface CallRequest {
   readonly expiresAt?: number;
   readonly hasCodec?: boolean;
   readonly idempotencyKey?: string;
+  readonly byLabels?: boolean;
+  readonly mayMove?: boolean;
+  readonly countsLog?: boolean;
 }
 
 /** An error as it is transmitted. */
@@ -65,7 +71,10 @@ export type CallEvent =
       readonly event: "progress";
       readonly progress: { readonly percent: number; readonly detail: Buffer };
     }
-  | { readonly event: "log"; readonly log: { readonly text: string } }
+  | {
+      readonly event: "log";
+      readonly log: { readonly text: string; readonly call?: string; readonly first?: number };
+    }
   | { readonly event: "result"; readonly result: { readonly output: Buffer } }
   | { readonly event: "failure"; readonly failure: FailureMessage };
 

@@ -10,9 +10,12 @@
 import type { EtaskError } from "../../base/errors.ts";
 import { type Acceptance, isDown } from "../../task/acceptances.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
-import { type Snooze, snooze } from "../../task/define/task-kind.ts";
-import { type AgentChoice, beatKnowsCalls } from "../../task/read/live-agents.ts";
+import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
+import { encodeSelector, labelsText } from "../../task/node-selector.ts";
+import { isExpiredCertificate } from "../../task/nodes.ts";
+import { beatReleases } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
+import { wouldAccept } from "./choose-agent.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { hasEnded } from "./restarts.ts";
 import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
@@ -25,7 +28,7 @@ const POLL_LATE_MS = 3_600_000;
 const RESTART_MS = 30_000;
 /** How long an agent that does not publish its room is left alone. */
 const BUSY_MS = 1_000;
-/** How often a retried task checks whether its earlier call has ended. */
+/** How often a task checks whether its earlier call has ended, or widens its choice of nodes. */
 const EARLIER_CALL_MS = 2_000;
 
 const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
@@ -39,24 +42,29 @@ export interface Called {
 /** Postpones a task for which there is no live agent. */
 export async function untilPresent(call: CallOptions): Promise<Snooze> {
   const { choice, ifAbsent, directory } = call;
-  if (await hasEnded(call)) return untilBack(call);
+  const agent = typeof choice === "string" ? choice : undefined;
+  if (agent && (await hasEnded(call))) return untilBack(call, agent);
   const text = `no live agent ${choiceText(choice)}`;
   if (ifAbsent === "fail") throw new AgentAbsentError(`There is ${text}.`);
-  const known = typeof choice === "string" ? directory.get(choice) : undefined;
+  const known = agent === undefined ? undefined : directory.get(agent);
   // An agent that has come meanwhile must refuse the wait, so it does not count as seen.
   const seen = known && !known.open ? known.revision : 0;
-  return { ...(await inLine(call, text, { seen })), unbegun: true };
+  return { ...(await inLine(call, text, { agent, seen })), unbegun: true };
 }
 
-/** Postpones a retried task while its node has a call from before the retry, or is down by it. */
-export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Promise<Snooze> {
-  await call.directory.listed();
-  const seen = call.directory.get(earlier.agent)?.revision ?? 0;
-  const reason = `its earlier call at agent ${earlier.agent} to end`;
+/** Postpones a task while a node runs an earlier call of it, or is down by one. */
+export async function untilCallEnds(given: CallOptions, earlier: Acceptance): Promise<Snooze> {
+  const { directory, choice } = given;
+  const { agent } = earlier;
+  const call =
+    typeof choice === "string" ? given : { ...given, choice: { labels: {}, only: agent } };
+  await directory.listed();
+  const seen = directory.get(agent)?.revision ?? 0;
+  const reason = `its earlier call at agent ${agent} to end`;
   const wait =
     isDown(earlier) && seen === 0
-      ? await untilBack(call)
-      : await inLine(call, reason, { seen }, EARLIER_CALL_MS);
+      ? await untilBack(call, agent)
+      : await inLine(call, reason, { agent, seen }, EARLIER_CALL_MS);
   return { ...wait, unbegun: true };
 }
 
@@ -67,61 +75,60 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   const cause = (isRefused ? error.cause : error) as EtaskError;
   if (context.signal.aborted) throw cause;
   if (isRefused && cause instanceof DecodeFailedError) context.calls?.waitForKey(cause);
+  const others = directory.find(choice).filter((other) => other !== called?.agent);
   const isBusy = cause?.code === "AGENT_BUSY";
-  if (!isBusy && !LOSSES.has(cause?.code)) throw cause;
-  if (!isBusy && !call.isRecorded && (await hasEnded(call))) return untilBack(call);
+  // Other faults of TLS are in the task's options, unless it can reach another node with them.
+  const isDenied =
+    isRefused &&
+    cause.code === "RPC_DENIED" &&
+    (isExpiredCertificate(cause.message) || others.some((it) => it.open && it.trust !== "suspect"));
+  if (!isBusy && !isDenied && !LOSSES.has(cause?.code)) throw cause;
+  if (!isBusy && !call.isRecorded && (await hasEnded(call)))
+    return untilBack(call, choice as string);
   if (!isRefused) context.calls?.requireRepeatable(`its call was interrupted (${cause.message})`);
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
-  const isOther = (other: KnownAgent) => other !== called?.agent && other.isReady(context.idle);
-  const wait =
-    called && !directory.find(choice).some(isOther)
-      ? await untilReady(cause, call, called)
-      : snooze(0, "another agent");
+  if (isBusy) called?.agent.refused(called.seen);
+  const isCut = isDenied || cause.code === "RPC_UNAVAILABLE";
+  const canMove = !called || others.some((other) => wouldAccept(other, call));
+  if (isCut && !canMove && call.ifAbsent === "fail") throw cause;
+  if (isCut) await called?.agent.reportUnreachable(context.store, cause.message);
+  const wait = canMove ? snooze(0, "another agent") : await untilReady(call, called, isBusy, isCut);
   return isRefused ? { ...wait, unbegun: true } : { ...wait, stopped };
 }
 
-async function untilReady(cause: EtaskError, call: CallOptions, called: Called): Promise<Snooze> {
-  const { agent, seen } = called;
-  if (cause.code === "AGENT_BUSY") {
-    const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${agent.name}`;
-    if (agent.record.free === undefined) return snooze(BUSY_MS, reason);
-    return inLine(call, reason, { seen });
-  }
-  if (cause.code !== "RPC_UNAVAILABLE") {
-    return inLine(call, `agent ${agent.name} to be back`, { seen }, RESTART_MS);
-  }
-  if (call.ifAbsent === "fail") throw cause;
-  await agent.reportUnreachable(call.context.store, cause.message);
-  return inLine(call, `agent ${agent.name} to be reachable`, { seen, unreachable: true });
+function untilReady(call: CallOptions, called: Called, isBusy: boolean, isCut: boolean) {
+  const { name, record } = called.agent;
+  const wait = { agent: name, seen: called.seen };
+  if (isCut) return inLine(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
+  if (!isBusy) return inLine(call, `agent ${name} to be back`, wait, RESTART_MS);
+  const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${name}`;
+  return record.free === undefined ? snooze(BUSY_MS, reason) : inLine(call, reason, wait);
 }
 
-/** Postpones a task that has ended an agent which records no calls, until that is back. */
-function untilBack(call: CallOptions): Promise<Snooze> {
-  const name = call.choice as string;
-  const seen = call.directory.get(name)?.revision ?? 0;
-  return inLine(call, `agent ${name} to be back`, { seen }, RESTART_MS);
+/** Postpones a task that has ended an agent, until that is back. */
+function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
+  const seen = call.directory.get(agent)?.revision ?? 0;
+  return inLine(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);
 }
 
 /** Postpones a task until an agent that it may call has room, or for at most `mostMs`. */
 async function inLine(
-  { directory, choice, context }: CallOptions,
+  { directory, choice: wanted, context }: CallOptions,
   reason: string,
-  wait: { readonly seen: number; readonly unreachable?: true },
+  wait: Omit<AgentWait, "choice">,
   mostMs = POLL_LATE_MS,
 ): Promise<Snooze> {
-  const late = (await beatKnowsCalls(context.store)) ? mostMs : POLL_SOON_MS;
-  // An agent with these labels may have registered just now, and there is no key to guard against
-  // that.
-  const soon = POLL_SOON_MS * 2 ** Math.min(1 + (context.calls?.refused ?? 0), 10);
+  const choice = typeof wanted === "string" ? wanted : encodeSelector(wanted);
+  const isNarrowed = typeof wanted !== "string" && (wanted.only ?? wanted.except) !== undefined;
+  const lateMs = (await beatReleases(context.store, choice)) ? mostMs : POLL_SOON_MS;
   const spread = 0.75 + 0.5 * directory.runtime.random.next();
-  const delayMs = Math.round(Math.min(late, typeof choice === "string" ? late : soon) * spread);
+  const delayMs = Math.round(Math.min(lateMs, isNarrowed ? EARLIER_CALL_MS : lateMs) * spread);
   const forgottenSeen = context.calls?.forgottenSeen;
   return { ...snooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
 }
 
-function choiceText(choice: AgentChoice): string {
+function choiceText(choice: CallOptions["choice"]): string {
   if (typeof choice === "string") return `named ${choice}`;
-  const labels = Object.entries(choice.labels).map(([name, value]) => `${name}=${value}`);
-  return `with the labels ${labels.join(", ")}`.slice(0, 300);
+  return `with the labels ${labelsText(choice.labels)}`.slice(0, 300);
 }

@@ -149,7 +149,7 @@ export async function hasEnded(call: CallOptions): Promise<boolean> {
   if (typeof choice !== "string") return false;
   const restart = await readRestart(context.store, choice, context.id);
   if (!restart || restart.edition !== context.edition) return false;
-  const deadline = await deadlineOfCall(call);
+  const deadline = await deadlineOfCall(call, choice);
   if (directory.runtime.clock.now() <= deadline) return true;
   const by = new Date(deadline).toISOString();
   throw new AgentNotBackError(
@@ -158,8 +158,11 @@ export async function hasEnded(call: CallOptions): Promise<boolean> {
 }
 
 /** When the agent that a task has ended must be back. Starts that time, unless it has begun. */
-export async function deadlineOfCall({ choice, context, directory }: CallOptions): Promise<number> {
-  const entry = await context.store.get(restartKey(choice as string, context.id));
+export async function deadlineOfCall(
+  { context, directory }: CallOptions,
+  agent: string,
+): Promise<number> {
+  const entry = await context.store.get(restartKey(agent, context.id));
   return restartDeadline(context.store, entry, directory.runtime.clock.now());
 }
 

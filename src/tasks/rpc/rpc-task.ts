@@ -20,8 +20,9 @@ import type { AgentChoice } from "../../task/read/live-agents.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import type { CallOptions } from "./agent-link.ts";
 import { callAgent } from "./call-agent.ts";
-import { chooseAgent } from "./choose-agent.ts";
-import { followRecorded, isRecordOf, mustAwaitCall, recordOf } from "./follow-call.ts";
+import { chooseAgent, narrowChoice } from "./choose-agent.ts";
+import { readEarlierCalls } from "./earlier-calls.ts";
+import { followRecorded } from "./follow-call.ts";
 import { encodeValue } from "./protocol.ts";
 import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
 
@@ -107,11 +108,6 @@ export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = I
     ...options
   } = given;
   requireRoute(agent);
-  if (options.whileDrained && typeof agent === "object") {
-    throw new InvalidOptionsError(
-      "whileDrained does not work with labels. Set agent to a name, or remove whileDrained.",
-    );
-  }
   requireTaskName(method, "method");
   requireOneOf("ifAbsent", ifAbsent, ["wait", "fail"]);
   requireSchema(output);
@@ -152,10 +148,13 @@ function checkedBy<In, Out, Progress>(output: StandardSchemaV1<unknown, Out>, me
 async function runAt<Input>(
   { agent: given, ...route }: Route<Input>,
   input: Input,
-  context: TaskContext<never>,
+  context: CallOptions["context"],
   beforeCall?: () => unknown,
 ): Promise<unknown> {
-  const choice = typeof given === "function" ? requireChoice(given(input)) : given;
+  const asked = typeof given === "function" ? requireChoice(given(input)) : given;
+  const { calls } = context;
+  const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
+  const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
   const directory = AgentDirectory.of(context.store);
   const done = directory.use();
   try {
@@ -166,19 +165,23 @@ async function runAt<Input>(
   }
 }
 
-async function run(options: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
-  const { choice, context } = options;
-  const record = await recordOf(options);
-  if (record && isRecordOf(options, record)) {
-    const stopped = (error: unknown) => putOff(error, { ...options, isRecorded: true });
-    return followRecorded(options, record).catch(stopped);
+async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
+  const { calls } = given.context;
+  const { records, followed, awaited } = await readEarlierCalls(given);
+  if (calls?.isRepeat || followed) await calls?.recallLog();
+  if (followed) {
+    const stopped = (error: unknown) => putOff(error, { ...given, isRecorded: true });
+    return followRecorded(given, followed).catch(stopped);
   }
-  const ending = ifExpired(options) ?? (await ifForgotten(options));
+  const ending = ifExpired(given) ?? (await ifForgotten(given));
   if (ending) return ending;
-  if (record && mustAwaitCall(options, record)) return untilCallEnds(options, record);
+  if (awaited) return untilCallEnds(given, awaited);
+  const options = { ...given, choice: await narrowChoice(given, records) };
   const agent = await chooseAgent(options);
   if (!agent) return untilPresent(options);
-  const isRecorded = typeof choice === "string" && !!context.calls && !!agent.record.records;
+  // A worker of 0.4.0 that took over a call by labels would start it again on another node.
+  const isFollowed = typeof options.choice === "string" || !calls?.hasOlderPeers;
+  const isRecorded = isFollowed && !!calls && !!agent.record.records;
   const [call, called] = [
     { ...options, isRecorded },
     { agent, seen: agent.revision },
@@ -189,7 +192,7 @@ async function run(options: CallOptions, beforeCall?: () => unknown): Promise<un
     if (forgotten) return forgotten;
     const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
-    const seen = record?.revision ?? 0;
+    const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
     return await callAgent(call, agent, seen).catch((error) => putOff(error, call, called));
   } finally {
     agent.end();

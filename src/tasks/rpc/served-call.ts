@@ -2,13 +2,12 @@
  * One call at an agent, from its admission to the end of its handler, and beyond.
  *
  * Its caller is one attempt at a task. When the connection breaks because the caller is gone,
- * either the handler is told to stop immediately, or the call is kept, which happens if the task is
- * for this agent only. A kept call continues without a caller until the next attempt takes it over.
- * It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the store
- * says that the task is over; while the store does not answer, it continues.
+ * either the handler is told to stop immediately, or the call is kept, which happens if the task's
+ * next attempt will come here. A kept call continues without a caller until that attempt takes it
+ * over. It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the
+ * store says that the task is over; while the store does not answer, it continues.
  */
 import { createHash } from "node:crypto";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { untilOver } from "../../base/async/within.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
@@ -20,6 +19,8 @@ import { FinalError, type TaskFailure } from "../../task/failure.ts";
 import { requireLogText } from "../../task/log.ts";
 import { AgentEnd, type AgentEndDeps } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
+import { CallLog } from "./call-log.ts";
+import { type CallChange, type CallState, isBegun, nextState, reportOf } from "./call-state.ts";
 import { failureMessage } from "./failure-message.ts";
 import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
 import { type CallRequest, decodeValue, encodeValue } from "./protocol.ts";
@@ -28,6 +29,7 @@ import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./r
 
 /** How often the store is asked about the task of a call without a caller. */
 const POLL_MS = 2_000;
+const ID_BYTES = 6;
 
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndDeps {
@@ -37,33 +39,40 @@ export interface KeepOptions extends AgentEndDeps {
   readonly isWanted: (request: CallRequest) => Promise<boolean>;
 }
 
-/** A call that this agent has accepted. */
+/** A call that this agent has taken on. */
 export class ServedCall {
-  readonly #deps: KeepOptions & { announced(): void };
+  /** Its task has `whileDrained`. */
+  isExempt = false;
+  readonly #deps: KeepOptions;
   #request: CallRequest;
-  /** Whether it waits for the end of an older call. */
-  #waits: boolean;
-  readonly #outbox = new Outbox();
+  #state: CallState = "offered";
+  readonly #log: CallLog;
+  readonly #outbox: Outbox;
   readonly #abort = new AbortController();
-  readonly #done = createDeferred<void>();
   /** Ends the wait for another caller. */
   #caller: AbortController | undefined;
-  #isOver = false;
-  /** Set once the method has announced that it ends the agent. */
+  /** Set while it is rebooting. */
   #end: AgentEnd | undefined;
-  /** Its caller is told that it is accepted. That waits for its record, if it has one. */
-  #isAccepted: boolean;
-  /** It has passed all checks, and can no longer be dropped. */
-  hasBegun = false;
-  /** How the method has ended; `undefined` if it has not, or ends the agent. */
-  outcome: MethodEnd | undefined;
 
-  constructor(stream: CallStream, options: KeepOptions & { announced(): void }, waits = false) {
+  constructor(stream: CallStream, options: KeepOptions) {
     this.#deps = options;
     this.#request = stream.request;
-    this.#waits = waits;
-    this.#isAccepted = !this.isRecorded;
+    this.#log = new CallLog(options.random.hex(ID_BYTES));
+    this.#outbox = new Outbox(this.#log);
     this.#listen(stream);
+  }
+
+  get state(): CallState {
+    return this.#state;
+  }
+
+  /** Changes the state, and reports it to the caller. Returns false if that is too late. */
+  change(change: CallChange): boolean {
+    const before = this.#state;
+    this.#state = nextState(before, change);
+    if (this.#state === before) return false;
+    if (this.#state !== "ended") this.#outbox.accept(reportOf(this.#state));
+    return true;
   }
 
   /** The request of the newest attempt; after the end of a kept call, with a digest as input. */
@@ -74,11 +83,6 @@ export class ServedCall {
   /** Aborts when the call must stop. */
   get signal(): AbortSignal {
     return this.#abort.signal;
-  }
-
-  /** Resolves when the handler has ended, or will never start. */
-  get done(): Promise<void> {
-    return this.#done.promise;
   }
 
   /** Approximate size of what it keeps after its end; `undefined` if it has no outcome. */
@@ -103,11 +107,6 @@ export class ServedCall {
     return Boolean(expiresAt) && this.#deps.clock.now() >= Number(expiresAt);
   }
 
-  /** Whether the method has announced that it ends the agent. */
-  get endsAgent(): boolean {
-    return this.#end !== undefined;
-  }
-
   /** Whether a caller was sent the end of the method. */
   get isSent(): boolean {
     return this.#outbox.sent;
@@ -116,11 +115,13 @@ export class ServedCall {
   /** Whether this call, running or finished, does what another one asks for. */
   isFor(request: CallRequest): boolean {
     const { method, input, edition, outcomes, fence } = this.#request;
+    if (this.#state === "refused") return false;
+    const isOver = this.#state === "ended";
     // The attempt of a recorded call follows it to its end, even if it was told to stop.
-    const isFollowed = this.isRecorded && !this.#isOver && outcomes === request.outcomes;
+    const isFollowed = this.isRecorded && !isOver && outcomes === request.outcomes;
     if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
     if (request.method !== method || request.edition !== edition) return false;
-    if (!(this.#isOver ? digestOf(request.input) : request.input).equals(input)) return false;
+    if (!(isOver ? digestOf(request.input) : request.input).equals(input)) return false;
     const { last, sent } = this.#outbox;
     // If an outcome was recorded since, a caller may have acted on this result already.
     if (!last || fence === request.fence || outcomes === request.outcomes) return true;
@@ -143,30 +144,39 @@ export class ServedCall {
     this.#caller?.abort();
   }
 
-  /** Tells the caller that the call has ended, whatever the handler does. */
+  /** Ends the caller's stream. A method that runs goes on; any other will not begin. */
   refuse(refusal: Refusal): void {
-    this.#outbox.refuse(refusal);
+    if (!isBegun(this.#state)) this.change("refuse");
+    this.#outbox.refuse(refusal, this.#state === "refused");
+    if (this.#state === "refused") this.#caller?.abort();
   }
 
-  /** Drops the call before its handler has started. */
-  drop(refusal: Refusal): void {
-    this.refuse(refusal);
-    this.#over();
+  /** Why the method of a call that was told to stop will not begin; `undefined` for other calls. */
+  get abortRefusal(): Refusal | undefined {
+    const error = this.signal.reason as CallAbortedError | undefined;
+    return error && (STOPS[error.reason] ?? busy(error.message));
   }
 
-  /** Tells the caller that the call is recorded. Resolves when that has been sent. */
-  accept(): Promise<void> {
-    this.#waits = false;
-    this.#isAccepted = true;
-    this.#outbox.accept({});
-    // The method may block the event loop.
-    return nextTurn(this.#deps.clock);
+  /**
+   * Runs the method, unless the call was refused, and tells the caller its outcome. Resolves to
+   * what its record is to say; to `undefined` if it ends the agent. Never rejects.
+   */
+  async run(method: AgentMethod): Promise<MethodEnd | undefined> {
+    if (!this.change("begin")) return { is: "stopped" };
+    // The message must be out before a method blocks the event loop.
+    await nextTurn(this.#deps.clock);
+    const end = await this.#call(method);
+    if (!end) this.refuse(GONE);
+    this.change("end");
+    this.#caller?.abort();
+    // An ended call only has to recognize its input, which may be large.
+    if (this.isKept) this.#request = { ...this.#request, input: digestOf(this.#request.input) };
+    // Beside a result of the largest size, the lines would not fit into a commit.
+    const fits = this.#outbox.bytes <= PAYLOAD_BYTES_MAX;
+    return end && { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
   }
 
-  /** Runs the handler and tells the caller its outcome. Never rejects. */
-  async run(method: AgentMethod): Promise<void> {
-    this.#waits = false;
-    this.hasBegun = true;
+  async #call(method: AgentMethod): Promise<MethodEnd | undefined> {
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
@@ -175,52 +185,39 @@ export class ServedCall {
       const returned = await outside(() => method(input, this.#context()));
       const result = payloadOf(returned, RESULT_RULES);
       await this.#end?.follow(result, this.signal);
-      if (this.#end) return this.refuse(GONE);
-      this.outcome = { is: "result", result };
+      if (this.#end) return undefined;
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
+      return { is: "result", result };
     } catch (error) {
-      if (await this.#end?.isUnderWay(this.signal)) this.refuse(GONE);
-      else this.#threw(error);
-    } finally {
-      this.#over();
+      return (await this.#end?.isUnderWay(this.signal)) ? undefined : this.#threw(error);
     }
   }
 
-  #threw(error: unknown): void {
+  #threw(error: unknown): MethodEnd {
     const reason = this.signal.aborted
       ? (this.signal.reason as CallAbortedError).reason
       : undefined;
     const stop =
       reason && (STOPS[reason] ?? (this.isRecorded ? RECORDED_STOPS[reason] : undefined));
     if (stop) {
-      this.outcome = { is: "stopped" };
       this.refuse(stop);
-      return;
+      return { is: "stopped" };
     }
     const isLeft = reason === "disconnected" && this.isRecorded;
     const failure = failureMessage(isLeft ? withoutWorker(error) : error);
-    this.outcome = { is: "failure", failure: failure as TaskFailure };
     this.#outbox.end({ event: "failure", failure });
-  }
-
-  #over(): void {
-    // An ended call only has to recognize its input, which may be large.
-    if (this.isKept) this.#request = { ...this.#request, input: digestOf(this.#request.input) };
-    this.#isOver = true;
-    this.#caller?.abort();
-    this.#done.resolve();
+    return { is: "failure", failure: failure as TaskFailure };
   }
 
   #listen(stream: CallStream): void {
     // gRPC also emits this after a regular end, where it is harmless.
     stream.on("cancelled", () => this.#disconnected(stream));
-    const how = { waits: this.#waits, endsAgent: this.endsAgent };
-    this.#outbox.attach(stream, this.#isAccepted || this.#waits ? how : undefined);
+    this.#outbox.attach(stream, reportOf(this.#state));
     if (stream.cancelled) this.#disconnected(stream);
   }
 
   #disconnected(stream: CallStream): void {
-    if (!this.#outbox.detach(stream) || this.#isOver) return;
+    if (!this.#outbox.detach(stream) || this.#state === "ended") return;
     if (this.isKept) this.#awaitCaller();
     else {
       if (!this.isRecorded) this.#outbox.close();
@@ -274,8 +271,7 @@ export class ServedCall {
         const end = new AgentEnd(this.#deps, this.request, options.within ?? "10m");
         await end.promise(this.signal);
         this.#end = end;
-        this.#deps.announced();
-        this.#outbox.accept({ endsAgent: true });
+        this.change("announce");
       },
     };
   }

@@ -27,6 +27,7 @@ import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
 import { OutcomeUnknownError } from "../../task/failure.ts";
 import { acceptanceKey, callOrder } from "../../task/keys/call-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { readLogRecords } from "../../task/log.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { markBegun } from "./at-most-once.ts";
@@ -35,6 +36,8 @@ import { waitForKey } from "./missing-key.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
 const POLL_MS = 500;
+/** Most calls whose lines are counted: a handler may call several agents at once. */
+const RELAYED_MAX = 64;
 
 /** An outcome was refused, because a record has changed since the attempt read it. */
 export class RecordChanged extends Error {
@@ -83,8 +86,25 @@ export class AttemptCalls implements AgentCalls {
     return this.facts?.accepted ?? this.#run.attempt.state.accepted ?? 0;
   }
 
-  get refused(): number {
-    return this.#run.attempt.state.refused ?? 0;
+  get isRepeat(): boolean {
+    const { attempt, generation = 1, accepted } = this.#run.attempt.state;
+    return attempt > 1 || generation > 1 || accepted !== undefined;
+  }
+
+  get agents(): string[] {
+    return [...this.#calls.keys()];
+  }
+
+  get reserved(): string | undefined {
+    return this.#run.attempt.state.reserved;
+  }
+
+  get whileDrained(): true | undefined {
+    return this.#run.spec?.whileDrained ? true : undefined;
+  }
+
+  get hasOlderPeers(): boolean {
+    return this.#deps.hasOlderPeers();
   }
 
   requireRepeatable(why: string): void {
@@ -149,6 +169,26 @@ export class AttemptCalls implements AgentCalls {
     this.facts = { agent, accepted: Math.max(begun, this.begun) };
     this.#run.hasBegun = true;
     this.#run.output.progress.calledAt(agent);
+  }
+
+  async recallLog(): Promise<void> {
+    const { store, runtime } = this.#deps;
+    const { attempt, output, signal } = this.#run;
+    if (!attempt.state.logged || output.relayed) return;
+    const read = () => readLogRecords(new StoreSince(store, attempt.fence), attempt.id);
+    const records = await untilAnswered(read, runtime, signal);
+    output.relayed ??= records.findLast(({ relayed }) => relayed)?.relayed;
+  }
+
+  linesOf(call: string): number {
+    const { relayed = {} } = this.#run.output;
+    return Object.hasOwn(relayed, call) ? (relayed[call] as number) : 0;
+  }
+
+  logged(call: string, lines: number): void {
+    const { output } = this.#run;
+    const others = Object.entries(output.relayed ?? {}).filter(([other]) => other !== call);
+    output.relayed = Object.fromEntries([...others, [call, lines]].slice(-RELAYED_MAX));
   }
 
   rest(): () => Promise<void> {

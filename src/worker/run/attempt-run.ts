@@ -35,6 +35,7 @@ export interface AttemptRunDeps {
   /** The lease time of the worker. */
   readonly leaseTtlMs?: number;
   readonly streamBytesMax?: number | undefined;
+  hasOlderPeers(): boolean;
 }
 
 /** Callbacks of an {@link AttemptRun}. */

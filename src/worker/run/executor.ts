@@ -83,9 +83,7 @@ import { judgedNow, retryAtVerdict, snoozeVerdict, totalTimeoutVerdict } from ".
 import { endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
-interface ExecutorDeps
-  extends OutcomeRecorderDeps,
-    Pick<StepsWorker, "rehearsal" | "leaseLost" | "hasOlderPeers"> {
+interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
   readonly registry: Pick<Registry, "find">;
   readonly host: Host;
   /** The app's middleware, called around every attempt. */

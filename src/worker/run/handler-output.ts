@@ -31,6 +31,8 @@ interface OutputRun extends HeldAttempt {
 /** The outputs of a handler in one attempt. */
 export class HandlerOutput {
   readonly progress: ProgressReporter;
+  /** Stored with each write of the log. */
+  relayed: LogRecord["relayed"];
   readonly #deps: OutputDeps;
   readonly #run: OutputRun;
   #log: LogWriter | undefined;
@@ -53,7 +55,8 @@ export class HandlerOutput {
   log(text: string): void {
     requireLogText(text);
     if (this.#isClosed || this.#repeats()) return;
-    const events = { stale: () => this.#run.lose("log"), told: () => this.#outputCountInLog() };
+    const counts = () => ({ told: this.#outputCountInLog(), relayed: this.relayed });
+    const events = { stale: () => this.#run.lose("log"), counts };
     this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
     this.#log.add(text);
   }

@@ -50,8 +50,8 @@ export interface LogDeps {
   readonly giveUp: AbortSignal;
   /** Called when the store refused a write because the attempt has lost its task. */
   stale(): void;
-  /** For a task with steps: what a replay need not log again, given all lines so far. */
-  told(): LogRecord["told"];
+  /** What a replay or an agent's next caller need not log again, given all lines so far. */
+  counts(): { readonly told: LogRecord["told"]; readonly relayed: LogRecord["relayed"] };
 }
 
 /** Writes the log of one attempt. */
@@ -159,9 +159,14 @@ export class LogWriter {
 
   #write({ chunk, first, lines }: Piece): Write {
     const before = this.#before ?? { chunk: 0, line: 0 };
-    const told = this.#deps.told();
+    const { told, relayed } = this.#deps.counts();
     const place = { chunk: before.chunk + chunk, first: before.line + first };
-    const record: LogRecord = { ...place, lines, ...(told && { told }) };
+    const record: LogRecord = {
+      ...place,
+      lines,
+      ...(told && { told }),
+      ...(relayed && { relayed }),
+    };
     return put(logKey(this.#held.attempt.id, record.chunk), encodeRecord(record));
   }
 

@@ -107,6 +107,18 @@ export const agentDescriptor: object = {
                     "idempotencyKey": {
                       "type": "string",
                       "id": 20
+                    },
+                    "byLabels": {
+                      "type": "bool",
+                      "id": 21
+                    },
+                    "mayMove": {
+                      "type": "bool",
+                      "id": 22
+                    },
+                    "countsLog": {
+                      "type": "bool",
+                      "id": 23
                     }
                   }
                 },
@@ -174,6 +186,14 @@ export const agentDescriptor: object = {
                     "text": {
                       "type": "string",
                       "id": 1
+                    },
+                    "call": {
+                      "type": "string",
+                      "id": 2
+                    },
+                    "first": {
+                      "type": "uint64",
+                      "id": 3
                     }
                   }
                 },
