@@ -2,10 +2,11 @@ import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
+import { isUnderWay, listAcceptances } from "../../task/acceptances.ts";
 import { LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/limit-record.ts";
-import { listNodePermits, nodePermitText } from "../../task/read/node-permits.ts";
+import { listNodePermits, type NodePermit, nodePermitText } from "../../task/read/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import { keyOption } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
@@ -48,10 +49,18 @@ export async function whyLimited(
       if (!lack) return undefined;
       const holders = await holdersOf(store, limit);
       const facts = { before, leftMs: lack.until - now };
-      const full = fullReason(book.inForce(limit), book.numberOf(limit), holders, facts);
+      const fullOf = (some: readonly LimitHolder[]) =>
+        fullReason(book.inForce(limit), book.numberOf(limit), some, facts);
+      const full = fullOf(holders);
       if (limit.kind === "starts") return full;
-      const atNodes = await nodeReason(store, limit, full);
-      if (atNodes) return atNodes;
+      const atNodes = await permitsAtNodes(store, limit, holders);
+      if (atNodes[0]) {
+        const { text } = fullOf(holders.map(({ id }) => ({ id })));
+        // A higher limit is no remedy: it would take down more nodes.
+        const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
+        const remedy = `etask agents get ${atNodes[0].node}`;
+        return because("limit", texts.join(". "), remedy, aboutOf(limit.name, limit.key));
+      }
       if (await circle.shuts(limit, id)) return stalled(full, DEADLOCK);
       if (holders[0]?.hangsIn) {
         const advice = "If the handler does not return, restart that worker to free the permit";
@@ -65,20 +74,23 @@ export async function whyLimited(
   return found.toSorted((a, b) => Number(isShut(b)) - Number(isShut(a)));
 }
 
-/** If nodes hold permits, a higher limit is no remedy: it would take down more of them. */
-async function nodeReason(
+/** The permits that nodes hold, also those of handlers that only wait for their methods to stop. */
+async function permitsAtNodes(
   store: Store,
   { name, key }: LimitRecord,
-  full: WhyReason,
-): Promise<WhyReason | undefined> {
-  const about = aboutOf(name, key);
-  const permits = (await listNodePermits(store))
+  holders: readonly LimitHolder[],
+): Promise<NodePermit[]> {
+  const about = { limit: name, key: aboutOf(name, key).key };
+  const held = (await listNodePermits(store))
     .filter((permit) => permit.limit === name && permit.key === about.key)
     .toSorted((a, b) => Number(b.overdue) - Number(a.overdue));
-  const [first] = permits;
-  if (!first) return undefined;
-  const text = [full.text, ...permits.slice(0, 3).map(nodePermitText)].join(". ");
-  return because("limit", text, `etask agents get ${first.node}`, about);
+  const hanging = new Set(holders.flatMap(({ id, hangsIn }) => (hangsIn ? id : [])));
+  const calls = hanging.size > 0 ? (await listAcceptances(store)).filter(isUnderWay) : [];
+  const awaited = calls.filter(({ id }) => hanging.has(id));
+  return [
+    ...held,
+    ...awaited.map(({ agent, id }) => ({ ...about, node: agent, task: id, overdue: false })),
+  ];
 }
 
 function isShut({ code }: WhyReason): boolean {
