@@ -1,13 +1,15 @@
 /**
- * `npm run bench -- agents [--store URL --kills N --calls N --absent N]`: how soon a call at an
- * agent that dies hears of it, how many calls a worker and an agent pass, and what tasks cost the
- * others whose agents are off.
+ * `npm run bench -- agents [--store URL --kills N --calls N --rounds N --absent N]`: how soon a
+ * call at an agent that dies hears of it, how many calls a worker and an agent pass, what their
+ * records cost, and what tasks cost the others whose agents are off.
  *
  * Loss: an agent process with a lease of 5 s has a call and is ended with SIGKILL; the time until
  * the call has failed with AGENT_GONE is taken, as the worker of this process sees it. Calls: as
- * many tasks as said, whose method returns at once, by one worker with concurrency 200. Absent: the
- * time of calls one after the other, alone, while so many tasks for 30 absent agents come, and when
- * these wait; then the processor time and the writes of ten seconds in which nothing else happens.
+ * many tasks as said, whose method returns at once, by one worker with concurrency 200; then 200
+ * calls one after the other. That is done by name, by labels, and by labels at an agent that
+ * records nothing, in alternating rounds. Absent: the time of calls one after the other, alone,
+ * while so many tasks for 30 absent agents come, and when these wait; then the processor time and
+ * the writes of ten seconds in which nothing else happens.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -29,6 +31,7 @@ const { values, number } = readOptions(import.meta.url, {
   store: { type: "string" },
   kills: { type: "string", default: "10" },
   calls: { type: "string", default: "5000" },
+  rounds: { type: "string", default: "3" },
   absent: { type: "string", default: "30000" },
 });
 const directory = await mkdtemp(join(tmpdir(), "etask-bench-"));
@@ -44,24 +47,26 @@ const hold = rpcTask<void>({ name: "hold", agent: name, method: "hold" }).derive
   },
 });
 const echo = rpcTask<number>({ name: "echo", agent: name, method: "echo" });
+const labels = { bench: name };
+const any = rpcTask<number>({ name: "any", agent: { labels }, method: "echo" });
 const off = rpcTask<number>({ name: "off", agent: (n) => `off-${n % 30}`, method: "echo" });
 
 try {
   console.log(`store ${url.replace(/\/\/[^@/]*@/, "//")}`);
-  await using app = await createApp({ store: url, tasks: [hold, echo, off] });
+  await using app = await createApp({ store: url, tasks: [hold, echo, any, off] });
   await using worker = app.createWorker({ concurrency: CONCURRENCY });
   await worker.start();
   await measureLoss(number("kills", 0, 1_000));
-  await measureCalls(number("calls", 1, 1_000_000));
+  await measureCalls(number("calls", 1, 1_000_000), number("rounds", 1, 100));
   const absent = number("absent", 0, 1_000_000);
   if (absent > 0) await measureAbsent(app.store, absent);
 } finally {
   await rm(directory, { recursive: true, force: true });
 }
 
-async function startAgent(): Promise<ChildProcess> {
+async function startAgent(records = true): Promise<ChildProcess> {
   const program = new URL("./agents-agent.ts", import.meta.url);
-  const args = [url, name, String(TTL_MS)];
+  const args = [url, name, String(TTL_MS), records ? "yes" : "no"];
   const agent = fork(program, args, { execArgv: ["--import", "tsx"] });
   await once(agent, "message");
   return agent;
@@ -83,15 +88,39 @@ async function measureLoss(kills: number): Promise<void> {
   say(`AGENT_GONE after SIGKILL, lease ${TTL_MS} ms, ${kills} times [ms]`, spreadOf(times));
 }
 
-async function measureCalls(count: number): Promise<void> {
-  const agent = await startAgent();
-  const handles = await echo.delayMany(Array.from({ length: count }, (_, index) => index));
-  const startedAt = performance.now();
-  await Promise.all(handles.map((handle) => handle.result({ timeout: "5m" })));
-  const perSecond = (count * 1_000) / (performance.now() - startedAt);
-  agent.kill("SIGTERM");
-  await once(agent, "exit");
-  say(`calls, one worker, ${CONCURRENCY} at once [1/s]`, { median: perSecond });
+async function measureCalls(count: number, rounds: number): Promise<void> {
+  const ways = [
+    { title: "by name", task: echo, records: true },
+    { title: "by labels", task: any, records: true },
+    { title: "by labels, not recorded", task: any, records: false },
+  ].map((way) => ({ ...way, rates: [] as number[], times: [] as number[] }));
+  for (let round = 0; round < rounds; round += 1) {
+    for (const { task, records, rates, times } of ways) {
+      const agent = await startAgent(records);
+      const startedAt = performance.now();
+      const handles = await task.delayMany(Array.from({ length: count }, (_, index) => index));
+      await Promise.all(handles.map((handle) => handle.result({ timeout: "5m" })));
+      rates.push((count * 1_000) / (performance.now() - startedAt));
+      times.push(...(await callTimes(() => false, task)));
+      agent.kill("SIGTERM");
+      await once(agent, "exit");
+    }
+  }
+  for (const { title, rates, times } of ways) {
+    say(`calls ${title}, one worker, ${CONCURRENCY} at once [1/s]`, spreadOf(rates));
+    say(`a call ${title}, alone [ms]`, spreadOf(times));
+  }
+  const [rates, times] = [
+    ways.map((way) => median(way.rates)),
+    ways.map((way) => median(way.times)),
+  ];
+  const [[, rate = 0, freeRate = 0], [, time = 0, freeTime = 0]] = [rates, times];
+  const costs = { "throughput [%]": 100 * (1 - rate / freeRate), "time [ms]": time - freeTime };
+  say("the record costs a call by labels", costs);
+}
+
+function median(values: readonly number[]): number {
+  return spreadOf(values).median ?? 0;
 }
 
 async function measureAbsent(store: Store, count: number): Promise<void> {
@@ -123,11 +152,11 @@ async function measureAbsent(store: Store, count: number): Promise<void> {
 }
 
 /** How long calls take, one after the other: 200 of them, or as many as fit into a time. */
-async function callTimes(goesOn: () => boolean): Promise<number[]> {
+async function callTimes(goesOn: () => boolean, task = echo): Promise<number[]> {
   const times: number[] = [];
   while (times.length < 200 || goesOn()) {
     const begun = performance.now();
-    await (await echo.delay(times.length)).result({ timeout: "1m" });
+    await (await task.delay(times.length)).result({ timeout: "1m" });
     times.push(performance.now() - begun);
   }
   return times;
