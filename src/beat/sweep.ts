@@ -121,7 +121,8 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   // The entry is the intent: the next sweep finishes the removal.
   const task = await readTask(store, id);
   const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
-  if (!(await removeSteps(store, { id, since: modRevision, guards, intent }))) return null;
+  const since = Math.max(modRevision, task?.readRevision ?? 0);
+  if (!(await removeSteps(store, { id, since, guards, intent }))) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 

@@ -21,9 +21,12 @@ import type { ResolvedRecord, SpecRecord } from "./records/records.ts";
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
-/** Whether an item in the record of a chunk is a success: its result, or 1 if that is elsewhere. */
+/** In place of an item of a chunk that is stored separately. Older versions fail on a number. */
+export const STORED = { succeeded: 1, failed: 2 } as const;
+
+/** Whether an item in the record of a chunk is a success. */
 export function isSuccessItem(item: unknown): boolean {
-  return Array.isArray(item) || item === 1;
+  return Array.isArray(item) || item === STORED.succeeded;
 }
 
 /** The key of the step under which a task with several inputs records how far it is. */

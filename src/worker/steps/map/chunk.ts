@@ -24,7 +24,7 @@ import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
-import { chunkKey, type StoredStep } from "../../../task/step-record.ts";
+import { chunkKey, STORED, type StoredStep } from "../../../task/step-record.ts";
 import type { AttemptSteps as Steps } from "../attempt-steps.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { CANCELLED } from "../engine/loop.ts";
@@ -40,9 +40,6 @@ const PERIOD_MS = 250;
 const RECORD_BYTES_MAX = 1_100_000;
 /** Upper estimate of what the record needs for an input, besides its result. */
 const INPUT_BYTES = 64;
-
-/** In place of an item that is stored separately. Older versions fail on a number. */
-const STORED = { succeeded: 1, failed: 2 } as const;
 
 /** What is known of one input; `null` if it has no result. */
 type Known = ChunkItem | (typeof STORED)[keyof typeof STORED] | null;
