@@ -7,6 +7,8 @@
  * Then as many tasks are released as the agent accepts, in one order across all its lines. While
  * more are waiting and it still has room, others follow every {@link PACE_MS}. If it has few free
  * slots, one is reserved for each task with labels, so that a later task cannot take it meanwhile.
+ * If its key has not changed after {@link STUCK_ROUNDS} rounds, the released tasks are waiting for
+ * something else, such as a limit. Then the lines are emptied, so that those behind them can start.
  *
  * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
  * some worker tries again. If none repeats its report, the record goes, and the others follow.
@@ -30,7 +32,13 @@ import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { calleeOf, callRange, parseCallKey } from "../task/keys/call-keys.ts";
 import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
 import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
-import { CONTESTED_SLOTS, type LabelLine, readLabelLines, selects } from "../task/node-selector.ts";
+import {
+  CONTESTED_SLOTS,
+  decodeSelector,
+  type LabelLine,
+  readLabelLines,
+  selects,
+} from "../task/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
 import { formOf } from "../task/records/form.ts";
@@ -44,6 +52,7 @@ import type { BeatDeps } from "./leadership.ts";
 const PACE_MS = 1_000;
 /** Tasks released at once for an agent that has never been full. */
 const ROOM = 1_000;
+const STUCK_ROUNDS = 5;
 const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
 /** How long the report that an agent is unreachable counts. */
@@ -60,6 +69,8 @@ interface Seen {
   readonly revision: Revision;
   /** Set if the agent is drained. */
   readonly drained: DrainedLine | undefined;
+  /** How often in a row it has got as many tasks as it has room for, with this key. */
+  rounds: number;
 }
 
 interface Report {
@@ -147,7 +158,7 @@ class Callers implements ActingSink {
     }
     const drained =
       record.free === 0 ? (this.#agents.get(name)?.drained ?? new DrainedLine()) : undefined;
-    this.#agents.set(name, { name, record, revision: entry.modRevision, drained });
+    this.#agents.set(name, { name, record, revision: entry.modRevision, drained, rounds: 0 });
     this.#due.set(name, this.#beat.clock.monotonic());
     this.#wakeup.wake();
   }
@@ -165,12 +176,14 @@ class Callers implements ActingSink {
       if (!agent) continue;
       const { record, drained } = agent;
       const isUnreachable = this.#reports.get(name)?.incarnation === record.incarnation;
-      const free = (drained ? record.freeWhileDrained : record.free) ?? ROOM;
+      const reported = drained ? record.freeWhileDrained : record.free;
+      const free = agent.rounds >= STUCK_ROUNDS ? ROOM : (reported ?? ROOM);
       const most = isUnreachable ? 1 : Math.min(free, ROOM);
       const callees = [name, ...linesOf(agent, lines).map(({ callee }) => callee)];
       const ranges = callees.map((callee) => callRange(callee, record.room?.idle !== false));
       const reserved = free < CONTESTED_SLOTS && !isUnreachable ? name : undefined;
       const hasMore = (await this.#release(agent, ranges, most, reserved)) >= most;
+      agent.rounds = hasMore && !isUnreachable ? agent.rounds + 1 : 0;
       // If the agent has changed meanwhile, it is checked again because of that.
       if (hasMore && !isUnreachable && this.#agents.get(name) === agent && !this.#due.has(name)) {
         this.#due.set(name, this.#beat.clock.monotonic() + PACE_MS);
@@ -254,5 +267,7 @@ async function partOf(
     calleeOf(state.calls) === callee &&
     formOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
   if (!isIts) return dropDuePart(entry, read);
-  return promotePart(entry, task, now, typeof state.calls === "string" ? undefined : reserved);
+  // Labels come without a method while a worker of 0.4.0 is live, which would not free the slot.
+  const reserves = typeof state.calls !== "string" && decodeSelector(state.calls.labels).method;
+  return promotePart(entry, task, now, reserves ? reserved : undefined);
 }

@@ -63,9 +63,10 @@ export interface Offerer {
   readonly isWanted: () => boolean;
 }
 
-/** Tells the calls of one task apart. */
-export function callDigest(method: string, input: Uint8Array): string {
-  return createHash("sha256").update(`${method}\n`).update(input).digest("base64url");
+/** Tells the calls of one task apart. `repeat`: how often its attempt has made this one before. */
+export function callDigest(method: string, input: Uint8Array, repeat = 0): string {
+  const digest = createHash("sha256").update(`${method}\n`).update(input).digest("base64url");
+  return repeat === 0 ? digest : `${digest}.${repeat}`;
 }
 
 /** Whether the method may still be running, as far as the store knows. */

@@ -40,6 +40,10 @@ async function openMixed(options: { atMostOnce?: boolean } = {}) {
   return {
     app: await open("new"),
     calls,
+    values: (prefix: string) =>
+      storage
+        .range(prefixRange(prefix), {})
+        .entries.map(({ value }) => JSON.parse(Buffer.from(value).toString())),
     records: () => storage.range(prefixRange("accepted/"), {}).entries.length,
     begun: (count: number) => vi.waitUntil(() => calls[count - 1], { timeout: 30_000 }),
     worker: async (release: Release, queues = ["default"]) => {
@@ -105,6 +109,19 @@ test("beside a worker of 0.4.0, a call by labels ends with its worker", async ()
   expect(await handle.result(WAIT)).toBe("done");
   const { lines } = await mixed.app.tasks.log(handle.id);
   expect(lines.map(({ text }) => text)).toEqual(["one", "two"]);
+});
+
+test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {
+  await using mixed = await openMixed();
+  await mixed.worker("old", ["other"]);
+  await vi.waitUntil(() => mixed.values("beat/leader").length > 0, { timeout: 30_000 });
+  await mixed.worker("new");
+  await mixed.app.enqueue("work", undefined);
+  await vi.waitUntil(() => mixed.values("call/").length > 0, { timeout: 30_000 });
+  // It would take any further condition for a label that no node has.
+  expect(mixed.values("call/").map((value) => value.labels)).toEqual([labels]);
+  await mixed.agent("new", "a");
+  await mixed.begun(1);
 });
 
 test.each(["old", "new"] as const)(

@@ -1,5 +1,6 @@
 /** Labels only choose a node: the rules of agents hold for such calls as for any other. */
 import { expect, test } from "vitest";
+import { encrypt } from "../../src/codec/index.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
@@ -217,5 +218,50 @@ test("labels: when its node is forgotten, the task goes on at another", async ()
   expect(await cluster.app.agents.forget("a")).toMatchObject({ cancelled: 0 });
   await Promise.all([startAll(cluster, ["b"]), cluster.startWorker()]);
   (await cluster.begun(2)).end.resolve("done");
+  expect(await handle.result(WAIT)).toBe("done");
+});
+
+test.each(["a", { labels }])(
+  "calls: a handler that calls %j again runs the method again",
+  async (agent) => {
+    const work = rpcTask<number>({ name: "work", agent, method: "work" }).derive({
+      run: async (base, input, ctx) => {
+        const failed = await Promise.resolve(base(input, ctx)).catch(() => "failed");
+        return [failed, await base(input, ctx), await base(input, ctx)];
+      },
+    });
+    await using cluster = await openCluster([work]);
+    await Promise.all([startAll(cluster, ["a"]), cluster.startWorker()]);
+    const handle = await work.delay(1);
+    (await cluster.begun(1)).end.reject(new Error("not yet"));
+    for (const count of [2, 3]) (await cluster.begun(count)).end.resolve(count);
+    expect(await handle.result(WAIT)).toEqual(["failed", 2, 3]);
+  },
+);
+
+test("calls: another worker does not repeat the first of two calls with atMostOnce", async () => {
+  const work = rpcTask<number>({ name: "work", ...byLabels, atMostOnce: true }).derive({
+    run: async (base, _input, ctx) => [await base(1, ctx), await base(2, ctx)],
+  });
+  await using cluster = await openCluster([work]);
+  const [worker] = await Promise.all([cluster.startWorker(), startAll(cluster, ["a"])]);
+  const handle = await work.delay(0);
+  (await cluster.begun(1)).end.resolve(1);
+  await cluster.begun(2);
+  await worker.stop();
+  await cluster.startWorker();
+  expect(await handle.settle(WAIT)).toMatchObject({ error: { code: "OUTCOME_UNKNOWN" } });
+  expect(cluster.works).toHaveLength(2);
+});
+
+test("labels: an agent without the task's key still serves it", async () => {
+  const work = rpcTask<string>({ name: "work", ...byLabels });
+  const codec = encrypt({ keys: [Buffer.alloc(32, 7).toString("base64")] });
+  await using cluster = await openCluster([work], { codec });
+  await Promise.all([startAll(cluster, ["a"]), cluster.startWorker()]);
+  const handle = await work.delay("secret");
+  const { input, end } = await cluster.begun(1);
+  expect([input, await cluster.keys("accepted/")]).toEqual(["secret", []]);
+  end.resolve("done");
   expect(await handle.result(WAIT)).toBe("done");
 });

@@ -87,3 +87,26 @@ test("log: a reboot without a worker leaves a mark", async () => {
   await it.handle.result(WAIT);
   expect(await it.texts()).toEqual(["stored", expect.stringMatching(/^… lines may be missing/)]);
 });
+
+test("log: the replay of a handler with steps skips none of its agent's new lines", async () => {
+  const stepped = work.derive({
+    name: "stepped",
+    run: async (base, input, ctx) => {
+      await ctx.step("prepare", () => 1);
+      return base(input, ctx);
+    },
+  });
+  await using cluster = await openCluster([stepped]);
+  const [worker] = await Promise.all([cluster.startWorker(), cluster.startAgent("n")]);
+  const handle = await stepped.delay();
+  const { call, end } = await cluster.begun(1);
+  const texts = async () => (await cluster.app.tasks.log(handle.id)).lines.map(({ text }) => text);
+  call.log("first");
+  await until(async () => (await texts()).length > 0);
+  await worker.kill();
+  call.log("second");
+  await cluster.startWorker();
+  end.resolve("done");
+  await handle.result(WAIT);
+  expect(await texts()).toEqual(["first", "second"]);
+});

@@ -44,6 +44,7 @@ test("protocol: a call is on the wire what agent.proto says", () => {
     byLabels: true,
     mayMove: true,
     countsLog: true,
+    repeat: 2,
   };
   const bytes = AGENT_SERVICE.Call.requestSerialize(request);
   expect(reread("CallRequest", bytes)).toEqual({ ...request, input: "e30=" });

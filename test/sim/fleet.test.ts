@@ -14,6 +14,11 @@ test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
   }
 }, 300_000);
 
+// Seeds that have found a fault.
+test.each(extent([], [2129500451, 3740000431]))("fleet: seed %i breaks no rule", async (seed) => {
+  expect((await runFleet(seed)).findings).toEqual([]);
+});
+
 test("fleet: a seed does the same twice, event by event", async () => {
   expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
 });

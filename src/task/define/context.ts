@@ -70,6 +70,8 @@ export interface AgentCalls {
   cancelIfForgotten(agent: string): Promise<boolean>;
   /** The revision of `forgotten/{name}` as that check last read it, if it had to. */
   readonly forgottenSeen: Revision | undefined;
+  /** Counts a call with this digest. Returns how often the attempt has made it before. */
+  count(digest: string): Promise<number>;
   /** Call this before a call that its agent will not record. */
   beginUnrecorded(): Promise<void>;
   /** An agent has begun a method for the task, for the `begun`th time. */
@@ -78,8 +80,8 @@ export interface AgentCalls {
   recallLog(): Promise<void>;
   /** How many lines the log has of one run of a method. */
   linesOf(call: string): number;
-  /** Notes that number, which is stored with the lines that were just logged. */
-  logged(call: string, lines: number): void;
+  /** Calls `log`, whose lines are new even in a replay, and stores that number with them. */
+  relay(call: string, lines: number, log: () => void): void;
   /** Releases the handler's slot and pauses its timeout. The returned function restores both. */
   rest(): () => Promise<void>;
 }

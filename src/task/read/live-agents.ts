@@ -9,7 +9,6 @@ import { del, put, type Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
-  type AgentChoice,
   callRange,
   expectedKey,
   expectedRange,
@@ -21,7 +20,7 @@ import {
 } from "../keys/call-keys.ts";
 import { AGENTS_RANGE, LEADER_KEY } from "../keys/keyspace.ts";
 import { decodeAgent, decodeLeader, decodeRestart } from "../records/decode-members.ts";
-import type { AgentRecord, RestartRecord } from "../records/member-records.ts";
+import type { AgentRecord, LeaderRecord, RestartRecord } from "../records/member-records.ts";
 import { encodeRecord } from "../records/records.ts";
 import { readNamed, readOr } from "./task-reader.ts";
 
@@ -81,11 +80,10 @@ export async function forgetExpected(store: Store, calls: readonly WaitingCall[]
     await store.commit([{ guards: [], writes: calls.map(expectedKey).map(del) }]);
 }
 
-/** Whether the leading Beat resumes tasks that wait like this when an agent has room. */
-export async function beatReleases(store: Store, choice: AgentChoice): Promise<boolean> {
+/** The record of the leading Beat; `undefined` if there is none, or the store does not answer. */
+export async function readLeader(store: Store): Promise<LeaderRecord | undefined> {
   const entry = await store.get(LEADER_KEY).catch(() => undefined);
-  const leader = entry && readOr(entry, decodeLeader);
-  return (typeof choice === "string" ? leader?.calls : leader?.defers) === true;
+  return entry && readOr(entry, decodeLeader);
 }
 
 /** The outcomes of calls that stopped an agent, by task; damaged records are `undefined`. */

@@ -15,7 +15,6 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 import { within } from "../../base/async/within.ts";
 import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
@@ -50,6 +49,8 @@ export interface CallOptions {
   readonly choice: string | NodeSelector;
   readonly method: string;
   readonly input: Buffer;
+  /** How often the attempt has made the same call before. */
+  readonly repeat: number;
   /** Isolated handlers and those of `runHandler` lack the facts. */
   readonly context: TaskContext<never> & Partial<AttemptFacts>;
   readonly tls: TlsFiles | undefined;
@@ -121,7 +122,7 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
   const { edition, outcomes, idle, preemptible, calls } = context;
   const mayMove = directory.find(choice).some((other) => other !== agent && other.open);
   // An older agent would keep a place for a task that has gone to another node.
-  const order = mayMove && isOlderVersion(agent.record.version ?? "", "0.5.0") ? "" : calls?.order;
+  const order = mayMove && agent.isOlder ? "" : calls?.order;
   return {
     protocol: PROTOCOL,
     incarnation: agent.record.incarnation,
@@ -134,6 +135,7 @@ function requestOf(options: CallOptions, agent: KnownAgent): CallRequest {
     headers: context.headers,
     begun: (calls?.begun ?? 0) + 1,
     expiresAt: calls?.expiresAt ?? 0,
+    repeat: options.repeat,
     byLabels: typeof choice !== "string",
     ...(calls && { order, mayMove, countsLog: true }),
     ...(isKept(options) && calls && { keep: true, edition, outcomes, hasCodec: calls.hasCodec }),

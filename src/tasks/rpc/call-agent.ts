@@ -6,6 +6,7 @@
  * is alive and keeps calls; it fails with `RPC_UNAVAILABLE`, `AGENT_RESTARTED` or `AGENT_GONE` if
  * not. Its method is assumed to have begun unless the agent says otherwise (`call-state.ts`).
  */
+import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type CallOptions, isKept, link, lossOf } from "./agent-link.ts";
 import { type CallState, isBegun, nextState } from "./call-state.ts";
 import { offerRecorded } from "./follow-call.ts";
@@ -32,13 +33,18 @@ export async function callAgent(
   const failure = await agent.reach(tls, context.signal, ifAbsent === "fail");
   context.signal.throwIfAborted();
   if (failure) throw new NotAccepted(failure);
-  if (isRecorded) return offerRecorded(options, agent, seen);
-  await context.calls?.beginUnrecorded();
-  return callUnrecorded(options, agent);
+  if (!isRecorded) return callUnrecorded(options, agent);
+  return offerRecorded(options, agent, seen).catch((error: unknown) => {
+    // Nodes that only serve tasks with labels need no key, but cannot record without it.
+    const lacksKey = error instanceof NotAccepted && error.cause instanceof DecodeFailedError;
+    if (!lacksKey || typeof options.choice === "string") throw error;
+    return callUnrecorded({ ...options, isRecorded: false }, agent);
+  });
 }
 
 async function callUnrecorded(options: CallOptions, agent: KnownAgent): Promise<unknown> {
   const { calls, signal } = options.context;
+  await calls?.beginUnrecorded();
   const count = (calls?.begun ?? 0) + 1;
   const events = { begun: () => calls?.accepted(agent.name, count), endsAgent: () => {} };
   let state: CallState = "offered";

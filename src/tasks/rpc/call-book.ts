@@ -54,7 +54,7 @@ export class CallBook {
     const { store, agent, clock, giveUp } = this.#deps;
     const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
     const { worker = "", revision = 0, order = "" } = request;
-    const [call, address] = [callDigest(method, input), this.#deps.address()];
+    const [call, address] = [callDigest(method, input, request.repeat), this.#deps.address()];
     const accepted = await this.#write(id, async () => {
       const known = this.#open.get(id);
       if (known?.record.outcomes === outcomes && known.record.call === call) return known;

@@ -8,9 +8,11 @@
  * that may go to another node: that counts only while it is in a line by labels, or reserved here.
  *
  * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
- * worker, or is cancelled meanwhile, holds up the others.
+ * worker, or is cancelled meanwhile, holds up the others. If a call has been held up that long by a
+ * succession of such tasks, all that come before it lose their places.
  */
 import { inLanes } from "../../base/async/lanes.ts";
+import { remember } from "../../base/collections/remember.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
@@ -63,6 +65,10 @@ export class CallLine {
   /** The lines by labels that select this node, and their first tasks. */
   #lines = { callees: [] as readonly string[], until: 0 };
   #labelled: Kept = new Map();
+  /** The calls that were refused for earlier tasks since the last admission, and since when. */
+  readonly #heldUp = new Map<string, number>();
+  /** Tasks before this order have lost their places, as long as any of them is seen. */
+  #passed = "";
   /** The Beat neither releases nor removes these tasks, so no place is kept for them. */
   #unreadable: readonly string[] = [];
 
@@ -92,27 +98,36 @@ export class CallLine {
   /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
   async admits({ task, order }: CallRequest, places: LinePlaces): Promise<boolean> {
     if (order && places.free < HEAD) {
-      // In this order, because a task with labels that leaves its line becomes an expected one.
-      await this.read().catch(() => {});
-      await this.#readExpected().catch(() => {});
+      const before = await this.#before(order, places);
       const now = this.#clock.monotonic();
-      let before = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
-        ([id, other]) => other.order < order && other.until > now && !places.has(id),
-      );
-      const { isOpenTo } = places;
-      if (isOpenTo) {
-        const competes = await Promise.all(before.map(([id]) => isOpenTo(id)));
-        before = before.filter((_, index) => competes[index]);
-      }
       if (new Map(before).size > places.free) {
+        const since = this.#heldUp.get(task) ?? now;
+        remember(this.#heldUp, task, since, HEAD);
         for (const [, other] of before) other.until = Math.min(other.until, now + KEPT_MS);
-        return false;
+        if (now < since + KEPT_MS) return false;
+        this.#passed = order;
       }
       // The tasks behind this one hold up no slot for now.
       for (const other of this.#labelled.values()) if (other.order > order) other.until = NOT_YET;
     }
+    this.#heldUp.clear();
     this.#waiting.delete(task);
     return true;
+  }
+
+  /** The tasks that have a place before this order. */
+  async #before(order: string, places: LinePlaces) {
+    // In this order, because a task with labels that leaves its line becomes an expected one.
+    await this.read().catch(() => {});
+    await this.#readExpected().catch(() => {});
+    const now = this.#clock.monotonic();
+    const all = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
+      ([id, other]) => other.until > now && !places.has(id),
+    );
+    if (all.every(([, other]) => other.order >= this.#passed)) this.#passed = "";
+    const before = all.filter(([, other]) => other.order >= this.#passed && other.order < order);
+    const competes = await Promise.all(before.map(([id]) => places.isOpenTo?.(id) ?? true));
+    return before.filter((_, index) => competes[index]);
   }
 
   /** Finds unreadable tasks, and deletes the entries that older workers left of ended tasks. */
@@ -136,7 +151,9 @@ export class CallLine {
     const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
     const [expected, now] = [keptOf(head, this.#expected), this.#clock.monotonic()];
     this.#expected = expected;
-    const late = head.filter(({ id }) => (expected.get(id)?.until ?? NOT_YET) <= now);
+    const late = head.filter(
+      ({ id, order }) => order < this.#passed || (expected.get(id)?.until ?? NOT_YET) <= now,
+    );
     await forgetExpected(this.#store, late);
   }
 
@@ -146,7 +163,10 @@ export class CallLine {
         if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
         return { lines: [], reads: DENIED_MS / LINES_CACHED_MS };
       });
-      const own = lines.filter(({ selector }) => selects(selector, this.#agent, this.#node));
+      // A line without a method may be that of an older Beat, which releases named tasks first.
+      const own = lines.filter(
+        ({ selector }) => selector.method && selects(selector, this.#agent, this.#node),
+      );
       const until = this.#clock.monotonic() + (reads - 1) * LINES_CACHED_MS;
       this.#lines = { callees: own.map(({ callee }) => callee), until };
     }

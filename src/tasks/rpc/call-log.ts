@@ -76,8 +76,9 @@ export function relayLog(context: TaskContext<never> & Partial<AttemptFacts>, ta
   const count = context.calls?.linesOf(tail.call) ?? 0;
   const lines = linesAfter(tail, count);
   if (lines.length === 0) return;
-  context.log(`${lines.join("\n")}\n`);
-  context.calls?.logged(tail.call, tail.first + tail.lines.length);
+  const log = () => context.log(`${lines.join("\n")}\n`);
+  if (context.calls) context.calls.relay(tail.call, tail.first + tail.lines.length, log);
+  else log();
 }
 
 /** The line for a call whose end was stored without its log, while no worker was attached. */

@@ -35,11 +35,11 @@ const NOTIFY_MS = 60_000;
 
 /** Whether a record decides this call, so that it must be followed and not offered again. */
 export function isRecordOf(
-  { method, input, context }: CallOptions,
+  { method, input, repeat, context }: CallOptions,
   { record }: Acceptance,
 ): boolean {
   const { edition = "", outcomes = 0 } = context;
-  return decides(record, { edition, outcomes, call: callDigest(method, input) });
+  return decides(record, { edition, outcomes, call: callDigest(method, input, repeat) });
 }
 
 /** Offers a call, and resolves to its result. Throws like `callAgent`. */

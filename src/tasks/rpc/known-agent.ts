@@ -2,6 +2,7 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 import { sharedAbort } from "../../base/async/shared-abort.ts";
 import { within } from "../../base/async/within.ts";
 import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
+import { isOlderVersion } from "../../base/version.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { noteUnreachable } from "../../task/nodes.ts";
 import type { AgentRecord } from "../../task/read/live-agents.ts";
@@ -80,6 +81,11 @@ export class KnownAgent {
   /** Whether another life has its name. */
   get replaced(): boolean {
     return this.#replaced;
+  }
+
+  /** Whether it runs a release before 0.5.0. */
+  get isOlder(): boolean {
+    return isOlderVersion(this.record.version ?? "", "0.5.0");
   }
 
   /** Whether it can be called. */

@@ -41,6 +41,7 @@ export interface CallRequest {
   readonly byLabels?: boolean;
   readonly mayMove?: boolean;
   readonly countsLog?: boolean;
+  readonly repeat?: number;
 }
 
 /** An error as it is transmitted. */

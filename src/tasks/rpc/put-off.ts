@@ -13,7 +13,7 @@ import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { encodeSelector, labelsText } from "../../task/node-selector.ts";
 import { isExpiredCertificate } from "../../task/nodes.ts";
-import { beatReleases } from "../../task/read/live-agents.ts";
+import { readLeader } from "../../task/read/live-agents.ts";
 import type { CallOptions } from "./agent-link.ts";
 import { wouldAccept } from "./choose-agent.ts";
 import type { KnownAgent } from "./known-agent.ts";
@@ -119,9 +119,13 @@ async function inLine(
   wait: Omit<AgentWait, "choice">,
   mostMs = POLL_LATE_MS,
 ): Promise<Snooze> {
-  const choice = typeof wanted === "string" ? wanted : encodeSelector(wanted);
-  const isNarrowed = typeof wanted !== "string" && (wanted.only ?? wanted.except) !== undefined;
-  const lateMs = (await beatReleases(context.store, choice)) ? mostMs : POLL_SOON_MS;
+  const leader = await readLeader(context.store);
+  const isNamed = typeof wanted === "string";
+  // A Beat of 0.4.0, which may run in an older worker, finds no node for more than plain labels.
+  const isPlain = (leader && !leader.defers) || context.calls?.hasOlderPeers;
+  const choice = isNamed ? wanted : encodeSelector(isPlain ? { labels: wanted.labels } : wanted);
+  const isNarrowed = !isNamed && (wanted.only ?? wanted.except) !== undefined;
+  const lateMs = (isNamed ? leader?.calls : leader?.defers && !isPlain) ? mostMs : POLL_SOON_MS;
   const spread = 0.75 + 0.5 * directory.runtime.random.next();
   const delayMs = Math.round(Math.min(lateMs, isNarrowed ? EARLIER_CALL_MS : lateMs) * spread);
   const forgottenSeen = context.calls?.forgottenSeen;

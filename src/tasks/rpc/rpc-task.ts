@@ -2,6 +2,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
+import { callDigest } from "../../task/acceptances.ts";
 import {
   type BaseTask,
   defineTask,
@@ -23,6 +24,7 @@ import { callAgent } from "./call-agent.ts";
 import { chooseAgent, narrowChoice } from "./choose-agent.ts";
 import { readEarlierCalls } from "./earlier-calls.ts";
 import { followRecorded } from "./follow-call.ts";
+import type { KnownAgent } from "./known-agent.ts";
 import { encodeValue } from "./protocol.ts";
 import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
 
@@ -155,10 +157,12 @@ async function runAt<Input>(
   const { calls } = context;
   const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
   const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
+  const bytes = encodeValue(input);
+  const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
   const directory = AgentDirectory.of(context.store);
   const done = directory.use();
   try {
-    const options = { ...route, directory, choice, input: encodeValue(input), context };
+    const options = { ...route, directory, choice, input: bytes, repeat, context };
     return await run(options, beforeCall);
   } finally {
     done();
@@ -179,11 +183,8 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
   const options = { ...given, choice: await narrowChoice(given, records) };
   const agent = await chooseAgent(options);
   if (!agent) return untilPresent(options);
-  // A worker of 0.4.0 that took over a call by labels would start it again on another node.
-  const isFollowed = typeof options.choice === "string" || !calls?.hasOlderPeers;
-  const isRecorded = isFollowed && !!calls && !!agent.record.records;
   const [call, called] = [
-    { ...options, isRecorded },
+    { ...options, isRecorded: canRecord(options, agent) },
     { agent, seen: agent.revision },
   ];
   try {
@@ -197,6 +198,16 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
   } finally {
     agent.end();
   }
+}
+
+function canRecord(
+  { context: { calls }, choice, repeat }: CallOptions,
+  agent: KnownAgent,
+): boolean {
+  // An older agent would take a repeated call for the first one.
+  if (!calls || !agent.record.records || (repeat > 0 && agent.isOlder)) return false;
+  // An older worker that took over a call by labels would start it again on another node.
+  return typeof choice === "string" || !calls.hasOlderPeers;
 }
 
 /** Gives back a task that may no longer start. The Beat ends it. */

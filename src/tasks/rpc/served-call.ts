@@ -121,6 +121,7 @@ export class ServedCall {
     const isFollowed = this.isRecorded && !isOver && outcomes === request.outcomes;
     if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
     if (request.method !== method || request.edition !== edition) return false;
+    if (request.repeat !== this.#request.repeat) return false;
     if (!(isOver ? digestOf(request.input) : request.input).equals(input)) return false;
     const { last, sent } = this.#outbox;
     // If an outcome was recorded since, a caller may have acted on this result already.

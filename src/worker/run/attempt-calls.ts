@@ -8,6 +8,7 @@
  * - Its record is deleted with the outcome that has used it.
  */
 import { pause } from "../../base/async/loop.ts";
+import { remember } from "../../base/collections/remember.ts";
 import type { PermitOwner } from "../../broker/limits/held-permits.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { cancelForForgottenNode } from "../../broker/nodes/forget.ts";
@@ -38,6 +39,7 @@ import { waitForKey } from "./missing-key.ts";
 const POLL_MS = 500;
 /** Most calls whose lines are counted: a handler may call several agents at once. */
 const RELAYED_MAX = 64;
+const COUNTED_MAX = 10_000;
 
 /** An outcome was refused, because a record has changed since the attempt read it. */
 export class RecordChanged extends Error {
@@ -57,6 +59,7 @@ export class AttemptCalls implements AgentCalls {
   readonly #run: AttemptRun;
   readonly #deps: AttemptRunDeps;
   readonly #calls = new Map<string, CallStatus>();
+  readonly #counts = new Map<string, number>();
   /** The handler gave its slot away during a reboot, and must get one back before it returns. */
   #hasRested = false;
   #isDecided = false;
@@ -161,6 +164,14 @@ export class AttemptCalls implements AgentCalls {
     return false;
   }
 
+  async count(digest: string): Promise<number> {
+    const before = this.#counts.get(digest) ?? 0;
+    remember(this.#counts, digest, before + 1, COUNTED_MAX);
+    // A worker that adopted the task would repeat the earlier calls of its handler.
+    if (before > 0 || this.#counts.size > 1) await this.beginUnrecorded();
+    return before;
+  }
+
   async beginUnrecorded(): Promise<void> {
     if (this.#run.isAtMostOnce) await markBegun(this.#run, this.#deps);
   }
@@ -185,10 +196,10 @@ export class AttemptCalls implements AgentCalls {
     return Object.hasOwn(relayed, call) ? (relayed[call] as number) : 0;
   }
 
-  logged(call: string, lines: number): void {
+  relay(call: string, lines: number, log: () => void): void {
     const { output } = this.#run;
     const others = Object.entries(output.relayed ?? {}).filter(([other]) => other !== call);
-    output.relayed = Object.fromEntries([...others, [call, lines]].slice(-RELAYED_MAX));
+    output.relay(log, Object.fromEntries([...others, [call, lines]].slice(-RELAYED_MAX)));
   }
 
   rest(): () => Promise<void> {

@@ -37,6 +37,7 @@ export class HandlerOutput {
   readonly #run: OutputRun;
   #log: LogWriter | undefined;
   #isClosed = false;
+  #relays = false;
   /** What earlier calls have written. */
   #before: OutputCount;
   /** Outputs in this call, and the same when the handler last received an event. */
@@ -59,6 +60,18 @@ export class HandlerOutput {
     const events = { stale: () => this.#run.lose("log"), counts };
     this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
     this.#log.add(text);
+  }
+
+  /** Calls `log` for lines of an agent, which are counted by `relayed` instead. */
+  relay(log: () => void, relayed: LogRecord["relayed"]): void {
+    if (this.#isClosed) return;
+    this.relayed = relayed;
+    this.#relays = true;
+    try {
+      log();
+    } finally {
+      this.#relays = false;
+    }
   }
 
   /** See `TaskContext.progress`. */
@@ -133,7 +146,7 @@ export class HandlerOutput {
   #repeats(): boolean {
     const { workflow, spec } = this.#run;
     // A function is called only when it has something new to do, and each input of a chunk once.
-    if (workflow?.call || spec?.chunk) return false;
+    if (workflow?.call || spec?.chunk || this.#relays) return false;
     this.#count += 1;
     const { told, toldAt } = this.#before;
     return this.#count <= told && (workflow?.history.revision ?? 0) <= toldAt;

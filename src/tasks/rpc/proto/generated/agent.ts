@@ -119,6 +119,10 @@ export const agentDescriptor: object = {
                     "countsLog": {
                       "type": "bool",
                       "id": 23
+                    },
+                    "repeat": {
+                      "type": "uint32",
+                      "id": 24
                     }
                   }
                 },
