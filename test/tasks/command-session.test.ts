@@ -116,6 +116,27 @@ describe("session", () => {
     ]);
   });
 
+  test.each(["sleep 600 &", "setsid sleep 2 >/dev/null &"])(
+    "the output through a tee counts although `%s` keeps that open",
+    async (job) => {
+      const command = bash(`exec > >(tee /dev/null | cat) 2>&1; ${job} echo done`);
+      const task = commandTask({ name: "tee", command, result: "text" });
+      const results = await Promise.all(Array.from({ length: extent(8, 24) }, () => run(task)));
+      expect(new Set(results)).toEqual(new Set(["done"]));
+    },
+  );
+
+  test("the output of a daemon that is started on the last line is only logged", async () => {
+    const daemon = "setsid sh -c 'sleep 0.3; echo listening' &";
+    const task = commandTask({
+      name: "last",
+      command: bash(`echo done; ${daemon}`),
+      result: "text",
+    });
+    const results = await Promise.all(Array.from({ length: 4 }, () => run(task)));
+    expect(new Set(results)).toEqual(new Set(["done"]));
+  });
+
   test("all that programs write before they exit counts, although a daemon holds stdout", async () => {
     const command = bash("sleep 600 & head -c 200000 /dev/zero; echo end");
     const task = commandTask({ name: "much", command, result: ({ stdout }) => stdout.length });

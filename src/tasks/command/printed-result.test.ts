@@ -60,3 +60,15 @@ test("printed result: earlier output may be dropped, but no part of the result",
   expect(() => read("12\n", 2)).toThrow("longer than outputBytesMax");
   expect(() => read("1,\n  2\n]\n", 2)).toThrow("longer than outputBytesMax");
 });
+
+test.each([
+  ['{\n "a": [\n  {"x": 1}', '{"x": 1}'],
+  ['{\n "a": 1,\n "b": 2', '"b": 2'],
+])("printed result: %j was cut off, and is text with a note", (stdout, last) => {
+  const log: string[] = [];
+  expect([read(stdout, 0, log), log.length]).toEqual([last, 1]);
+});
+
+test("printed result: a bracket after many numbers closes no value that was dropped", () => {
+  expect(read("8\n99\n100\n}\n", 2)).toBe("}");
+});

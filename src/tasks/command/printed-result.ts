@@ -5,7 +5,7 @@ import { CommandBadOutputError } from "./command-errors.ts";
 import type { CommandOutput } from "./command-options.ts";
 
 /** A line that begins or ends an object or a list, unlike a tool's `[ OK ]` or `[3/3] done`. */
-const LOOKS_LIKE_JSON = /^\{|\}$|^\[["'{[]|["'}]\]$|^\[[^\]]*,[^\]]*\]$|^\]$/;
+const LOOKS_LIKE_JSON = /^\{|\}$|^"[^"]*":|^\[["'{[]|["'}]\]$|^\[[^\]]*,[^\]]*\]$|^\]$/;
 /** The size is checked where the result is stored. */
 const ANY_SIZE = { what: "result", bytesMax: Number.POSITIVE_INFINITY };
 
@@ -30,7 +30,8 @@ export function printedResult(
         "a file, and print its path.",
     );
   }
-  const value = start === undefined ? undefined : storableJson(lines.slice(start).join("\n"));
+  const isWhole = start !== undefined && !isMember(lines, start);
+  const value = isWhole ? storableJson(lines.slice(start).join("\n")) : undefined;
   if (value !== undefined) return value;
   const last = lines.at(-1)?.trim() ?? "";
   if (LOOKS_LIKE_JSON.test(ends(last))) {
@@ -45,17 +46,28 @@ export function printedResult(
 
 /**
  * The line in which the brackets of the last line are opened: -1 if that is before the first one,
- * and `undefined` if a line on the way cannot be part of JSON.
+ * and `undefined` if a line on the way cannot be part of JSON, or lacks its comma.
  */
 function startOfLastValue(lines: readonly string[]): number | undefined {
-  let depth = 0;
+  let [depth, next] = [0, ""];
   for (let index = lines.length - 1; index >= 0; index -= 1) {
     const syntax = withoutStrings(lines[index] ?? "")?.replace(/true|false|null/g, "");
     if (syntax === undefined || /[^\s\d{}[\],:.eE+-]/.test(syntax)) return undefined;
+    const line = lines[index]?.trim() ?? "";
+    if (/[^,:[{]$/.test(line) && /^[^,:\]}]/.test(next)) return undefined;
+    next = line || next;
     depth += syntax.replace(/[^}\]]+/g, "").length - syntax.replace(/[^{[]+/g, "").length;
     if (depth <= 0) return index;
   }
   return -1;
+}
+
+/** Whether a value is indented under an open list or object, as in JSON that was cut off. */
+function isMember(lines: readonly string[], start: number): boolean {
+  return (
+    /^\s/.test(lines[start] ?? "") &&
+    /^\s*(?:[[{]|["{[\]}].*[[{,])\s*$/.test(ends(lines[start - 1] ?? ""))
+  );
 }
 
 /** `undefined` if a string is not closed; in JSON, none continues on the next line. */

@@ -39,7 +39,7 @@ import { type Clock, nextTurn, unfakedClock } from "../../base/time/clock.ts";
 import { CommandFailedError, CommandNotExecutableError } from "./command-errors.ts";
 import { type Stdio, withoutInheritedFiles } from "./inherited-files.ts";
 import { KILL_SESSION, ProcessSession } from "./process-session.ts";
-import type { LiveProcess } from "./process-table.ts";
+import { type LiveProcess, pipeAt } from "./process-table.ts";
 import { MAKE_PIPES, openPipes, TAKE_PIPES } from "./real-pipes.ts";
 
 /** What {@link startProcessGroup} should start. */
@@ -113,6 +113,8 @@ interface Started {
   readonly leader: ChildProcess;
   readonly warden: ChildProcess;
   readonly stdin: Writable | null | undefined;
+  /** Identifies the pipe of the program's standard input. */
+  readonly inputPipe: string | undefined;
   readonly stdout: Readable;
   readonly stderr: Readable;
   readonly gate: Duplex;
@@ -185,7 +187,8 @@ export class ProcessGroup implements AsyncDisposable {
    * when all that the program itself wrote has been read, if more may follow.
    *
    * What follows counts if it comes from a filter such as `tee`, which is in the session and soon
-   * closes the stream. A daemon keeps the stream open, or has left the session.
+   * closes the stream. A daemon keeps the stream open, or has left the session. A daemon may also
+   * keep a filter open, so `onRead` is called again when that has passed on the program's output.
    */
   async drain(onRead: () => void): Promise<LateOutput> {
     const { stdout, stderr } = this;
@@ -197,10 +200,19 @@ export class ProcessGroup implements AsyncDisposable {
     const isOpen = !early.stdout || !early.stderr;
     if (isOpen) onRead();
     const hasMembers = isOpen && (wasInUse || (await this.#session.members()).length > 0);
-    await within(this.#read, { ms: DRAIN_MS, clock: this.#clock });
+    const drained = within(this.#read, { ms: DRAIN_MS, clock: this.#clock });
+    if (hasMembers && (await this.#session.flushFilters(this.#started.inputPipe, DRAIN_MS))) {
+      await readWhatIsReady();
+      onRead();
+    }
+    // A stream that outlasts the session is held by a daemon, which may have left it only now.
+    if (hasMembers) await Promise.race([drained, this.#session.remainingAfter(DRAIN_MS)]);
     // The timer may have fired first only because the event loop was blocked.
     await readWhatIsReady();
-    return hasMembers ? closed() : early;
+    const late = hasMembers ? closed() : early;
+    await drained;
+    await readWhatIsReady();
+    return late;
   }
 
   /**
@@ -283,8 +295,9 @@ export async function startProcessGroup(order: ProcessOrder, clock: Clock): Prom
     stdout,
     stderr,
   } = pipes ?? (leader as ChildProcessByStdio<Writable | null, Readable, Readable>);
+  const inputPipe = pipeAt(leader.pid as number, 4);
   const group = new ProcessGroup(
-    { leader, warden, stdin: input, stdout, stderr, gate, control, errorOutput },
+    { leader, warden, stdin: input, inputPipe, stdout, stderr, gate, control, errorOutput },
     clock,
   );
   // A program need not read its input.

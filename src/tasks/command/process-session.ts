@@ -14,6 +14,7 @@ import {
   HAS_PROCESS_TABLE,
   hasRecentProcess,
   type LiveProcess,
+  pipeAt,
   processesOf,
 } from "./process-table.ts";
 
@@ -73,6 +74,28 @@ export class ProcessSession {
     const hasGroup = listed === undefined && !this.#isKilled && signalGroup(this.#id, 0);
     this.#isEmpty = !hasLeader && !hasGroup;
     return this.#isEmpty ? [] : [{ pid: this.#id, group: this.#id, session: this.#id }];
+  }
+
+  /**
+   * Waits at most `ms` until the session's filters have passed on what they were given. A filter
+   * reads from a pipe other than the program's `input`. Returns whether there is one.
+   */
+  async flushFilters(input: string | undefined, ms: number): Promise<boolean> {
+    const deadline = this.#clock.monotonic() + ms;
+    const isFilter = ({ pid }: LiveProcess) => (pipeAt(pid, 0) ?? input) !== input;
+    for (let quiet = 0; ; ) {
+      const members = await this.members();
+      const filters = members.filter(isFilter);
+      // A shell gives a filter its pipe after the fork.
+      const isBusy =
+        filters.some(({ activity }) => activity) || members.some((it) => it.activity === "forking");
+      // One filter may wake another that this scan has already read.
+      quiet = isBusy ? 0 : quiet + 1;
+      if (quiet > Math.min(filters.length, 1) || this.#clock.monotonic() >= deadline) {
+        return filters.length > 0;
+      }
+      await new Promise<void>((resolve) => unfakedClock.after(POLL_MS_MIN, resolve));
+    }
   }
 
   /** Sends SIGTERM, and SIGCONT so that stopped processes can handle it. */

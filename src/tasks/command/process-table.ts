@@ -10,6 +10,8 @@ export interface LiveProcess {
   readonly pid: number;
   readonly group: number;
   readonly session: number;
+  /** `forking`: it runs, and has not called `exec` yet. Absent: it sleeps. */
+  readonly activity?: "running" | "forking";
 }
 
 /** False also if `/proc` belongs to another PID namespace, whose ids mean other processes. */
@@ -18,6 +20,7 @@ export const HAS_PROCESS_TABLE: boolean = process.platform === "linux" && showsT
 /** How many processes are read in one turn of the event loop. */
 const PROCESSES_PER_TURN = 256;
 const LISTINGS_MAX = 4;
+const PF_FORKNOEXEC = 0x40;
 const buffer = Buffer.alloc(1_024);
 
 let lastScan: Promise<unknown> = Promise.resolve();
@@ -52,6 +55,16 @@ export function hasRecentProcess(session: number): boolean {
   }
 }
 
+/** Identifies the pipe that a process has at a descriptor; `undefined` for anything else. */
+export function pipeAt(pid: number, fd: number): string | undefined {
+  try {
+    const target = readlinkSync(`/proc/${pid}/fd/${fd}`);
+    return target.startsWith("pipe:") ? target : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 async function scan(): Promise<readonly LiveProcess[]> {
   const seen = new Set<string>();
   const found: LiveProcess[] = [];
@@ -79,7 +92,9 @@ function readProcess(pid: string): LiveProcess | undefined {
     const [state = "", , group, session] = fields;
     // A process whose first thread has exited is shown as a zombie while the others run.
     if ("ZX".includes(state) && !(Number(fields[17]) > 1)) return undefined;
-    return { pid: Number(pid), group: Number(group), session: Number(session) };
+    const ids = { pid: Number(pid), group: Number(group), session: Number(session) };
+    if (!"RD".includes(state)) return ids;
+    return { ...ids, activity: Number(fields[6]) & PF_FORKNOEXEC ? "forking" : "running" };
   } catch {
     // It has exited, or is hidden from this user.
     return undefined;
