@@ -26,7 +26,8 @@ export async function checkNodes(
   const live = nodes.filter(({ state }) => state !== "off");
   const findings: Finding[] = [];
   if (nodes.some(hasExpired)) {
-    const text = `workers cannot call these agents, because a certificate has expired or is not valid yet: ${namesOf(hasExpired)}`;
+    const why = nodes.find(hasExpired)?.unreachable;
+    const text = `workers cannot call these agents, because a certificate has expired or is not valid yet: ${namesOf(hasExpired)}${why ? ` (${why})` : ""}`;
     const advice = "Renew the certificate in its file. No restart is needed, and the tasks wait.";
     findings.push(error("certificate-expired", text, advice));
   }

@@ -19,6 +19,9 @@ import type { LogRecord } from "./records/records.ts";
 /** Approximate largest entry of a log, in bytes. */
 export const LOG_CHUNK_BYTES_MAX = 32_768;
 
+/** Approximate size of a line besides its text. */
+export const LOG_LINE_BYTES = 24;
+
 /** Longest line of a log, in characters; longer ones are cut. */
 export const LOG_LINE_LENGTH_MAX = 4_096;
 

@@ -23,6 +23,8 @@ export interface NodeSelector {
   readonly tls?: boolean | undefined;
   /** The node that may still run an earlier call of the task. */
   readonly only?: string | undefined;
+  /** The node that runs an earlier call. No node will do until that has ended. */
+  readonly after?: string | undefined;
   /** Nodes on which the task has failed. */
   readonly except?: readonly string[] | undefined;
   /** The node may be drained. */
@@ -38,8 +40,9 @@ export interface NodeFacts {
 
 /** Whether a node meets all conditions, drained or not. */
 export function selects(selector: NodeSelector, name: string, node: NodeFacts): boolean {
-  const { labels, method, tls, only = name, except } = selector;
+  const { labels, method, tls, only = name, except, after } = selector;
   return (
+    after === undefined &&
     name === only &&
     !except?.includes(name) &&
     Object.entries(labels).every(([label, value]) => node.labels[label] === value) &&
@@ -67,7 +70,7 @@ export function decodeSelector(stored: Labels): NodeSelector {
   const { "@method": method, "@tls": tls, "@only": only, "@except": except } = stored;
   return {
     labels: Object.fromEntries(Object.entries(stored).filter(([name]) => !name.startsWith("@"))),
-    ...{ method, only, except: except?.split(",") },
+    ...{ method, only, after: stored["@after"], except: except?.split(",") },
     tls: tls === undefined ? undefined : tls === "true",
     whileDrained: stored["@whileDrained"] === "true",
   };

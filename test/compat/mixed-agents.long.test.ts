@@ -16,7 +16,7 @@ const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
-async function openMixed(options: { atMostOnce?: boolean } = {}) {
+async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {}) {
   const folder = await buildRelease("0.4.0");
   const old: typeof current = await import(join(folder, "dist/index.js"));
   const oldRpc: typeof currentRpc = await import(join(folder, "dist/tasks/rpc/index.js"));
@@ -109,6 +109,24 @@ test("beside a worker of 0.4.0, a call by labels ends with its worker", async ()
   expect(await handle.result(WAIT)).toBe("done");
   const { lines } = await mixed.app.tasks.log(handle.id);
   expect(lines.map(({ text }) => text)).toEqual(["one", "two"]);
+});
+
+test("a worker that takes over from one of 0.4.0 repeats no line of the log", async () => {
+  await using mixed = await openMixed({ agent: "a" });
+  const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
+  const handle = await mixed.app.enqueue("work", undefined);
+  const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
+  const { call, end } = await mixed.begun(1);
+  const { fence } = call;
+  call.log("one");
+  await vi.waitUntil(async () => (await texts()).length > 0, { timeout: 30_000 });
+  await old.stop();
+  await mixed.worker("new");
+  await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+  call.log("two");
+  end("done");
+  await handle.result(WAIT);
+  expect(await texts()).toEqual(["one", "two"]);
 });
 
 test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {

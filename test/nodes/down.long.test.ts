@@ -246,7 +246,7 @@ test.concurrent.each(["runs", "has just returned", "is long over"])(
     const plan = await fleet.app.tasks.retry("a", { dryRun: true });
     expect(plan).toMatchObject({ warnings: [], lateResults: [{ task: "a/once" }] });
     await fleet.app.tasks.retry("a");
-    if (when === "runs") await until(async () => (await fleet.keys("call/a/")).length > 0);
+    if (when === "runs") await until(async () => (await fleet.keys("call/")).length > 0);
     finish();
     expect(await fleet.app.tasks.handle("a").result(WAIT)).toBe("formatted");
     expect(fleet.nodesCalled()).toEqual(["a"]);

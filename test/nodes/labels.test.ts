@@ -151,6 +151,9 @@ test("labels: why tells no such node, busy, drained and off apart", async () => 
   const { call, end } = await cluster.begun(1);
   expect(call.task).toBe(first?.id);
   await expect.poll(() => text("agent-busy")).toContain(`concurrency limit: it runs ${first?.id}`);
+  const waitingAt = async (node: string) => (await cluster.app.agents.get(node)).waiting;
+  await expect.poll(() => waitingAt("a")).toMatchObject([{ id: second?.id, waitsFor: "node" }]);
+  expect(await waitingAt("other")).toEqual([]);
   await cluster.app.agents.drain("a", { reason: "new disks" });
   expect(await text("agent-drained")).toContain("new disks");
   end.resolve(undefined);
@@ -265,3 +268,23 @@ test("labels: an agent without the task's key still serves it", async () => {
   end.resolve("done");
   expect(await handle.result(WAIT)).toBe("done");
 });
+
+test.each(["a", { labels }])(
+  "calls: a retry for %j that waits for its old method leaves other slots alone",
+  async (agent) => {
+    const work = rpcTask<object>({ name: "work", agent, method: "work" });
+    await using cluster = await openCluster([work]);
+    await Promise.all([startAll(cluster, ["a"], { callsMax: 2 }), cluster.startWorker()]);
+    const handle = await work.delay(DEAF, { priority: 9 });
+    await cluster.begun(1);
+    await handle.cancel({ grace: 0 });
+    await handle.settle(WAIT);
+    await handle.retry();
+    expect((await cluster.reason(handle.id, "agent-busy")).text).toContain(
+      "an earlier call to end",
+    );
+    await work.delayMany(Array.from({ length: 20 }, () => ({})));
+    for (let count = 2; count <= 21; count += 1) (await cluster.begun(count)).end.resolve(0);
+    expect(cluster.works.filter(({ call }) => call.task === handle.id)).toHaveLength(1);
+  },
+);

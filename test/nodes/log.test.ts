@@ -54,17 +54,20 @@ test.each(["stop", "kill"] as const)(
   },
 );
 
-test("log: more lines than the agent keeps leave a marked gap", async () => {
+test.each([
+  [1_000, 100],
+  [20_000, 0],
+])("log: %i lines of %i characters leave a marked gap", async (count, length) => {
   const it = await begin("kill");
   await using cluster = it.cluster;
-  for (let n = 0; n < 1_000; n += 1) it.call.log(`${n} ${"x".repeat(100)}`);
+  for (let n = 0; n < count; n += 1) it.call.log(`${n} ${"x".repeat(length)}`);
   await it.end();
   await cluster.startWorker();
   await it.handle.result(WAIT);
   const [first, notice = "", ...rest] = await it.texts();
   const dropped = Number(/^… (\d+) lines were dropped/.exec(notice)?.[1]);
-  expect([first, dropped + rest.length]).toEqual(["stored", 1_001]);
-  expect(rest.at(-1)).toMatch(/^999 /);
+  expect([first, dropped + rest.length]).toEqual(["stored", count + 1]);
+  expect(rest.at(-1)).toContain(`${count - 1} `);
 });
 
 test("log: the largest result is stored without the lines, and the gap is marked", async () => {

@@ -104,3 +104,15 @@ test.each([
   const results = await Promise.all(handles.map((handle) => handle.result(WAIT)));
   expect(new Set(results)).toEqual(new Set(["pong"]));
 });
+
+test("tls: tasks wait for a worker whose own certificate has expired, and why says so", async () => {
+  await using own = await copiesOf(EXPIRED);
+  const task = define({ ca: files.ca, ...own.files });
+  await using fleet = await openFleet([task]);
+  await fleet.agent({ methods: ping, ...mutual() });
+  const handle = await task.delay();
+  const why = async () => (await fleet.app.tasks.why(handle.id)).reasons[0]?.text;
+  await expect.poll(why, { timeout: 20_000 }).toContain("The worker's certificate has expired");
+  await own.replace({ cert: files.clientCert, key: files.clientKey });
+  expect(await handle.result(WAIT)).toBe("pong");
+});

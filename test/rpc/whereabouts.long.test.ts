@@ -53,7 +53,7 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   const handle = await format.delay({ node: "node-7" });
   for await (const { waitsFor } of handle.watch()) if (waitsFor !== undefined) break;
   const { reasons } = await fleet.app.tasks.why(handle.id);
-  expect(reasons).toMatchObject([{ code: "agent-away", remedy: "etask agents list" }]);
+  expect(reasons).toMatchObject([{ code: "agent-away", remedy: "etask agents list --all" }]);
   const [, since = ""] =
     /^It is waiting for agent node-7, which has been offline since (\S+) \(/.exec(
       reasons[0].text,

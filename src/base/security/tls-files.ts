@@ -57,6 +57,12 @@ export function readTls(given: TlsOptions): TlsFiles {
   };
 }
 
+/** When the own certificate expires, if there is one. */
+export function certifiedUntil(tls: TlsFiles | undefined): number | undefined {
+  const { cert } = tls?.() ?? {};
+  return cert && Date.parse(new X509Certificate(cert).validTo);
+}
+
 /** What the files hold; `before` itself when that is still the same. */
 function readMaterial(
   { ca, cert, key, serverName }: TlsOptions,

@@ -8,7 +8,9 @@ import type { Store } from "../../store/store.ts";
 import { callOrder } from "../../task/keys/call-keys.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
-import { readExpected, readLine } from "../../task/read/live-agents.ts";
+import { readLabelLines, selects } from "../../task/node-selector.ts";
+import { readKnownNodes } from "../../task/nodes.ts";
+import { listLiveAgents, readExpected, readLine } from "../../task/read/live-agents.ts";
 import { agentOfTask } from "../../task/read/task-agent.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -21,7 +23,7 @@ const SHOWN_MAX = 100;
 const ENTRIES_MAX = 10_000;
 const READS_MAX = 500;
 
-/** A task that is meant for a node, and is not running. */
+/** A task that names a node or waits for its labels, and is not running. */
 export interface NodeWaiter {
   readonly id: string;
   readonly name: string;
@@ -43,14 +45,16 @@ export interface NodeWaiters {
 
 /** Reads the first waiting tasks of a node, at a bounded cost. */
 export async function readNodeWaiters(store: Store, agent: string): Promise<NodeWaiters> {
-  const [line, expected, ready, due] = await Promise.all([
+  const [labelled, line, expected, ready, due] = await Promise.all([
+    readLabelled(store, agent),
     readLine(store, agent, SHOWN_MAX + 1),
     readExpected(store, agent, SHOWN_MAX + 1),
     candidatesIn(store, readyRange(), decodeReady, agent),
     candidatesIn(store, dueRange(INSTANT_MS_MAX), decodeDue, agent),
   ]);
   const ids = new Set([...[...line, ...expected].map(({ id }) => id), ...ready.ids, ...due.ids]);
-  const found = (await inLanes([...ids], (id) => readWaiter(store, agent, id)))
+  const read = (id: string) => readWaiter(store, labelled.includes(id) ? undefined : agent, id);
+  const found = (await inLanes([...new Set([...ids, ...labelled])], read))
     .filter((each) => each !== undefined)
     .sort((a, b) => (a.order < b.order ? -1 : 1));
   return {
@@ -59,9 +63,23 @@ export async function readNodeWaiters(store: Store, agent: string): Promise<Node
   };
 }
 
-async function readWaiter(store: Store, agent: string, id: string) {
+/** The first tasks that wait by labels which select the node. */
+async function readLabelled(store: Store, agent: string): Promise<string[]> {
+  const { lines } = await readLabelLines(store);
+  if (lines.length === 0) return [];
+  const node = (await listLiveAgents(store)).get(agent) ?? (await readKnownNodes(store)).get(agent);
+  const own = lines.filter(
+    ({ selector }) => selector.after === agent || (node && selects(selector, agent, node)),
+  );
+  const heads = await inLanes(own, ({ callee }) => readLine(store, callee, SHOWN_MAX + 1));
+  const first = heads.flat().sort((a, b) => (a.order < b.order ? -1 : 1));
+  return first.slice(0, SHOWN_MAX + 1).map(({ id }) => id);
+}
+
+/** `undefined` if the task does not wait, or is meant for another node than a given `agent`. */
+async function readWaiter(store: Store, agent: string | undefined, id: string) {
   const task = await readTask(store, id);
-  if (!task || agentOfTask(task) !== agent) return undefined;
+  if (!task || (agent !== undefined && agentOfTask(task) !== agent)) return undefined;
   const { name, queue, priority, state, dueAt } = viewOf(task);
   if (state !== "pending" && state !== "scheduled") return undefined;
   const waitsFor = state === "pending" ? "queue" : task.state?.calls ? "node" : "time";

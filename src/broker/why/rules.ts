@@ -139,7 +139,10 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-away": AGENT,
   "agent-drained": AGENT,
   "agent-unreachable": AGENT,
-  "no-such-agent": { ...AGENT, advice: "Start an agent with these labels, or correct the task's." },
+  "no-such-agent": {
+    ...AGENT,
+    advice: "Start an agent with the task's labels and method, or correct the task.",
+  },
   "agent-busy": {
     ...AGENT,
     afterMs: BACKLOG_MS,

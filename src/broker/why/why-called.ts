@@ -39,9 +39,20 @@ export async function whyCalled(
 ): Promise<WhyReason> {
   if (typeof calls === "string") return whyAtAgent(store, now, calls, seen);
   const selector = decodeSelector(calls.labels);
-  return selector.only === undefined
-    ? whyByLabels(store, now, selector, seen)
-    : whyAtAgent(store, now, selector.only, seen);
+  const { after, only = after } = selector;
+  if (only === undefined) return whyByLabels(store, now, selector, seen);
+  const running =
+    after && (await store.get(agentKey(after))) && (await readRecordedCalls(store, after));
+  if (!running) return whyAtAgent(store, now, only, seen);
+  const [name, shown] =
+    seen.waitsFor === undefined ? ["its agent", "NAME"] : [`agent ${only}`, only];
+  const own = running.filter(({ id }) => id === seen.id);
+  return whyBusy(
+    `It is waiting for an earlier call to end on ${name}`,
+    own,
+    `etask agents get ${shown}`,
+    now,
+  );
 }
 
 /** The words for the states of nodes, in the order in which a task can expect to get one. */
@@ -61,7 +72,7 @@ async function whyByLabels(
   selector: NodeSelector,
   seen: TaskView,
 ): Promise<WhyReason> {
-  const { labels, method } = selector;
+  const { labels, method, except } = selector;
   const [views, known, live] = await Promise.all([
     listNodes(store, { labels }),
     readKnownNodes(store),
@@ -70,7 +81,11 @@ async function whyByLabels(
   const states = Object.keys(STATE_WORDS);
   const nodes = views
     .filter((view) =>
-      selects(selector, view.name, live.get(view.name) ?? known.get(view.name) ?? view),
+      selects(
+        { labels, method, except },
+        view.name,
+        live.get(view.name) ?? known.get(view.name) ?? view,
+      ),
     )
     .sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state));
   const hasLabels = Object.keys(labels).length > 0;
@@ -131,13 +146,16 @@ async function whyAtAgent(
   ]);
   const since = away && readOr(away, decodeAway)?.since;
   const { by } = (restart && readOr(restart, decodeRestart)) ?? {};
-  const until = by === undefined ? "" : `; the task stopped it, and fails in ${leftText(by, now)}`;
+  const until =
+    by === undefined
+      ? ""
+      : `; the task stopped it, and fails unless it is back in ${leftText(by, now)}`;
   const where =
     since === undefined
       ? "which is offline and has not been seen recently"
       : `which has been offline since ${new Date(since).toISOString()} ` +
         `(${ageText(now - since)})`;
-  return because("agent-away", `It is waiting for ${name}, ${where}${until}`, REMEDY);
+  return because("agent-away", `It is waiting for ${name}, ${where}${until}`, `${REMEDY} --all`);
 }
 
 /** Names the calls that are in the way, first of all one that should have stopped. */

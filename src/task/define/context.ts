@@ -44,6 +44,8 @@ export interface AgentCalls {
   readonly order: string;
   /** How often an agent has begun a method for the task. */
   readonly begun: number;
+  /** How many times the task was offered without any agent accepting it. */
+  readonly refused: number;
   /** Whether an earlier attempt may have begun a method. */
   readonly isRepeat: boolean;
   /** The agents at which this attempt has calls. */

@@ -100,7 +100,7 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly atMostOnce?: boolean;
   /**
-   * An `rpcTask` that names its agent runs even if the node is drained. Use it for maintenance,
+   * An `rpcTask` runs even if its node is drained. Use it for maintenance,
    * such as a reboot. Default false.
    */
   readonly whileDrained?: boolean;

@@ -163,6 +163,8 @@ async function endOf(
         void agent.probe(options.tls).failure.then((error) => error && call.break(error.details));
       continue;
     }
+    // The record decides when the time to accept the call is over.
+    if (options.isRecorded && call.state === "offered") continue;
     const isExpected = call.state === "rebooting";
     const found = await whereabouts(options, agent, options.context.signal, isExpected);
     if (found !== "alive") return found;

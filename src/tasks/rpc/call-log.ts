@@ -8,24 +8,24 @@
  */
 import type { LogTail } from "../../task/acceptances.ts";
 import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
-import { lastLogLines } from "../../task/log.ts";
+import { LOG_LINE_BYTES, lastLogLines } from "../../task/log.ts";
 
-/** Limit for the kept lines of a call, in bytes of JSON. */
+/** Limit for the kept lines of a call. They fit into a task's log, after the notice of a gap. */
 export const LOG_BYTES_MAX = 65_536;
-/** An empty line has two quotes and a comma. */
-const LINES_MAX = Math.floor(LOG_BYTES_MAX / 3);
+const LINES_MAX = Math.floor(LOG_BYTES_MAX / LOG_LINE_BYTES);
 
 /** The last lines that one run of a method has logged. */
 export class CallLog {
   /** The size of the kept lines. */
   bytes = 0;
-  readonly #call: string;
+  readonly #id: string;
+  #restarts = 0;
   readonly #lines: string[] = [];
   /** The number of the oldest kept line. */
   #first = 0;
 
-  constructor(call: string) {
-    this.#call = call;
+  constructor(id: string) {
+    this.#id = id;
   }
 
   /** The number of all lines so far. */
@@ -52,7 +52,15 @@ export class CallLog {
   /** The kept lines from this number on. */
   from(line: number): LogTail {
     const first = Math.max(line, this.#first);
-    return { call: this.#call, first, lines: this.#lines.slice(first - this.#first) };
+    const call = `${this.#id}${this.#restarts || ""}`;
+    return { call, first, lines: this.#lines.slice(first - this.#first) };
+  }
+
+  /** Forgets all lines and starts to count anew, because a caller that does not count has them. */
+  restart(): void {
+    this.#drop(this.#lines.length);
+    this.#first = 0;
+    this.#restarts += 1;
   }
 
   #drop(count: number): void {
@@ -62,7 +70,7 @@ export class CallLog {
 }
 
 function sizeOf(line: string): number {
-  return Buffer.byteLength(JSON.stringify(line)) + 1;
+  return Buffer.byteLength(JSON.stringify(line)) + LOG_LINE_BYTES;
 }
 
 /** The lines for a reader that has got `count` lines, after a notice if it has missed some. */

@@ -10,8 +10,12 @@ import type { KnownAgent } from "./known-agent.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./rpc-errors.ts";
 
-/** How long a retry waits for a busy node, rather than go back to one on which it has failed. */
-const PATIENCE_MS = 10_000;
+/**
+ * How long a retry waits for a busy node that frees no slot, and for any busy node, rather than go
+ * back to one on which it has failed.
+ */
+const STILL_MS = 10_000;
+const PATIENCE_MS = 300_000;
 const AVOIDED_MAX = 16;
 
 /**
@@ -35,8 +39,11 @@ export async function narrowChoice(
   const only = open.find(mayRun)?.name;
   if (only) return { ...choice, only };
   const { failedAt, dueAt } = await readFailures(options);
-  const waits = directory.runtime.clock.now() < dueAt + PATIENCE_MS;
-  const willDo = open.filter((agent) => rankOf(agent, options) <= (waits ? BUSY : DRAINED_OK));
+  const now = directory.runtime.clock.now();
+  const willDo = open.filter((agent) => {
+    const until = Math.min(Math.max(dueAt, agent.changedAt) + STILL_MS, dueAt + PATIENCE_MS);
+    return rankOf(agent, options) <= (now < until ? BUSY : DRAINED_OK);
+  });
   // If it has failed on all of them, the node of its oldest failure comes first.
   for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
     if (willDo.some(({ name }) => !except.includes(name))) return { ...choice, except };

@@ -1,14 +1,14 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { sharedAbort } from "../../base/async/shared-abort.ts";
 import { within } from "../../base/async/within.ts";
-import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
+import { certifiedUntil, type TlsFiles, type TlsMaterial } from "../../base/security/tls-files.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { noteUnreachable } from "../../task/nodes.ts";
+import { isExpiredCertificate, noteUnreachable } from "../../task/nodes.ts";
 import type { AgentRecord } from "../../task/read/live-agents.ts";
 import { AgentConnection, type DialRuntime } from "./agent-connection.ts";
-import { FILES_MS, unavailable } from "./grpc-client.ts";
-import { RpcUnavailableError } from "./rpc-errors.ts";
+import { errorTextOf, FILES_MS, unavailable } from "./grpc-client.ts";
+import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
 
 /** How long an agent may take to answer. Long, because a method may block its event loop. */
 const PROBE_MS = 20_000;
@@ -53,6 +53,8 @@ export class KnownAgent {
   trust: "untried" | "trusted" | "suspect" | "lost" = "untried";
   /** Number of calls from here that have not ended; call `end` for each that was counted. */
   calls = 0;
+  /** When its key was last seen to change, as it does when a full agent has room again. */
+  changedAt = 0;
   readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
@@ -123,7 +125,7 @@ export class KnownAgent {
       failure.then((error) => ({ error })),
       bounds,
     );
-    if (answer) return answer.error && unavailable(this.text, answer.error);
+    if (answer) return answer.error && this.#errorOf(answer.error, tls);
     if (this.trust === "untried" && !signal.aborted) this.trust = "suspect";
     return new RpcUnavailableError(`The ${this.text} is not responding.`);
   }
@@ -158,7 +160,7 @@ export class KnownAgent {
     this.#recheckAt = now + RECHECK_MS;
     void this.probe(tls).failure.then((error) => {
       if (!error || !this.open || this.#retired) return;
-      return this.reportUnreachable(store, unavailable(this.text, error).message);
+      return this.reportUnreachable(store, this.#errorOf(error, tls).message);
     });
   }
 
@@ -191,6 +193,7 @@ export class KnownAgent {
 
   /** Updates it from its key. */
   see(revision: Revision, record: AgentRecord): void {
+    if (revision !== this.revision) this.changedAt = this.#runtime.clock.now();
     this.revision = revision;
     this.record = record;
     if (!this.gone.aborted) return;
@@ -224,6 +227,16 @@ export class KnownAgent {
     this.calls -= 1;
     if (this.calls === 0) this.#closeOutdated();
     if (this.#retired) this.retire();
+  }
+
+  /** An agent closes the connection of a worker whose certificate has expired, without a reason. */
+  #errorOf(error: ServiceError, tls: TlsFiles | undefined): Error {
+    const isOwn = (certifiedUntil(tls) ?? Number.POSITIVE_INFINITY) < this.#runtime.clock.now();
+    if (!isOwn && !isExpiredCertificate(error.details)) return unavailable(this.text, error);
+    const text = isOwn
+      ? `The worker's certificate has expired, so it cannot call ${this.text}.`
+      : `The certificate of ${this.text} is not valid now: ${errorTextOf(error)}`;
+    return new RpcDeniedError(text, { cause: error });
   }
 
   #closeOutdated(): void {

@@ -168,6 +168,7 @@ export class Outbox {
     const log = countsLog
       ? { text: tail.lines.join("\n"), call: tail.call, first: tail.first }
       : { text: linesAfter(tail, this.#linesSent).join("\n") };
+    if (!countsLog) this.#log.restart();
     this.#linesSent = this.#log.count;
     return { event: "log", log };
   }

@@ -12,9 +12,9 @@
  *
  * If the process dies at any step, the lease expires and the key goes.
  */
-import { X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
+import { certifiedUntil } from "../../base/security/tls-files.ts";
 import { VERSION } from "../../base/version.ts";
 import { openSession, type Session } from "../../coordination/session.ts";
 import { untilGone } from "../../coordination/until-gone.ts";
@@ -51,8 +51,8 @@ export interface AgentPresence {
 
 /** When the certificate of an agent expires, if it has one. */
 export function certificateOf({ tls }: ResolvedAgentOptions): Pick<AgentRecord, "certifiedUntil"> {
-  const { cert } = tls?.() ?? {};
-  return cert ? { certifiedUntil: Date.parse(new X509Certificate(cert).validTo) } : {};
+  const until = certifiedUntil(tls);
+  return until === undefined ? {} : { certifiedUntil: until };
 }
 
 /** A new id for one life of an agent. */

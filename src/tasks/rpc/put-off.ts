@@ -49,23 +49,26 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   const known = agent === undefined ? undefined : directory.get(agent);
   // An agent that has come meanwhile must refuse the wait, so it does not count as seen.
   const seen = known && !known.open ? known.revision : 0;
-  return { ...(await inLine(call, text, { agent, seen })), unbegun: true };
+  // A node that has the labels but not the method releases no task, and would fail this one.
+  const mostMs = agent
+    ? POLL_LATE_MS
+    : POLL_SOON_MS * 2 ** Math.min(1 + (call.context.calls?.refused ?? 0), 9);
+  return { ...(await inLine(call, text, { agent, seen }, mostMs)), unbegun: true };
 }
 
 /** Postpones a task while a node runs an earlier call of it, or is down by one. */
-export async function untilCallEnds(given: CallOptions, earlier: Acceptance): Promise<Snooze> {
-  const { directory, choice } = given;
+export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Promise<Snooze> {
+  const { directory, choice } = call;
   const { agent } = earlier;
-  const call =
-    typeof choice === "string" ? given : { ...given, choice: { labels: {}, only: agent } };
   await directory.listed();
-  const seen = directory.get(agent)?.revision ?? 0;
+  if (isDown(earlier) && !directory.get(agent)) {
+    const only = typeof choice === "string" ? choice : { labels: {}, only: agent };
+    return { ...(await untilBack({ ...call, choice: only }, agent)), unbegun: true };
+  }
+  // In the line of its node, it would hold up the tasks that can use the other slots.
+  const wait = { choice: encodeSelector({ labels: {}, after: agent }), agent: undefined, seen: 0 };
   const reason = `its earlier call at agent ${agent} to end`;
-  const wait =
-    isDown(earlier) && seen === 0
-      ? await untilBack(call, agent)
-      : await inLine(call, reason, { agent, seen }, EARLIER_CALL_MS);
-  return { ...wait, unbegun: true };
+  return { ...snooze(EARLIER_CALL_MS, reason), calls: wait, unbegun: true };
 }
 
 /** Postpones a task whose call was not accepted, or was stopped; throws every other error. */

@@ -89,6 +89,10 @@ export class AttemptCalls implements AgentCalls {
     return this.facts?.accepted ?? this.#run.attempt.state.accepted ?? 0;
   }
 
+  get refused(): number {
+    return this.#run.attempt.state.refused ?? 0;
+  }
+
   get isRepeat(): boolean {
     const { attempt, generation = 1, accepted } = this.#run.attempt.state;
     return attempt > 1 || generation > 1 || accepted !== undefined;

@@ -23,14 +23,17 @@ import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
-import { LOG_CHUNK_BYTES_MAX, lastLogLines, readLogRecords } from "../../task/log.ts";
+import {
+  LOG_CHUNK_BYTES_MAX,
+  LOG_LINE_BYTES,
+  lastLogLines,
+  readLogRecords,
+} from "../../task/log.ts";
 import { encodeRecord, type LogRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 500;
-/** Approximate size of a line besides its text. */
-const LINE_BYTES = 24;
 /** More lines than the whole ring can hold. */
-const LINES_MAX = Math.ceil((LOG_SLOTS * LOG_CHUNK_BYTES_MAX) / LINE_BYTES) + LOG_SLOTS;
+const LINES_MAX = Math.ceil((LOG_SLOTS * LOG_CHUNK_BYTES_MAX) / LOG_LINE_BYTES) + LOG_SLOTS;
 
 interface Piece {
   readonly chunk: number;
@@ -202,7 +205,7 @@ export class LogWriter {
 }
 
 function bytesOf(text: string): number {
-  return Buffer.byteLength(text) + LINE_BYTES;
+  return Buffer.byteLength(text) + LOG_LINE_BYTES;
 }
 
 function isWritten({ written, lines }: Piece): boolean {
