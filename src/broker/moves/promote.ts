@@ -21,9 +21,10 @@ export function promotePart(
 ): Part {
   const { spec, state } = task;
   const waits = currentState(spec, state);
-  const ready = waitingState({ ...waits, ...positionOf(spec, state) }, undefined, at);
+  const pending = waitingState({ ...waits, ...positionOf(spec, state) }, undefined, at);
+  const ready = reserved ? { ...pending, reserved } : pending;
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  return movePart(spec, waits, reserved ? { ...ready, reserved } : ready, { guards });
+  return movePart(spec, waits, ready, { guards });
 }
 
 /**
