@@ -227,7 +227,7 @@ const INCIDENTS: readonly Incident[] = [
   {
     name: "no node has the labels that tasks ask for",
     says: /^2 tasks are waiting for an agent, the oldest for \d+s.*labels role=gpu/,
-    why: "agent-away",
+    why: "no-such-agent",
     stage: async (world) => {
       const agent = () => ({ labels: { role: "gpu" } });
       const task = rpcTask<number, void>({ name: "train", agent, method: "train" });
