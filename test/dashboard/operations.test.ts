@@ -64,7 +64,7 @@ test("operations: an enqueue takes every option of delay, and counts once with a
   const stored = { state: "scheduled", dueAt: at, priority: 9, queue: "math", input: 4 };
   expect((await api.app.tasks.list()).items).toMatchObject([stored, stored]);
   const fields = Object.keys(OPERATIONS["tasks.enqueue"]?.options ?? {});
-  expect(fields.sort()).toEqual(["input", ...optionsFor("delay")].sort());
+  expect(fields.sort()).toEqual(["input", ...optionsFor("remote")].sort());
 });
 
 test("operations: a request that would not be carried out as written changes nothing", async () => {

@@ -3,7 +3,7 @@ import ts from "@typescript/typescript6";
 import type { Command, Option } from "commander";
 import type { App } from "../../src/app/app.ts";
 import { createProgram } from "../../src/cli/program.ts";
-import { OPTION_TABLE, type OptionRow } from "../../src/task/define/enqueue-options.ts";
+import { DELAY_OPTIONS, TASK_OPTIONS } from "../../src/task/define/enqueue-options.ts";
 import { filesIn, textOf } from "../tidy/sources.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
@@ -84,9 +84,8 @@ export function optionsText(interfaces: string): string {
 }
 
 function placeOf(option: string): string {
-  const places = (OPTION_TABLE as Record<string, OptionRow>)[option]?.for ?? [];
-  if (!places.includes("definition")) return " (`delay` only)";
-  return places.includes("delay") ? "" : " (definition only)";
+  if (!TASK_OPTIONS.includes(option)) return " (`delay` only)";
+  return DELAY_OPTIONS.includes(option) ? "" : " (definition only)";
 }
 
 function sentencesOf(text: string): string[] {

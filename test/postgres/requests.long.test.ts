@@ -202,7 +202,7 @@ test("requests: SQL raises what it can check, and knows the options of delay", a
   await expect(enqueue({ in: 1, at: 1 })).rejects.toThrow("either in or at");
   await expect(enqueue({ unique: "k".repeat(2 ** 20) })).rejects.toThrow("the limit is");
   const known = await enqueue({ delay: 1 }).catch(({ message }) => message.split(": ")[1]);
-  expect(known.match(/\w+/g).sort()).toEqual([...optionsFor("delay")].sort());
+  expect(known.match(/\w+/g).sort()).toEqual([...optionsFor("remote")].sort());
   const valid = { idPrefix: "a/", in: "1 hour and 5m", tags: [], priority: 9, queue: null };
   expect(await enqueue(valid)).toMatch(/^a\/0[0-9A-Z]{25}$/);
 });

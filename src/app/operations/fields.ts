@@ -147,12 +147,12 @@ export const CHANGE: InputFields = eachWith(
     queue: textField("name", "move to this queue"),
     priority: field("integer", "new priority, 0 to 9; 9 runs first"),
     ...WHEN,
-  },
+  } satisfies Record<OptionFor<"change"> | "input", Field>,
   { right: "edit" },
 );
 
 /** The options of `delay`. */
-export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
+export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
   id: textField("id", "task id; if it already exists, no task is created (default: generated)"),
   idPrefix: textField("prefix", "prefix of the generated id"),
   ...WHEN,
@@ -182,8 +182,8 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"delay">, Field>> = {
 };
 
 /** The options of a task that is enqueued once, or by a schedule. */
-export function taskFields(place: "delay" | "schedule"): InputFields {
-  return onlyFields(DELAY_FIELDS, optionsFor(place));
+export function taskFields(call: "remote" | "schedule"): InputFields {
+  return onlyFields(DELAY_FIELDS, optionsFor(call));
 }
 
 /** When a schedule runs. */

@@ -86,7 +86,7 @@ const SCHEDULE = { name: textField("name", "schedule name") };
 const AGENT = { name: textField("name", "agent name") };
 const FILTER = { filter: field("json", "which tasks", { fields: TASK_FILTER }) };
 const CHANGES = { change: field("json", "what to change", { fields: { ...CHANGE, ...NOTED } }) };
-const ENQUEUE = { input: payloadField("task input (default: none)"), ...taskFields("delay") };
+const ENQUEUE = { input: payloadField("task input (default: none)"), ...taskFields("remote") };
 const CANCEL = {
   ...NOTED,
   grace: field("duration", "how long a running handler has to stop (default: 10s)"),
@@ -123,7 +123,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...KIND,
       items: field("json", "the tasks", { list: true, itemsMax: 10_000, fields: ENQUEUE }),
     },
-    options: taskFields("delay"),
+    options: taskFields("remote"),
     returns: "{ items }, each as from tasks.enqueue.",
     run: async ({ tasks }, { name, items, ...options }) => ({
       items: (await tasks.enqueueMany(name, items, options)).map(receiptFor),

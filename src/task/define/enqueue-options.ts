@@ -27,6 +27,7 @@ import { requireTags, type TagsOption, tagsFollowInput } from "../tags.ts";
 import { requireTaskHeaders, type TaskHeaders } from "./headers.ts";
 import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
 import type { LimitOptions, LimitsOption } from "./limit-options.ts";
+import type { Cell, OptionCall, OptionRow, StepWay, TopLevelWay } from "./option-cells.ts";
 import {
   type RetryOptions,
   resolveRetry,
@@ -156,40 +157,49 @@ export interface ResolvedDelayOptions {
   readonly settings: TaskSettings;
 }
 
-/** Where an option of a task can be given. */
-type Place = "definition" | "delay" | "program" | "schedule" | "step";
-
 /**
- * All options of a task; {@link TaskOptions} and {@link DelayOptions} describe them.
- *
- * - `for`: where it is allowed; `"step"` means `ctx.run` and `ctx.map`, and `"program"` a `delay`
- *   that does not come over HTTP or from the CLI.
- * - `stored`: the field of {@link TaskSettings} that holds the result of `check`, unless that is
- *   `undefined`. With `inherits` the definition's value is stored as the default; without it the
- *   worker takes the default from its own definition.
+ * All options of a task, and what every way in does with each. {@link OptionRow} explains the
+ * columns, and `test/options/matrix.long.test.ts` tries every cell.
  */
 export const OPTION_TABLE = {
   queue: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 1 },
+    defined: { start: "yes", schedule: "yes", byName: "warns:pass", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: "queue" },
     stored: "queue",
     check: (given: unknown): string => requireQueue(given),
     inherits: true,
     default: DEFAULT_QUEUE as string,
   },
   priority: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 1 },
+    defined: { start: "yes", schedule: "yes", byName: "warns:pass", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: "priority" },
     stored: "priority",
     check: (given: unknown): number => requirePriority(given),
     inherits: true,
     default: DEFAULT_PRIORITY as number,
   },
   headers: {
-    for: ["delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: "refuses",
+    reaches: { parts: true, view: "settings" },
     stored: "headers",
     check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
   },
   tags: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: {
+      start: "yes",
+      schedule: "yes",
+      byName: "late",
+      edit: "refuses:tags",
+      retry: "refuses:tags",
+    },
+    steps: { run: "yes", chunk: "refuses:keyed", part: "late" },
+    reaches: { parts: false, view: "settings" },
     stored: "tags",
     check: (given: unknown): readonly string[] | undefined => {
       const tags = requireTags(given);
@@ -197,19 +207,28 @@ export const OPTION_TABLE = {
     },
   },
   totalTimeout: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: "deadlineAt" },
     stored: "totalMs",
     check: (given: Duration): number => durationMs("totalTimeout", given, SECOND_MS, TEN_YEARS_MS),
     inherits: true,
   },
   warnAfter: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: false },
     stored: "warnMs",
     check: (given: Duration): number => durationMs("warnAfter", given, SECOND_MS, TEN_YEARS_MS),
     inherits: true,
   },
   when: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: true, view: "settings" },
     stored: "when",
     check: (given: unknown): "idle" | undefined =>
       requireOneOf("when", given, ["always", "idle"]) === "idle" ? "idle" : undefined,
@@ -217,21 +236,30 @@ export const OPTION_TABLE = {
     default: "always",
   },
   preempt: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: true, view: "settings" },
     stored: "preempt",
     check: (given: unknown): true | undefined => requireBoolean("preempt", given) || undefined,
     inherits: true,
     default: false,
   },
   atMostOnce: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "refuses:shared", part: "yes" },
+    reaches: { parts: true, view: "settings" },
     stored: "atMostOnce",
     check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
     inherits: true,
     default: false,
   },
   whileDrained: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: "settings" },
     stored: "whileDrained",
     check: (given: unknown): 1 | undefined =>
       requireBoolean("whileDrained", given) ? 1 : undefined,
@@ -239,52 +267,140 @@ export const OPTION_TABLE = {
     default: false,
   },
   timeout: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: true, view: false },
     stored: "timeout",
     check: (given: Duration | TimeoutOptions): TimeoutRecord => resolveTimeout(given),
   },
   retry: {
-    for: ["definition", "delay", "schedule", "step"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: true, view: false },
     stored: "retry",
     check: (given: StoredRetryOptions): RetryRecord => resolveStoredRetry(given),
   },
   retention: {
-    for: ["definition", "delay", "schedule"],
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 0, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
+    steps: { run: "ignores:kept", chunk: "ignores:kept", part: "ignores:kept" },
+    reaches: { parts: false, view: false },
     stored: "retention",
     check: (given: Duration | RetentionOptions): RetentionRecord => resolveRetention(given),
     inherits: true,
   },
-  expiresIn: { for: ["definition", "delay", "schedule", "step"] },
-  unique: { for: ["definition", "delay", "schedule"] },
-  throttle: { for: ["definition", "delay"] },
-  debounce: { for: ["definition", "delay"] },
-  limit: { for: ["definition", "delay", "schedule"] },
-  isolate: { for: ["definition"] },
-  idPrefix: { for: ["definition", "delay"] },
-  id: { for: ["delay"] },
-  in: { for: ["delay"] },
-  at: { for: ["delay"] },
-  expiresAt: { for: ["delay", "step"] },
-  tx: { for: ["program"] },
+  expiresIn: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
+    defined: {
+      start: "yes",
+      schedule: "yes",
+      byName: "late",
+      edit: "yes",
+      retry: "ignores:manual",
+    },
+    steps: { run: "yes", chunk: "yes", part: "yes" },
+    reaches: { parts: false, view: "expiresAt" },
+  },
+  unique: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 0, change: 0 },
+    defined: {
+      start: "yes",
+      schedule: "yes",
+      byName: "warns:pass",
+      edit: "warns:key",
+      retry: "warns:key",
+    },
+    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    reaches: { parts: false, view: "unique" },
+  },
+  throttle: {
+    given: { delay: 1, remote: 1, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: {
+      start: "yes",
+      schedule: "yes",
+      byName: "warns:pass",
+      edit: "warns:key",
+      retry: "ignores:manual",
+    },
+    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    reaches: { parts: false, view: "throttle" },
+  },
+  debounce: {
+    given: { delay: 1, remote: 1, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: {
+      start: "refuses:id",
+      schedule: "yes",
+      byName: "warns:pass",
+      edit: "warns:key",
+      retry: "ignores:manual",
+    },
+    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    reaches: { parts: false, view: "debounce" },
+  },
+  limit: {
+    given: { delay: 1, remote: 1, cli: 0, start: 1, schedule: 1, step: 0, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "refuses:keyed", part: "yes" },
+    reaches: { parts: false, view: false },
+  },
+  isolate: {
+    given: { delay: 0, remote: 0, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "refuses:shared", part: "yes" },
+    reaches: { parts: false, view: false },
+  },
+  idPrefix: {
+    given: { delay: 1, remote: 1, cli: 1, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: {
+      start: "ignores:id",
+      schedule: "ignores:id",
+      byName: "ignores:caller",
+      edit: "yes",
+      retry: "yes",
+    },
+    steps: { run: "ignores:id", chunk: "ignores:id", part: "ignores:id" },
+    reaches: { parts: false, view: "id" },
+  },
+  id: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 0, step: 0, change: 0 },
+    defined: "refuses",
+    reaches: { parts: false, view: "id" },
+  },
+  in: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 0, step: 0, change: 1 },
+    defined: "refuses",
+    reaches: { parts: false, view: "dueAt" },
+  },
+  at: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 0, step: 0, change: 1 },
+    defined: "refuses",
+    reaches: { parts: false, view: "dueAt" },
+  },
+  expiresAt: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 0, step: 1, change: 0 },
+    defined: "refuses",
+    reaches: { parts: false, view: "expiresAt" },
+  },
+  tx: {
+    given: { delay: 1, remote: 0, cli: 0, start: 1, schedule: 0, step: 0, change: 0 },
+    defined: "refuses",
+    reaches: { parts: false, view: false },
+  },
 } as const;
 
 type Table = typeof OPTION_TABLE;
 
-/** The names of the options that are allowed in a place. */
-export type OptionFor<Where extends Place> = {
-  [Option in keyof Table]: Where extends Table[Option]["for"][number] ? Option : never;
+/** The names of the options whose row has this shape. */
+export type OptionWith<Shape> = {
+  [Option in keyof Table]: Table[Option] extends Shape ? Option : never;
 }[keyof Table];
 
-/** The row of an option in {@link OPTION_TABLE}. */
-export interface OptionRow {
-  readonly for: readonly Place[];
-  readonly stored?: keyof TaskSettings;
-  readonly check?: (given: never) => unknown;
-  readonly inherits?: true;
-  readonly default?: unknown;
-}
+/** The names of the options that a call takes. */
+export type OptionFor<Call extends OptionCall> = OptionWith<{ given: Record<Call, 1> }>;
 
-// The compiler reports an option without a row here.
+// The compiler reports an option without a row, and a row without one of its cells.
 const ROWS: Readonly<Record<keyof TaskOptions | keyof DelayOptions, OptionRow>> = OPTION_TABLE;
 const OPTIONS = Object.entries(ROWS) as readonly [keyof DelayOptions, OptionRow][];
 const STORED = OPTIONS.flatMap(([option, { stored, check, inherits = false, default: normal }]) => {
@@ -294,27 +410,37 @@ const STORED = OPTIONS.flatMap(([option, { stored, check, inherits = false, defa
   return [{ option, stored, check, inherits, hasDefault, otherwise }];
 });
 
-/** The names of the options that are allowed in a place. */
-export function optionsFor(place: Place): readonly string[] {
-  return OPTIONS.flatMap(([option, row]) => (row.for.includes(place) ? [option] : []));
+/** The names of the options whose row passes a test. */
+export function optionsWhere(passes: (row: OptionRow) => unknown): readonly (keyof DelayOptions)[] {
+  return OPTIONS.flatMap(([option, row]) => (passes(row) ? [option] : []));
+}
+
+/** The names of the options that a call takes. */
+export function optionsFor(call: OptionCall): readonly string[] {
+  return optionsWhere(({ given }) => given[call]);
+}
+
+/** What a way in does with a definition's option; `undefined` if no definition can have it. */
+export function cellOf(
+  { defined, steps }: OptionRow,
+  way: TopLevelWay | StepWay,
+): Cell | undefined {
+  return steps && { ...defined, ...steps }[way];
 }
 
 /** The names of all {@link TaskOptions}. */
-export const TASK_OPTIONS: readonly string[] = optionsFor("definition");
+export const TASK_OPTIONS: readonly string[] = optionsWhere(({ defined }) => defined !== "refuses");
 /** The {@link DelayOptions} that a schedule can set for its tasks. */
 export const SCHEDULED_TASK_OPTIONS: readonly string[] = optionsFor("schedule");
-/** The options that a worker adds to a task which was enqueued without its definition. */
-export const LATE = [
-  "limit",
-  "when",
-  "preempt",
-  "atMostOnce",
-  "whileDrained",
-  "expiresIn",
-  "totalTimeout",
-] as const;
+/**
+ * The options that a worker adds to a task which was enqueued without its definition, unless the
+ * call has set them. It adds tags in any case.
+ */
+export const LATE = optionsWhere(
+  (row) => cellOf(row, "byName") === "late" && row.stored !== "tags",
+) as readonly Exclude<OptionWith<{ defined: { byName: "late" } }>, "tags">[];
 /** The options of `delay`. */
-export const DELAY_OPTIONS: readonly string[] = [...optionsFor("delay"), ...optionsFor("program")];
+export const DELAY_OPTIONS: readonly string[] = optionsFor("delay");
 
 /**
  * Merges a definition's options with those of one enqueue; `undefined`: the definition is unknown.

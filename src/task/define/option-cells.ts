@@ -1,0 +1,76 @@
+/** The columns of `OPTION_TABLE`, and the reasons in its cells. An enqueue needs only the types. */
+import type { TaskSettings } from "../records/records.ts";
+
+/** When or why a way in refuses an option of the definition, warns of it, or ignores it. */
+export const CELL_REASONS = {
+  "refuses:id": "a debounce chooses the id itself",
+  "refuses:tags": "if the new input gives other tags",
+  "refuses:keyed": "if the value depends on the input",
+  "refuses:shared": "each input needs a task of its own",
+  "warns:pass": "the call has to pass the option itself",
+  "warns:key": "the task keeps the key of its first input",
+  "warns:join": "a step always gets a task of its own",
+  "ignores:kept": "a step is kept as long as its workflow, which needs its result",
+  "ignores:manual": "whoever retries a task wants it to run, whenever that is possible",
+  "ignores:id": "the id is given, or follows from that of the schedule or the workflow",
+  "ignores:caller": "the caller makes the id, and gets it back",
+} as const;
+
+/**
+ * What a way in does with an option of the definition. `yes`: it applies it as `delay` does.
+ * `late`: it applies from the moment that a worker with the definition takes the task.
+ */
+export type Cell = "yes" | "late" | keyof typeof CELL_REASONS;
+
+/** The calls that take options. */
+export type OptionCall =
+  /** `delay`, `delayMany` and `app.tasks.enqueue`, also with `tx`. */
+  | "delay"
+  /** HTTP, and `enqueue` in SQL. */
+  | "remote"
+  /** `etask enqueue`. */
+  | "cli"
+  /** `signalOrStart`. */
+  | "start"
+  | "schedule"
+  /** `ctx.run` and `ctx.map`. */
+  | "step"
+  /** An edit, or a manual retry. */
+  | "change";
+
+/**
+ * The ways in that differ from `delay` with the definition or a declaration. `byName` is any call
+ * from a process that has neither; `edit` and `retry` give the task a new input.
+ */
+export type TopLevelWay = "start" | "schedule" | "byName" | "edit" | "retry";
+
+/** `ctx.run` and `ctx.map`; `ctx.map` with `chunk`; a part of a canvas. */
+export type StepWay = "run" | "chunk" | "part";
+
+/** The row of an option. */
+export type OptionRow = RowOfAny &
+  (
+    | {
+        readonly defined: Readonly<Record<TopLevelWay, Cell>>;
+        readonly steps: Readonly<Record<StepWay, Cell>>;
+      }
+    /** A definition cannot have it. */
+    | { readonly defined: "refuses"; readonly steps?: undefined }
+  );
+
+interface RowOfAny {
+  /** If a call is given the option, 1: it applies it; 0: it refuses it. */
+  readonly given: Readonly<Record<OptionCall, 0 | 1>>;
+  readonly reaches: {
+    /** A canvas passes it on to those of its parts that have none of their own. */
+    readonly parts: boolean;
+    /** The field of a task's view that shows it; `"settings"`: `SettingsView`, under its name. */
+    readonly view: string | false;
+  };
+  /** The field that holds the result of `check`, unless that is `undefined`. */
+  readonly stored?: keyof TaskSettings;
+  readonly check?: (given: never) => unknown;
+  /** The definition's value is stored as the default. Otherwise the worker takes its own. */
+  readonly inherits?: true;
+  readonly default?: unknown;
+}
