@@ -37,6 +37,7 @@ const LASTING = [
   "queue/",
   "schedule/",
   "limit/",
+  "definition/",
   "node/",
   "accepted/",
   "finding/",

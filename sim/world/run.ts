@@ -63,6 +63,7 @@ const LASTING = [
   "meta",
   "queue/",
   "limit/",
+  "definition/",
   "schedule/",
   "stat/",
   "lost/",

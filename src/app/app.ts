@@ -7,6 +7,7 @@ import { requireNoOptions } from "../base/values/options.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { runTicker } from "../beat/ticker.ts";
+import { publishDefinitions } from "../broker/definitions/publish-definitions.ts";
 import { LayoutGuard } from "../broker/layout-guard.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
@@ -232,6 +233,7 @@ export class App implements AsyncDisposable {
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
+      starting: () => publishDefinitions(this.store, this.registry.tasks, this.#plan),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };

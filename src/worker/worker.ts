@@ -48,6 +48,8 @@ export interface WorkerParts {
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;
+  /** Called before the worker first registers, which waits for it. */
+  readonly starting?: () => Promise<void>;
   /**
    * Called when the worker has stopped and can be forgotten. With `departure`, it needs the store
    * until that resolves.
@@ -74,7 +76,7 @@ export class Worker implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
-  readonly #parts: Pick<WorkerParts, "stopped" | "ran" | "layout">;
+  readonly #parts: Pick<WorkerParts, "starting" | "stopped" | "ran" | "layout">;
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
@@ -246,6 +248,7 @@ export class Worker implements AsyncDisposable {
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
+    await this.#parts.starting?.();
     const first = await beginIncarnation(this.#deps);
     this.#current = first;
     this.#lives = this.#live(first);
