@@ -5,8 +5,9 @@
  * `npm run sim -- --seed S`: runs one seed and prints everything needed to understand it: what
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
- * With `--fleet`, both run workers and agents instead (`fleet/`). With `--codec`, the processes of
- * the usual plans have a codec that is slow and fails. With `--tags`, their tasks have tags.
+ * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in
+ * transactions (`requests/`). With `--codec`, the processes of the usual plans have a codec that is
+ * slow and fails. With `--tags`, their tasks have tags.
  *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
@@ -19,6 +20,7 @@ import { runFleet } from "./fleet/run-fleet.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
+import { runRequests } from "./requests/run-requests.ts";
 import { addCounts, nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
 import { minimise } from "./world/minimise.ts";
 import { type Plan, planOf } from "./world/plan.ts";
@@ -41,6 +43,7 @@ const { values, number } = readOptions(import.meta.url, {
   jobs: { type: "string", default: String(Math.min(4, availableParallelism())) },
   twice: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
+  requests: { type: "boolean", default: false },
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
@@ -60,7 +63,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, codec, tags } = values;
+  const { twice, fleet, requests, codec, tags } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -68,7 +71,7 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(await inProcess({ first: from, count, twice, fleet, codec, tags }));
+      answers.push(await inProcess({ first: from, count, twice, fleet, requests, codec, tags }));
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -76,7 +79,7 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    const mode = fleet ? "--fleet " : codec ? "--codec " : "";
+    const mode = fleet ? "--fleet " : requests ? "--requests " : codec ? "--codec " : "";
     say(
       `Replay one with: npm run sim -- ${mode}${tags ? "--tags " : ""}--seed ${all.failures[0]?.seed}`,
     );
@@ -93,10 +96,11 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const planned = values.fleet
+  const other = values.fleet ? runFleet : values.requests ? runRequests : undefined;
+  const planned = other
     ? undefined
     : await runPlan({ ...(values.tags ? taggedPlanOf : planOf)(seed), codec: values.codec });
-  const report = planned ?? (await runFleet(seed));
+  const report = planned ?? (await (other ?? runFleet)(seed));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (report.findings.length === 0) {
     say("Nothing was found.");

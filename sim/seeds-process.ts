@@ -1,6 +1,7 @@
 /** Runs some seeds in a separate process and sends the results. */
 import { runFleet } from "./fleet/run-fleet.ts";
 import { findingText } from "./oracle/finding.ts";
+import { runRequests } from "./requests/run-requests.ts";
 import { planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
 import { taggedPlanOf } from "./world/tags.ts";
@@ -15,6 +16,8 @@ export interface SeedsTask {
   readonly twice?: boolean;
   /** Run fleets of agents instead of the usual plans. */
   readonly fleet?: boolean;
+  /** Run worlds with requests from transactions instead. */
+  readonly requests?: boolean;
   /** Give all processes of the usual plans a codec. */
   readonly codec?: boolean;
   /** Give their tasks tags. */
@@ -45,9 +48,10 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
+    const other = task.fleet ? runFleet : task.requests && runRequests;
     const run = () =>
-      task.fleet
-        ? runFleet(seed)
+      other
+        ? other(seed)
         : runPlan({ ...(task.tags ? taggedPlanOf : planOf)(seed), codec: task.codec });
     const report = await run();
     add(answer, report);

@@ -1,5 +1,10 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
-import type { Finding, Invariant, SagaInvariant } from "../../sim/oracle/finding.ts";
+import type {
+  Finding,
+  Invariant,
+  RequestInvariant,
+  SagaInvariant,
+} from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
 import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
 import { removingKey } from "../../src/task/keys/step-keys.ts";
@@ -175,7 +180,10 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
-type CommonInvariant = Exclude<Invariant, "C1" | "P1" | "P2" | OperatorInvariant | SagaInvariant>;
+type CommonInvariant = Exclude<
+  Invariant,
+  "C1" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant
+>;
 
 /** The title of each invariant in the report, and the name of its violations. */
 const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?: string]>> = {

@@ -6,10 +6,12 @@
 import type { Clock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
+import { keyRange } from "../../src/store/range.ts";
 import type { LeaseId, PartResult } from "../../src/store/store.ts";
 import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
+import type { Database } from "../requests/database.ts";
 import { type Aim, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
 
 /** A life that uses the store. */
@@ -71,6 +73,8 @@ export class Network {
   mayCompact = true;
   /** Whether tasks of this world have tags. */
   hasTags = false;
+  /** The database in which the store lives, if it has an inbox. */
+  database: Database | undefined;
   /** Number of faults of each kind. */
   readonly faults = new Map<string, number>();
   readonly leases: LeaseId[] = [];
@@ -112,6 +116,8 @@ export class Network {
 
   /** Applies a commit that has arrived. */
   commit(process: Process, parts: readonly Part[], late: boolean): PartResult[] {
+    for (const { key } of parts.flatMap(({ guards }) => guards))
+      this.database?.reveal(keyRange(key));
     this.#writer = { process, parts, late };
     try {
       return this.storage.commit(parts);

@@ -22,6 +22,7 @@ import {
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
 import { cleanupRange } from "../../src/task/keys/cleanup-keys.ts";
+import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
 import { SimWatch } from "./sim-watch.ts";
 
@@ -41,6 +42,7 @@ interface Request<Answer> {
 export class SimStore implements Store {
   readonly url: undefined;
   readonly upkeep: StoreUpkeep;
+  readonly inbox: SimInbox | undefined;
   readonly #network: Network;
   readonly #process: Process;
   #closed = false;
@@ -50,7 +52,9 @@ export class SimStore implements Store {
   constructor(network: Network, process: Process) {
     this.#network = network;
     this.#process = process;
-    const { storage } = network;
+    const { storage, database } = network;
+    const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
+    this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {
       compact: (revision) =>
         this.#ask({
@@ -77,6 +81,7 @@ export class SimStore implements Store {
     const { storage } = this.#network;
     const what = `read ${key}`;
     const act = () => {
+      this.#network.database?.reveal(keyRange(key));
       const at = this.#staleRevision(what, keyRange(key));
       return at === undefined
         ? storage.get(key)
@@ -92,6 +97,7 @@ export class SimStore implements Store {
     if (!hasTags && range.start === cleanupRange().start) return new Promise(() => {});
     const what = `read ${range.start}`;
     const act = () => {
+      if (options.revision === undefined) this.#network.database?.reveal(range);
       const at = options.revision === undefined ? this.#staleRevision(what, range) : undefined;
       return storage.range(range, at === undefined ? options : { ...options, revision: at });
     };
@@ -211,8 +217,9 @@ export class SimStore implements Store {
 
   /** The revision that a stale read sees; `undefined` if it sees the present. */
   #staleRevision(what: string, range: KeyRange): Revision | undefined {
-    const { storage } = this.#network;
-    const oldest = Math.max(1, storage.compactRevision, storage.revision - STALE_REVISIONS_MAX);
+    const { storage, database } = this.#network;
+    const known = Math.max(1, storage.compactRevision, database?.takenInAt ?? 0);
+    const oldest = Math.max(known, storage.revision - STALE_REVISIONS_MAX);
     if (oldest >= storage.revision) return undefined;
     const stale = this.#network.strike("stale", { process: this.#process, what });
     if (!stale) return undefined;

@@ -50,11 +50,15 @@ export type Invariant =
   | "A15"
   | "A16"
   | "A17"
+  | RequestInvariant
   | "P1"
   | "P2";
 
 /** Those that only the simulation checks, in `sim/sagas`. */
 export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
+
+/** The same in `sim/requests`. */
+export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 
 /** A violation of an invariant. */
 export interface Finding {

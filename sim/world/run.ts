@@ -59,7 +59,7 @@ const SILENT_MS_MAX = 40_000;
 /** The run ends after this many events, whatever is still active. */
 const EVENTS_MAX = 400_000;
 /** Keys that remain when all tasks are gone. */
-const LASTING = [
+export const LASTING: readonly string[] = [
   "meta",
   "queue/",
   "limit/",

@@ -1,0 +1,31 @@
+/** Q2: no enqueue and no `signalOrStart` reaches the task of another tenant. */
+import type { SpecRecord } from "../../src/task/records/records.ts";
+import type { Journal } from "./journal.ts";
+import type { Call } from "./tasks.ts";
+
+/** Judges the events of a journal. */
+export function checkTenants(journal: Journal): void {
+  const reaches = (call: Call, seen: readonly SpecRecord[]) => {
+    const [task] = seen;
+    if (!call.name || !task || !seen.every((spec) => isForeign(call, spec))) return;
+    journal.fail("Q2", call, `it is for ${call.tenant}, and reaches ${task.id} of ${task.tags}`);
+  };
+  const joins = (call: Call, id: string) => {
+    if (call.effects.size > 0) return;
+    const specs = journal.versionsFor(call, id).map(({ spec }) => spec);
+    reaches(call, specs);
+  };
+  journal.events.on("effect", ({ call, before }) => reaches(call, before ? [before] : []));
+  journal.events.on("consume", (call, isDropped) => {
+    if (!isDropped) joins(call, journal.taskOf(call.id));
+  });
+  journal.events.on("answer", (call, answer) => {
+    if ("task" in answer) joins(call, answer.task);
+  });
+}
+
+/** A call without tags can be told from a tenant's only once the task has those of its type. */
+function isForeign(call: Call, { tags, definedTags }: SpecRecord): boolean {
+  if (!tags || tags.includes(call.tenant)) return false;
+  return call.tags !== undefined || definedTags !== undefined;
+}
