@@ -165,6 +165,11 @@ export type {
   RetryPlanOptions,
   TaskControl,
 } from "./task/define/control.ts";
+export {
+  type DeclarationOptions,
+  declareTask,
+  type TaskDeclaration,
+} from "./task/define/declaration.ts";
 export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/define/enqueue-options.ts";
 export {
   EnqueueCutError,

@@ -161,7 +161,7 @@ export class App implements AsyncDisposable {
     });
     this.host = host;
     this.#unbinds = [
-      ...registry.tasks.map((task) => task.bind(host)),
+      ...registry.served.map((task) => task.bind(host)),
       addHost(host, registry.tasks),
     ];
     this.#own = { ...this };
@@ -216,8 +216,11 @@ export class App implements AsyncDisposable {
   createWorker(options?: WorkerOptions): Worker {
     const test = testFor(this.#plan);
     if (test) return test.app.createWorker(options);
-    if (this.registry.names.length === 0) {
-      throw new InvalidOptionsError("A worker needs tasks: list them in createApp({ tasks }).");
+    const registry = this.registry.runnable;
+    if (registry.names.length === 0) {
+      const what =
+        this.registry.names.length === 0 ? "them" : "each declaration's implement({ run })";
+      throw new InvalidOptionsError(`A worker needs tasks: list ${what} in createApp({ tasks }).`);
     }
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
@@ -225,7 +228,7 @@ export class App implements AsyncDisposable {
       store: this.store,
       coder: this.#plan.coder,
       runtime: this.#runtime,
-      registry: this.registry,
+      registry,
       layout: this.#layout,
       host: this.host,
       middleware: this.#plan.middleware,
@@ -233,7 +236,7 @@ export class App implements AsyncDisposable {
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
-      starting: () => publishDefinitions(this.store, this.registry.tasks, this.#plan),
+      starting: () => publishDefinitions(this.store, registry.tasks, this.#plan),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
@@ -339,7 +342,7 @@ export function createApp(options: AppOptions = {}): Promise<App> {
       return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
     };
     const enqueuer = enqueuerOnFirstUse(open, plan);
-    const unbinds = plan.registry.tasks.map((task) => bindComing(task, enqueuer));
+    const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
     const app = promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
     return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {

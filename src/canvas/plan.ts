@@ -171,7 +171,7 @@ class CanvasPlayer extends BaseTask {
 }
 
 /** The tasks that a worker can run: its own, and the one that executes plans. */
-export function withCanvas(registry: Registry): Pick<Registry, "find"> {
+export function withCanvas(registry: Pick<Registry, "find">): Pick<Registry, "find"> {
   const canvas = new CanvasPlayer((plan) => registry.find(plan.task));
   const find = (name: string) => {
     const kind = kindOf(name);

@@ -71,7 +71,10 @@ export async function loadApp(
   const exported = await loadModule(path);
   const app = appIn(exported);
   const own = appDefinitionOf(app) ?? change({});
-  const tasks = Object.entries(exported).flatMap(([name, value]) => tasksIn(name, value));
+  const isImplemented = (task: AppTask) => own.tasks?.some((each) => each.declaration === task);
+  const tasks = Object.entries(exported)
+    .flatMap(([name, value]) => tasksIn(name, value))
+    .filter((task) => !isImplemented(task));
   const schedules = Object.values(exported).flat().filter(isSchedule);
   if (!app && tasks.length === 0) {
     const names = Object.keys(exported);

@@ -62,9 +62,10 @@ export interface DebounceOptions<In = never> {
 export interface ClaimOptions<In = never> {
   /**
    * While a task with this key waits or runs, `delay()` returns its handle and creates none. With
-   * `again`, calls while it runs create one more task, which starts after it.
+   * `again`, calls while it runs create one more task, which starts after it. `false`: no
+   * key, also in place of a `throttle` or `debounce`.
    */
-  readonly unique?: KeyOf<In> | UniqueOptions<In>;
+  readonly unique?: KeyOf<In> | UniqueOptions<In> | false;
   /** For a period after a task was created, `delay()` returns its handle and creates none. */
   readonly throttle?: ThrottleOptions<In>;
   /** While the task of an earlier call waits, `delay()` postpones it and creates none. */
@@ -110,6 +111,7 @@ export function resolveClaim(
   const kind = kindOf(given) ?? kindOf(definition);
   if (kind === undefined) return undefined;
   const from = kindOf(given) === undefined ? definition : given;
+  if (from.unique === false) return undefined;
   const claim = keyed(from, kind, input);
   if (claim?.kind !== "debounce") return claim;
   for (const option of AGAINST_DEBOUNCE) {
@@ -125,7 +127,7 @@ export function resolveClaim(
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when a definition's claim is not allowed. */
 export function checkClaims(definition: ClaimOptions): void {
   const kind = kindOf(definition);
-  if (kind === undefined) return;
+  if (kind === undefined || definition.unique === false) return;
   const { key } = settingsOf(definition, kind);
   if (typeof key !== "function") storedKey(optionOf(definition, kind), key);
 }
@@ -173,7 +175,7 @@ type Settings = Unkeyed<ResolvedClaim> & { readonly key: KeyOf<never> | undefine
 function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKind): Settings {
   switch (kind) {
     case "unique": {
-      if (typeof unique !== "object") return { kind, key: unique };
+      if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
       const { key, again = false } = known("unique", unique, ["key", "again"]);
       return requireBoolean("unique.again", again) ? { ...ONCE_MORE, key } : { kind, key };
     }

@@ -157,8 +157,9 @@ export class TestApp implements AsyncDisposable {
   run<Out>(task: BaseTask<void, Out>): Promise<Out>;
   run<In, Out>(task: BaseTask<In, Out>, input: In, options?: DelayOptions): Promise<Out>;
   async run(task: BaseTask, input?: unknown, options?: DelayOptions): Promise<unknown> {
-    if (!this.app.registry.find(task.name)) {
-      throw new InvalidOptionsError(`List the task ${task.name} in testApp({ tasks }) to run it.`);
+    if (!this.app.registry.runnable.find(task.name)) {
+      const what = task.isDeclaration ? "an implementation of" : "the task";
+      throw new InvalidOptionsError(`List ${what} ${task.name} in testApp({ tasks }) to run it.`);
     }
     const handle = await this.app.tasks.enqueue(task.name, input, options);
     return this.until(handle.result());
@@ -284,7 +285,7 @@ async function startWorker(
   given: TestAppOptions["worker"],
   loadsLazily: boolean,
 ): Promise<void> {
-  if (given === false || app.registry.names.length === 0) return;
+  if (given === false || app.registry.runnable.names.length === 0) return;
   const rehearsed = rehearsal(!given?.awake, (error) => failures.add(error));
   const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsed, loadsLazily } };
   await app.createWorker(options).start();

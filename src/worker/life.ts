@@ -29,7 +29,7 @@ import type { Attempt } from "../task/attempt.ts";
 import type { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
-import type { Registry } from "../task/define/registry.ts";
+import type { RunnableTasks } from "../task/define/registry.ts";
 import { takesFrom } from "../task/keys/names.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { noteRelease } from "../task/releases.ts";
@@ -72,7 +72,7 @@ export interface WorkerDeps {
   readonly store: Store;
   readonly coder: Coder;
   readonly runtime: Runtime;
-  readonly registry: Registry;
+  readonly registry: RunnableTasks;
   readonly host: Host;
   readonly middleware: readonly Middleware[];
   readonly options: ResolvedWorkerOptions;
@@ -115,7 +115,7 @@ export class Incarnation {
   readonly #unattended: Unattended;
   readonly #book: MinuteStatistics | undefined;
   readonly #recent: RecentOutcomes | undefined;
-  readonly #tasks: Pick<Registry, "find">;
+  readonly #tasks: Pick<RunnableTasks, "find">;
   readonly #permits: PermitView;
   readonly #following: Followers;
   readonly #endedTrees: EndedTrees;

@@ -16,7 +16,7 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
-import type { Registry } from "../task/define/registry.ts";
+import type { RunnableTasks } from "../task/define/registry.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
@@ -37,7 +37,7 @@ export interface WorkerParts {
   readonly store: Store;
   readonly coder?: Coder;
   readonly runtime: Runtime;
-  readonly registry: Registry;
+  readonly registry: RunnableTasks;
   /** Stops the worker when the store gets a newer layout. */
   readonly layout?: LayoutMonitor;
   /** The app of the worker. */

@@ -59,6 +59,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["encrypt", { keys: [KEY_A], ...BAD }],
     ["testApp", { tasks: [job], ...BAD }],
     ["defineTask", { name: "a", run, ...BAD }],
+    ["declareTask", { name: "a", ...BAD }],
     ["defineSchedule", { name: "a", ...hourly, ...BAD }],
     ["defineSignal defineStream", "go", BAD],
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],

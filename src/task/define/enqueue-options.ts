@@ -127,7 +127,7 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   readonly at?: Instant;
   /** The task expires if it has not started by then. For `delay`, it must be after `at` and now. */
   readonly expiresAt?: Instant;
-  readonly unique?: string | (UniqueOptions & { readonly key: string });
+  readonly unique?: string | (UniqueOptions & { readonly key: string }) | false;
   readonly throttle?: ThrottleOptions & { readonly key: string };
   readonly debounce?: DebounceOptions & { readonly key: string };
   /** Replaces the definition's limits; `false` means none. */

@@ -15,11 +15,15 @@ export class TaskDuplicateError extends EtaskError {
   readonly code = "TASK_DUPLICATE";
 }
 
-/** The tasks of an app, by name. */
+/** The tasks that a worker can run. */
+export type RunnableTasks = Pick<Registry, "names" | "tasks" | "find">;
+
+/** The tasks of an app, by name. An implementation takes the place of its declaration. */
 export class Registry {
   readonly #tasks = new Map<string, RegisteredTask>();
   /** All canvases but the first: they need not be listed, and share a name. */
   readonly #canvases: RegisteredTask[] = [];
+  readonly #declarations = new Set<RegisteredTask>();
 
   constructor(tasks: readonly RegisteredTask[]) {
     for (const task of tasks) this.#add(task);
@@ -35,6 +39,27 @@ export class Registry {
     return [...this.#tasks.values(), ...this.#canvases];
   }
 
+  /** All tasks and the declarations from which they were made: their calls go to this app. */
+  get served(): readonly RegisteredTask[] {
+    return [...new Set([...this.tasks, ...this.#declarations])];
+  }
+
+  /** The same tasks without those that are only declared. Follows {@link replace}. */
+  get runnable(): RunnableTasks {
+    const all = this;
+    const find = (name: string) => {
+      const task = this.#tasks.get(name);
+      return task?.isDeclaration ? undefined : task;
+    };
+    return {
+      find,
+      names: this.names.filter(find),
+      get tasks() {
+        return all.tasks.filter(({ isDeclaration }) => !isDeclaration);
+      },
+    };
+  }
+
   /** The task with this name, if the app has it. */
   find(name: string): RegisteredTask | undefined {
     return this.#tasks.get(name);
@@ -48,10 +73,14 @@ export class Registry {
     throw new UnknownTaskError(`Unknown task type ${shown(name)}; known task types: ${known}.`);
   }
 
-  /** Replaces the task of the same name. Returns false if there is none. */
+  /**
+   * Replaces the task of the same name, unless only one of the two is a declaration. Returns false
+   * if there is none.
+   */
   replace(task: RegisteredTask): boolean {
-    if (!this.#tasks.has(task.name)) return false;
-    this.#tasks.set(task.name, task);
+    const before = this.#tasks.get(task.name);
+    if (!before) return false;
+    if (before.isDeclaration === task.isDeclaration) this.#tasks.set(task.name, task);
     noteListed(task);
     return true;
   }
@@ -69,7 +98,18 @@ export class Registry {
       this.#canvases.push(task);
       return;
     }
-    if (other && other !== task) {
+    for (const each of declarationsOf(task)) {
+      this.#declarations.add(each);
+      noteListed(each);
+    }
+    if (other && declarationsOf(other).includes(task)) return;
+    if (other && other !== task && !declarationsOf(task).includes(other)) {
+      if (other.isDeclaration !== task.isDeclaration) {
+        throw new TaskDuplicateError(
+          `Task ${task.name} has a declaration, and a definition that was not made from it. ` +
+            "Create the definition with the declaration's implement({ run }).",
+        );
+      }
       throw new TaskDuplicateError(
         `Two tasks are named ${task.name}; task names must be unique. Rename one of them. A task ` +
           "derived only to change its options does not need to be listed.",
@@ -78,4 +118,8 @@ export class Registry {
     this.#tasks.set(task.name, task);
     noteListed(task);
   }
+}
+
+function declarationsOf({ declaration }: RegisteredTask): readonly RegisteredTask[] {
+  return declaration ? [declaration, ...declarationsOf(declaration)] : [];
 }

@@ -68,7 +68,7 @@ function exportsOf(module: Record<string, unknown>): Record<string, unknown> {
   return inner?.__esModule === true ? { ...module, ...inner } : module;
 }
 
-/** The task of this name among a module's exports: by itself, in a list, or in an app. */
+/** The definition of this name among a module's exports: by itself, in a list, or in an app. */
 export function exportedTask(
   exports: Readonly<Record<string, unknown>>,
   name: string,
@@ -76,7 +76,7 @@ export function exportedTask(
   return Object.values(exports)
     .flatMap((value) => appDefinitionOf(value)?.tasks ?? value)
     .filter(isTask)
-    .find((task) => task.name === name);
+    .find((task) => task.name === name && !task.isDeclaration);
 }
 
 /**

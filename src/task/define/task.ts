@@ -77,6 +77,10 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   readonly tags?: NonNullable<TaskOptions["tags"]>;
   readonly batch?: BatchLimits;
   /** @internal */
+  readonly isDeclaration?: true;
+  /** @internal */
+  readonly declaration?: RegisteredTask;
+  /** @internal */
   readonly callsAgent?: true;
   /** @internal */
   readonly agentOf?: (input: never) => string | undefined;
@@ -315,6 +319,8 @@ class DerivedTask extends BaseTask {
     this.#base = base;
     this.#extension = extension;
     noteDerived(this, base, extension);
+    const declaration = base.isDeclaration ? base : base.declaration;
+    if (declaration?.name === this.name) Object.assign(this, { declaration });
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
     if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
@@ -342,7 +348,8 @@ class DerivedTask extends BaseTask {
   }
 }
 
-function requireFunction(member: string, given: unknown, what: string): void {
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is a function. */
+export function requireFunction(member: string, given: unknown, what: string): void {
   if (typeof given === "function") return;
   throw new InvalidOptionsError(`${member} must be a function ${what}; got ${shown(given)}.`);
 }
@@ -431,6 +438,10 @@ export interface RegisteredTask extends TaskOptions {
   readonly input?: StandardSchemaV1 | undefined;
   /** The stack trace of its definition. */
   readonly origin?: string;
+  /** Set by `declareTask`: it has no handler, so no worker takes it. */
+  readonly isDeclaration?: true;
+  /** The declaration of the same name from which it was made. */
+  readonly declaration?: RegisteredTask;
   /** Set by `batched`: the size of a batch, and how long it waits for tasks. */
   readonly batch?: BatchLimits;
   /** Set by `rpcTask`: the task begins when an agent accepts its call, and may outlive a worker. */

@@ -1,0 +1,135 @@
+/** A task type without its handler, for programs that enqueue it but must not load its code. */
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Arrived, ArrivesSo } from "../../base/async/arrived.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import { type KeyedOptions, TASK_OPTIONS, type TaskOptions } from "./enqueue-options.ts";
+import { parseWith, requireSchema } from "./input.ts";
+import { isAgain, isRetryAt, isSnooze } from "./outcome.ts";
+import {
+  BaseTask,
+  defineTask,
+  type Handler,
+  type MistakenTask,
+  requireFunction,
+  type TaskDefinition,
+} from "./task.ts";
+
+/** The options of {@link declareTask}: those of a definition, without `run`. */
+export type DeclarationOptions<In, Progress> = Omit<TaskDefinition<In, unknown, Progress>, "run">;
+
+/**
+ * A task that can be used like any other, but that no worker runs until it is implemented. Its
+ * handler gets `Parsed` and returns `Returned`.
+ */
+export type TaskDeclaration<In, Out, Progress = unknown, Parsed = In, Returned = Out> = {
+  /** Returns the definition for the worker's app, which then also serves the declaration. */
+  implement(implementation: {
+    readonly run: Handler<Parsed, Returned, Progress>;
+  }): BaseTask<In, Out, Arrived<Progress>>;
+  /** A declaration with another name or other options. */
+  derive(
+    options: Omit<TaskOptions, keyof KeyedOptions> &
+      KeyedOptions<Parsed> & { readonly name?: string; readonly run?: never },
+  ): TaskDeclaration<In, Out, Progress, Parsed, Returned>;
+} & BaseTask<In, Out, Arrived<Progress>>;
+
+type InputIn<Schema extends StandardSchemaV1> = StandardSchemaV1.InferInput<Schema>;
+type OutputIn<Schema extends StandardSchemaV1> = StandardSchemaV1.InferOutput<Schema>;
+
+/**
+ * Declares a kind of task, with every option of {@link defineTask} but `run`. The schemas `input`
+ * and `output` check and type input and result. Without schemas, write `declareTask<In, Out>(…)`.
+ *
+ * ```ts
+ * export const exportCsv = declareTask({ name: "export", input: Query, queue: "exports" });
+ * createApp({ tasks: [exportCsv] }); // a producer
+ * createApp({ tasks: [exportCsv.implement({ run })] }); // a worker
+ * ```
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name or an option is not allowed.
+ */
+export function declareTask<
+  Input extends StandardSchemaV1,
+  Out = unknown,
+  Progress = unknown,
+  Returned = Out,
+>(
+  declaration: DeclarationOptions<OutputIn<Input>, Progress> & {
+    readonly input: Input;
+    readonly output?: StandardSchemaV1<Returned, Out>;
+  },
+): TaskDeclaration<InputIn<Input>, Arrived<Out>, Progress, OutputIn<Input>, Returned>;
+export function declareTask<In = void, Out = unknown, Progress = unknown, Returned = Out>(
+  declaration: DeclarationOptions<In, Progress> & {
+    readonly input?: StandardSchemaV1<unknown, In>;
+    readonly output?: StandardSchemaV1<Returned, Out>;
+  },
+): DeclaredBy<In, Arrived<Out>, Progress, Returned>;
+export function declareTask(declaration: object): unknown {
+  if ("run" in Object(declaration)) {
+    throw new InvalidOptionsError(
+      "A declaration must not have run. Pass it to implement({ run }), or use defineTask.",
+    );
+  }
+  requireKnownKeys("declareTask", declaration, DECLARATION);
+  const { output, ...options } = declaration as { name: string; output?: StandardSchemaV1 };
+  requireSchema(output, "output");
+  const run = () => {
+    throw new InvalidOptionsError(
+      `Task ${options.name} is only declared, so it has no handler to call. Use the result of ` +
+        "its implement({ run }) instead.",
+    );
+  };
+  return declared(defineTask({ ...options, run }) as BaseTask, output);
+}
+
+/** The type of a declaration without a schema for its input, which must arrive as it is typed. */
+export type DeclaredBy<In, Out, Progress, Returned> =
+  ArrivesSo<In> extends true
+    ? TaskDeclaration<In, Out, Progress, In, Returned>
+    : MistakenTask<In, Out, Progress> &
+        Pick<TaskDeclaration<In, Out, Progress, In, Returned>, "implement">;
+
+const DECLARATION = ["name", "input", "output", "progress", ...TASK_OPTIONS];
+
+function declared(task: BaseTask, output: StandardSchemaV1 | undefined): BaseTask {
+  return Object.assign(task, {
+    isDeclaration: true,
+    implement: (given: Implementation) => implemented(task, output, given),
+    // With a handler of its own, as from `batched`, the derived task is a definition.
+    derive: (extension: { readonly run?: never }) => {
+      const derived = BaseTask.prototype.derive.call(task, extension) as BaseTask;
+      return extension.run ? derived : declared(derived, output);
+    },
+  });
+}
+
+interface Implementation {
+  readonly run: Handler<unknown, unknown, unknown>;
+}
+
+function implemented(
+  declaration: BaseTask,
+  output: StandardSchemaV1 | undefined,
+  implementation: Implementation,
+): BaseTask {
+  requireKnownKeys("implement", implementation, ["run"]);
+  const { run } = implementation;
+  requireFunction("run", run, "(the task's handler)");
+  const { name, input, methods, mapError } = declaration;
+  const checked: Implementation["run"] = async (given, context) => {
+    const result = await run(given, context);
+    if (isSnooze(result) || isRetryAt(result) || isAgain(result)) return result;
+    return parseWith(output, `result of ${name}`, result);
+  };
+  const options = Object.entries(declaration).filter(
+    ([option, value]) => value !== undefined && TASK_OPTIONS.includes(option),
+  );
+  const definition = { ...Object.fromEntries(options), name, ...(input && { input }) };
+  return Object.assign(defineTask({ ...definition, run: output ? checked : run }) as BaseTask, {
+    declaration,
+    ...(methods && { methods: methods.bind(declaration) }),
+    ...(mapError && { mapError: mapError.bind(declaration) }),
+  });
+}
