@@ -124,7 +124,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     source: "found by reading",
     edits: [
       {
-        file: "src/beat/sweep.ts",
+        file: "src/broker/sweep-entries.ts",
         find: "if (!belongings?.ended) return null;",
         replace: "if (!belongings) return null;",
       },

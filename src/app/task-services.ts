@@ -14,6 +14,7 @@ import { Coder } from "../task/codec/coder.ts";
 import type { TaskControl } from "../task/define/control.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
 
 /** Optional dependencies that an app passes to its {@link TaskServices}. */
 interface ServiceOptions {
@@ -82,6 +83,11 @@ export class TaskServices {
   /** Creates a handle, which calls `parts` each time it is used. */
   handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
     return new BackendHandle(parts, receipt);
+  }
+
+  /** The records of a task now and after each change, as its handle would watch them. */
+  records(id: string, signal: AbortSignal): AsyncIterable<StoredTask> {
+    return BackendHandle.records(this.handle({ id, revision: 0, created: false }), signal);
   }
 
   /** Fails all waits with `STORE_CLOSED`. */

@@ -1,35 +1,44 @@
 /** Waits for the answer to a signal, which the workflow writes into the signal's own record. */
+import type { Clock } from "../base/time/clock.ts";
 import { keyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
+import { replay } from "../store/replay.ts";
+import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeSent, type SentRecord } from "../task/records/mail.ts";
 
+const SILENCE_MS = 1_000;
+
 /**
  * The answer under a key, as of `since` or later. With `until`, waits for it until that aborts.
- * `undefined` if there is none.
+ * `undefined` if there is none. If its task was removed since `sentAt`, the history has it.
  */
 export async function answerUnder(
-  store: Store,
-  key: string,
+  deps: { readonly store: Store; readonly clock: Clock },
+  { key, at: sentAt }: { readonly key: string; readonly at: Revision },
   since: Revision,
   until?: AbortSignal,
 ): Promise<SentRecord["answer"]> {
+  const { store, clock } = deps;
   const answerIn = (entry: Entry | undefined) => entry && readOr(entry, decodeSent)?.answer;
+  const answerAmong = (events: readonly WatchEvent[]) =>
+    events.flatMap((each) => (each.type === "put" && answerIn(each.entry)) || [])[0];
   const { entries, revision: after } = await store.range(keyRange(key), { limit: 1 });
   requireSince(since, after);
+  if (!entries[0]) {
+    const past = { after: sentAt, until: after, silenceMs: SILENCE_MS };
+    return answerAmong((await replay(store, clock, keyRange(key), past)).events);
+  }
   if (answerIn(entries[0]) || !until) return answerIn(entries[0]);
   try {
     for await (const { events } of store.watch(keyRange(key), { after, signal: until })) {
-      const [answer] = events.flatMap(
-        (each) => (each.type === "put" && answerIn(each.entry)) || [],
-      );
+      const answer = answerAmong(events);
       if (answer) return answer;
     }
     return undefined;
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
-    return answerUnder(store, key, after, until);
+    return answerUnder(deps, { key, at: sentAt }, after, until);
   }
 }

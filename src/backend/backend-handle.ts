@@ -30,7 +30,13 @@ import {
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import { requestedId, requestedIdSoon } from "../task/read/requested-task.ts";
-import { isBeingRemoved, joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
+import {
+  isBeingRemoved,
+  joinTask,
+  readRecords,
+  readTask,
+  type StoredTask,
+} from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -168,22 +174,29 @@ export class BackendHandle implements TaskHandle {
 
   async *watch(options: { signal?: AbortSignal } = {}): AsyncGenerator<TaskView, void> {
     requireKnownKeys("watch", options, ["signal"]);
-    const backend = this.#backend();
+    for await (const task of BackendHandle.records(this, options.signal)) yield viewOf(task);
+  }
+
+  /** The records behind the views of `watch`. */
+  static async *records(
+    handle: BackendHandle,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<StoredTask, void> {
+    const backend = handle.#backend();
     const { store, watched, attendance } = backend;
-    const { id } = this;
+    const { id } = handle;
     watched.push(id);
     attendance.begin();
     try {
-      if (store.inbox) await this.#arrived(store, options.signal);
-      const views = watchTask(store, this.id, options.signal);
-      for await (const view of awaited(views, options.signal)) {
-        yield view;
-        if (isFinal(view.state)) return;
+      if (store.inbox) await handle.#arrived(store, signal);
+      for await (const task of awaited(watchTask(store, handle.id, signal), signal)) {
+        yield task;
+        if (task.state && isFinal(task.state.state)) return;
       }
     } catch (error) {
-      if (options.signal?.aborted && error === options.signal.reason) return;
-      if (!this.#hasMoved(backend, error)) throw error;
-      yield* this.watch(options);
+      if (signal?.aborted && error === signal.reason) return;
+      if (!handle.#hasMoved(backend, error)) throw error;
+      yield* BackendHandle.records(handle, signal);
     } finally {
       watched.splice(watched.indexOf(id), 1);
     }
@@ -233,7 +246,7 @@ export class BackendHandle implements TaskHandle {
     requireKnownKeys("ask", options, ["id", "by", "reason", ...WAIT_OPTIONS]);
     const { timeout, signal: abort, ...sent } = options;
     const ms = waitMs(timeout);
-    const { key, at } = await this.#use(({ control }) =>
+    const asked = await this.#use(({ control }) =>
       control.sendAsking(this.id, signal, value, sent),
     );
     const { store, clock, coder } = this.#backend();
@@ -244,11 +257,14 @@ export class BackendHandle implements TaskHandle {
     using limit = limitWait({ clock, ms, signal: abort, late });
     const over = new AbortController();
     const until = AbortSignal.any([limit.signal, over.signal]);
-    const ended = this.#settled(until).then(async () => {
-      const task = await readTask(store, this.id);
-      return answerUnder(store, key, task?.readRevision ?? at);
+    const lastAnswer = async () => {
+      const { readRevision } = await readRecords(store, this.id);
+      return answerUnder({ store, clock }, asked, readRevision);
+    };
+    const ended = this.#settled(until).then(lastAnswer, async (error: unknown) => {
+      return (error instanceof TaskNotFoundError && (await lastAnswer())) || Promise.reject(error);
     });
-    const given = answerUnder(store, key, at, until).then((answer) => answer ?? ended);
+    const given = answerUnder({ store, clock }, asked, asked.at, until).then((it) => it ?? ended);
     const answer = await Promise.race([given, ended]).finally(() => over.abort());
     if (answer?.error) throw new SignalRefusedError(this.id, name, shownFailure(answer.error));
     if (answer) return (await coder.decode(answer.value)) as never;
@@ -395,7 +411,7 @@ async function* watchTask(
   store: Store,
   id: string,
   signal: AbortSignal | undefined,
-): AsyncGenerator<TaskView, void> {
+): AsyncGenerator<StoredTask, void> {
   while (!signal?.aborted) {
     try {
       yield* watchOnce(store, id, signal);
@@ -410,21 +426,21 @@ async function* watchOnce(
   store: Store,
   id: string,
   signal: AbortSignal | undefined,
-): AsyncGenerator<TaskView, void> {
+): AsyncGenerator<StoredTask, void> {
   const range = taskRange(id);
   const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
   const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
-  const view = (): TaskView => {
+  const current = (): StoredTask => {
     const task = joinTask([...known.values()], after);
     if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(id);
-    return viewOf(task);
+    return task;
   };
-  yield view();
+  yield current();
   for await (const { events } of store.watch(range, signal ? { after, signal } : { after })) {
     for (const [index, event] of events.entries()) {
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);
-      if (events[index + 1]?.modRevision !== event.modRevision) yield view();
+      if (events[index + 1]?.modRevision !== event.modRevision) yield current();
     }
   }
 }

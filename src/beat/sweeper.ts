@@ -26,11 +26,11 @@
 
 import { pause } from "../base/async/loop.ts";
 import { MINUTE_MS, minuteOf } from "../base/time/minute.ts";
+import { sweepEntries } from "../broker/sweep-entries.ts";
 import type { Entry } from "../store/store.ts";
 import { expireTime } from "../task/keys/keyspace.ts";
 import { scanExpire } from "./expire-scan.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { sweepEntries } from "./sweep.ts";
 
 const SWEEP_MS = 5_000;
 const FULL_MS = 300_000;

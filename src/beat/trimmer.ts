@@ -1,12 +1,12 @@
 import type { Runtime } from "../base/async/loop.ts";
 import { MINUTE_MS } from "../base/time/minute.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
+import { sweepEntries } from "../broker/sweep-entries.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, pagesOf } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { expireBetween } from "../task/keys/keyspace.ts";
 import { type Held, heldBy, type KeepLedger } from "./keep-ledger.ts";
-import { sweepEntries } from "./sweep.ts";
 
 /** Removes finished tasks that exceed a queue's retention limits, and updates the ledger. */
 export class Trimmer {

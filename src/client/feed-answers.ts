@@ -1,21 +1,8 @@
 /** What the task feed tells a page. */
 
-import type { TaskState } from "../task/records/state.ts";
+import type { TaskState, TaskStatus } from "../task/records/state.ts";
 
-/** What a task does or waits for, as its owner would put it. See docs/reference/task-feed.md. */
-export type TaskStatus =
-  | "planned"
-  | "queued"
-  | "working"
-  | "waiting"
-  | "sleeping"
-  | "retrying"
-  | "cancelling"
-  | "undoing"
-  | "succeeded"
-  | "failed"
-  | "cancelled"
-  | "expired";
+export type { TaskStatus };
 
 /** The state of a task as its owner may see it. */
 export interface FollowedTask<Result = unknown, Detail = unknown> {

@@ -1,4 +1,4 @@
-/** Removes a task on request. Retention has its own way, which reads less (`beat/sweep.ts`). */
+/** Removes a task on request. Retention reads less; see `broker/sweep-entries.ts`. */
 
 import { requireKnownKeys } from "../base/values/options.ts";
 import type { Write } from "../store/part.ts";

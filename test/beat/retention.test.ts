@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { TASK_OVERHEAD_BYTES } from "../../src/beat/keep-ledger.ts";
 import { runKeeper } from "../../src/beat/keeper.ts";
-import { SWEEP_WRITES_MAX } from "../../src/beat/sweep.ts";
 import { runSweeper } from "../../src/beat/sweeper.ts";
 import { sweepParts } from "../../src/broker/moves/sweep.ts";
+import { SWEEP_WRITES_MAX } from "../../src/broker/sweep-entries.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { del, put, type Write } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";

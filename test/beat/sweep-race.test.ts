@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { decodeJson, encodeJson } from "../../src/base/values/json.ts";
-import { sweepEntries } from "../../src/beat/sweep.ts";
+import { sweepEntries } from "../../src/broker/sweep-entries.ts";
 import { defineTask } from "../../src/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";

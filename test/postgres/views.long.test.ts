@@ -111,6 +111,56 @@ describe.each([15, 18] as const)("PostgreSQL %i", (version) => {
     }
   });
 
+  test("due_at agrees for every wait, asleep and awake", async () => {
+    await using db = await open();
+    const task = { id: "w", name: "job", queue: "default", priority: 5 };
+    const scheduled = (dueAt: number, until?: number) => ({
+      ...{ state: "scheduled", dueAt, asleep: { on: [], until, task } },
+    });
+    const awake = { takenAt: 3, waitsFor: "nap", until: 70 };
+    const running = { state: "running", worker: "w", hand: 1 };
+    const cases: [state: object, awake: unknown, dueAt: number | undefined][] = [
+      [scheduled(50, 50), awake, 50],
+      [scheduled(90, 50), undefined, 90],
+      [scheduled(20, 50), undefined, 50],
+      [scheduled(90), awake, undefined],
+      [running, awake, 70],
+      [running, { ...awake, until: undefined }, undefined],
+      [running, { ...awake, takenAt: 2 }, undefined],
+      [running, "damaged", undefined],
+      [running, undefined, undefined],
+      [{ state: "pending" }, awake, undefined],
+      [{ state: "succeeded" }, awake, undefined],
+    ];
+    await db.put("task/w#spec", { ...SPEC, id: "w" });
+    for (const [state, awake, dueAt] of cases) {
+      await db.put("task/w#state", { v: 1, attempt: 1, at: 1, takenAt: 3, ...state });
+      await db.put("task/w#progress", { v: 1, percent: 0, attempt: 1, at: 1, awake });
+      const view = await db.app.tasks.get("w");
+      expect([view?.id, view?.dueAt?.getTime()]).toEqual(["w", dueAt]);
+      expect(await db.sql(`select ${TASK_COLUMNS} from etask.task('w')`)).toEqual([rowOf(view)]);
+    }
+  });
+
+  test("an older view is replaced in place, once no transaction reads it", async () => {
+    await using db = await open();
+    await db.job.delay(1, { id: "a" });
+    const older = `create or replace view etask.tasks with (security_barrier) as select * from old`;
+    await db.sql(`create table old as table etask.tasks with no data; ${older};
+      comment on view etask.tasks is null; create view mine as select id from etask.tasks`);
+    const start = async () => (await openStore(db.url)).close();
+    await using client = await connect(db.url);
+    await client.query("begin; table mine");
+    await start();
+    await client.query("commit");
+    expect(await db.sql("table mine")).toEqual([]);
+    await start();
+    expect(await db.sql("table mine")).toEqual([{ id: "a" }]);
+    expect(await db.sql("select reloptions from pg_class where relname = 'tasks'")).toEqual([
+      { reloptions: ["security_barrier=true"] },
+    ]);
+  });
+
   test("a workflow's steps agree with its tree, without seeds and forgotten steps", async () => {
     await using db = await open({ tend: true });
     const worker = db.app.createWorker();

@@ -69,6 +69,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/live-agents",
     "read/read-statistics",
     "read/search-acceptances",
+    "read/summary",
     "read/task-reader",
     "read/view",
     "read/work-series",

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { sweepEntries } from "../../src/beat/sweep.ts";
+import { sweepEntries } from "../../src/broker/sweep-entries.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { put } from "../../src/store/part.ts";
 import { again } from "../../src/task/define/outcome.ts";

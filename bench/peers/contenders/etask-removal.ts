@@ -2,7 +2,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { minuteOf } from "../../../src/base/time/minute.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { scanExpire } from "../../../src/beat/expire-scan.ts";
-import { sweepEntries } from "../../../src/beat/sweep.ts";
+import { sweepEntries } from "../../../src/broker/sweep-entries.ts";
 import type { Store } from "../../../src/store/store.ts";
 
 const YEAR_MS = 365 * 86_400_000;

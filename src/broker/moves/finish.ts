@@ -272,7 +272,7 @@ function ended(
     stepsEnded,
     leavesPermits,
   });
-  // The sweeper removes what belongs to steps, and steps are removed with their parent.
+  // Removing a workflow takes reads (`sweepUnkept`), and steps are removed with their parent.
   if (keepMs > 0 || hasFamily(task, state)) return { part, sweep: undefined };
   const record = expireRecord(task, final, state.attempt - 1);
   return { part, sweep: sweepPart(expireKey(final.expireAt, id), id, record) };

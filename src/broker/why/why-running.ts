@@ -3,10 +3,12 @@ import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
+import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
+import { whySteps } from "./why-scheduled.ts";
 
 /** Which worker runs a task, whether it was told to stop, and what happens without its worker. */
 export async function whyRunning(
@@ -39,6 +41,12 @@ export async function whyRunning(
       `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ` +
       `${left}`;
     reasons.push(because("told-to-stop", text));
+  }
+  const summary = summaryOf(task);
+  if (worker && summary.steps) {
+    const reason = await whySteps(store, now, id, summary);
+    const failed = summary.steps.failing ? ". Its last try failed" : "";
+    reasons.push({ ...reason, text: reason.text + failed });
   }
   if (worker) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;

@@ -5,12 +5,12 @@ import { isCallbackSignal } from "../../task/callback-token.ts";
 import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { isPaused } from "../../task/paused.ts";
+import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState, isDeferred } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
 import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
-import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { openSteps } from "../retry/deferral.ts";
@@ -28,21 +28,22 @@ export async function whyScheduled(
   seen: TaskView,
   whyStep: WhyStep,
 ): Promise<readonly WhyReason[]> {
-  const { dueAt = 0, asleep, calls } = currentState(task.spec, task.state);
+  const { asleep, calls } = currentState(task.spec, task.state);
+  const summary = summaryOf(task);
   const leader = await store.get(LEADER_KEY);
   const untimed = whyUntimed(task, leader);
   if (asleep) {
-    const itself = await whyAsleep(store, now, task, asleep, whyStep);
+    const itself = await whySteps(store, now, task.id, summary, whyStep);
     const failed =
       asleep.failing && seen.error && `. Its last try failed: ${failureText(seen.error)}`;
     return [
       { ...itself, text: `${itself.text}${failed ?? ""}` },
-      ...(asleep.until === undefined ? [] : untimed),
+      ...(summary.until === undefined ? [] : untimed),
     ];
   }
   if (isDeferred(task.state)) return [await whyDeferred(store, task, seen, whyStep), ...untimed];
   if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
-  const leftMs = dueAt - now;
+  const leftMs = (summary.until ?? 0) - now;
   if (isPaused(task.state)) return [whyPaused(seen, now), ...untimed];
   if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
@@ -105,14 +106,15 @@ async function whyDeferred(
 const OPEN_STEPS_READ = 100;
 const IN_PROGRESS = "It is in progress and ";
 
-/** What a workflow waits for between two of its steps. */
-async function whyAsleep(
+/** What a workflow waits for between two of its steps, asleep or awake. */
+export async function whySteps(
   store: Store,
   now: number,
-  { id, state }: StoredTask,
-  { on, signals = [], next = [], until }: AsleepRecord,
-  whyStep: WhyStep,
+  id: string,
+  { steps, until, waitsFor = "" }: TaskSummary,
+  whyStep?: WhyStep,
 ): Promise<WhyReason> {
+  const { on = [], signals = [], next = [] } = steps ?? {};
   const [first] = on;
   const task = first === undefined ? undefined : await readTask(store, first);
   const isNext = next.some(({ spec }) => spec.id === first);
@@ -132,9 +134,9 @@ async function whyAsleep(
     signal === undefined
       ? `etask tasks tree ${id}`
       : `etask tasks signal ${id} ${signal} --value JSON`;
-  const waits = `${IN_PROGRESS}is waiting for step ${state?.waitsFor ?? ""}`;
+  const waits = `${IN_PROGRESS}is waiting for step ${waitsFor}`;
   const isOpen = task && !isFinal(currentState(task.spec, task.state).state);
-  const why = isOpen && wakes.length === 1 ? await whyStep(task) : undefined;
+  const why = isOpen && wakes.length === 1 ? await whyStep?.(task) : undefined;
   if (!why) return because("steps", `${waits}; it resumes on ${wakes.join(", or ")}`, remedy);
   const text = why.text.startsWith(IN_PROGRESS)
     ? `${waits}, which ${why.text.slice(IN_PROGRESS.length)}`

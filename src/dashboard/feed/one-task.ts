@@ -30,11 +30,9 @@ export async function openTaskStates(
   const exact = first && grantFor(grant, first);
   if (!exact) throw new TaskNotFoundError(id);
   return async function* (signal) {
-    for await (const task of app.tasks.handle(id).watch({ signal })) {
-      if (!covers(exact, task)) throw new TaskNotFoundError(id);
-      const waits = task.state === "scheduled" || task.state === "pending";
-      const stored = waits ? await readTask(app.store, id) : undefined;
-      yield followedTask(task, stored?.state, grant);
+    for await (const task of app.services.records(id, signal)) {
+      if (!covers(exact, viewOf(task))) throw new TaskNotFoundError(id);
+      yield followedTask(task, grant);
     }
   };
 }

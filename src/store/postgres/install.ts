@@ -12,6 +12,7 @@ import {
   UNTIMED_VERSION,
 } from "./sql/install.ts";
 import { firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
+import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
@@ -49,10 +50,10 @@ export async function ensureInstalled(
   const { schema, address, connectTimeoutMs: budgetMs } = location;
   const run: Run = (text, ...columns) =>
     statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
-  const [version, user, hasTables, functionsVersion] = await run(
+  const [version, user, hasTables, functionsVersion, hasOldView] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
-      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}`,
-    ...(["integer", "text", "boolean", "integer"] as const),
+      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}, ${hasOldViewSql(quoted(schema))}`,
+    ...(["integer", "text", "boolean", "integer", "boolean"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
     throw new StoreRefusedError(
@@ -69,7 +70,7 @@ export async function ensureInstalled(
     if (!isInstalled) await run(installSql(schema));
     await requireRights(run, location);
     await requireTablesVersion(run, location);
-    if (isInstalled && Number(functionsVersion) < FUNCTIONS_VERSION) {
+    if (isInstalled && (Number(functionsVersion) < FUNCTIONS_VERSION || hasOldView === "t")) {
       await run(installSql(schema)).catch((error: unknown) => {
         // The role may not upgrade. The old functions work, and a warning follows.
         if (isTemporary(error)) throw error;

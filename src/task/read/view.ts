@@ -3,13 +3,12 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
-import { currentState, deadlineOf, loopRound, ownDueAt } from "../records/current.ts";
+import { currentState, deadlineOf, loopRound } from "../records/current.ts";
 import type { LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
   AttemptRecord,
   CancelFacts,
-  CancelRecord,
   FailReason,
   ProgressRecord,
   ResolvedRecord,
@@ -19,6 +18,7 @@ import type {
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
 import { isUndoing } from "../undo.ts";
+import { type SummedRecords, summaryOf } from "./summary.ts";
 
 /** Settings that a task and a schedule's tasks have in common. */
 export interface SettingsView {
@@ -65,7 +65,7 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly undoing?: true;
   /** How often its handler snoozed it. Sleeping between steps does not count. */
   readonly snoozed: number;
-  /** While it is snoozed: the reason, if its handler gave one. */
+  /** The steps that it waits for, asleep or awake; or the reason of its snooze, if it has one. */
   readonly waitsFor: string | undefined;
   /** It is in progress, and waits for the step in `waitsFor`. */
   readonly asleep?: true;
@@ -111,7 +111,7 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   /** Its first start, if that was before `startedAt`. */
   readonly firstStartedAt?: Date;
   readonly finishedAt: Date | undefined;
-  /** Of a scheduled task: when it becomes ready, if it waits for a time. */
+  /** When it starts or continues, if it waits for a time. */
   readonly dueAt: Date | undefined;
   /** When it expires if it has not started. */
   readonly expiresAt: Date | undefined;
@@ -171,11 +171,7 @@ export function resolvedOf(record: {
 }
 
 /** The records of one task, where they exist, and the newest of their revisions. */
-export interface ViewedRecords {
-  readonly spec: SpecRecord;
-  readonly state?: StateRecord | undefined;
-  readonly progress?: ProgressRecord | undefined;
-  readonly cancel?: CancelRecord | undefined;
+export interface ViewedRecords extends SummedRecords {
   readonly attempts?: readonly AttemptRecord[];
   readonly revision: Revision;
 }
@@ -183,6 +179,7 @@ export interface ViewedRecords {
 /** Builds the view of a task from its records. */
 export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords): TaskView {
   const current = currentState(spec, state);
+  const { waitsFor, until } = summaryOf({ spec, state, progress, cancel });
   const error = current.asleep?.failing?.error ?? current.error;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
   const payloads = [spec.input, current.result, progress?.detail, error?.encoded];
@@ -198,7 +195,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     ...(loopRound(spec) > 1 && { round: loopRound(spec) }),
     ...(isUndoing(current) && !isFinal(current.state) && { undoing: true as const }),
     snoozed: (current.snoozed ?? 0) - (current.slept ?? 0),
-    waitsFor: current.state === "scheduled" ? current.waitsFor : undefined,
+    waitsFor,
     ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current),
     input: shownPayload(spec.input),
@@ -220,7 +217,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     startedAt: current.refused && current.attempt === 0 ? undefined : dateOf(current.takenAt),
     ...(firstAt < (current.takenAt ?? Infinity) && { firstStartedAt: new Date(firstAt) }),
     finishedAt: isFinal(current.state) ? dateOf(current.at) : undefined,
-    dueAt: dateOf(ownDueAt(current)),
+    dueAt: dateOf(until),
     expiresAt: dateOf(spec.expiresAt),
     deadlineAt: dateOf(deadlineOf(spec, current)),
     revision: rest.revision,

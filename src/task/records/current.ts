@@ -59,7 +59,8 @@ export function isDeferred(state: StateRecord | undefined): boolean {
 export function ownDueAt(state: StateRecord): number | undefined {
   if (state.calls) return undefined;
   const { asleep, deferred, dueAt } = state;
-  if (asleep) return asleep.until;
+  // A reschedule can hold a sleeping workflow back, but does not shorten its step's wait.
+  if (asleep) return asleep.until === undefined ? undefined : Math.max(asleep.until, dueAt ?? 0);
   return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;
 }
 

@@ -119,6 +119,25 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly lateCall?: Omit<AcceptanceRecord, "end">;
   /** The removal of the task has begun, in the state of this revision. */
   readonly removing?: number;
+  /** Not checked by the decoder; see {@link isAwakeRecord}. */
+  readonly awake?: AwakeRecord;
+}
+
+/** What a running workflow waits for while its handler stays in memory. */
+export interface AwakeRecord {
+  /** That of the state in which it waits. */
+  readonly takenAt: number;
+  readonly waitsFor: string;
+  readonly signals?: readonly string[];
+  readonly until?: number;
+  /** A step waits for another try. */
+  readonly failing?: 1;
+}
+
+/** Whether a stored value is an {@link AwakeRecord}. */
+export function isAwakeRecord(value: unknown): value is AwakeRecord {
+  const { takenAt, waitsFor, signals = [], until = 0 } = Object(value);
+  return [takenAt, until].every(Number.isFinite) && isTexts(signals) && isTexts([waitsFor]);
 }
 
 /** Reads a progress report. */

@@ -16,6 +16,18 @@ export const TASK_STATES: readonly TaskState[] = [
 /** The states in which a task has ended. */
 export type FinalState = "succeeded" | "failed" | "cancelled" | "expired";
 
+/** What a task does or waits for, as its owner would put it. See docs/reference/task-feed.md. */
+export type TaskStatus =
+  | "planned"
+  | "queued"
+  | "working"
+  | "waiting"
+  | "sleeping"
+  | "retrying"
+  | "cancelling"
+  | "undoing"
+  | FinalState;
+
 /** All states in which a task has ended. */
 export const FINAL_STATES: readonly FinalState[] = ["succeeded", "failed", "cancelled", "expired"];
 

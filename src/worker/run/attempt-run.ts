@@ -15,6 +15,7 @@ import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records
 import { isUndoing } from "../../task/undo.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
+import type { AwakeWait } from "../steps/engine/waits.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { AttemptStreams } from "../streams/attempt-streams.ts";
@@ -259,6 +260,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    */
   stepsAt(percent: number, goesOn: boolean): boolean {
     return this.output.progress.setBySteps(percent, goesOn);
+  }
+
+  /** Shows readers what the handler waits for while it is awake; `undefined`: it goes on. */
+  waits(wait: AwakeWait | undefined): void {
+    this.output.progress.waits(wait);
   }
 
   /** The handler is about to receive an event. */

@@ -29,6 +29,7 @@ import {
 } from "../../broker/moves/permits.ts";
 import { givesBack } from "../../broker/moves/take.ts";
 import { lacksKey } from "../../broker/moves/wait-again.ts";
+import { sweepUnkept } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put, type Write } from "../../store/part.ts";
@@ -43,6 +44,7 @@ import { bellKey } from "../../task/keys/step-keys.ts";
 import { isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { StepNews } from "../steps/step-news.ts";
@@ -138,8 +140,16 @@ export class OutcomeRecorder {
       if (ended && (run.workflow || run.spec?.signalsRead !== undefined)) {
         void reportUnread(this.#deps, run, ended);
       }
+      const unkept = ended && unkeptBy(attempt, ended, facts);
+      if (unkept) await this.#sweep(unkept);
       return ended !== undefined;
     }
+  }
+
+  /** Awaited, so that a worker that stops finishes it. After a failure it is left to the Beat. */
+  #sweep(id: string): Promise<void> {
+    const { store, runtime, giveUp } = this.#deps;
+    return sweepUnkept(store, runtime, id, giveUp).catch(() => {});
   }
 
   /** Commits an outcome. The success of a step may also start the next steps. */
@@ -302,6 +312,15 @@ export class OutcomeRecorder {
     if (task?.retention !== undefined) return resolveRetention(task.retention);
     return this.#deps.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
+}
+
+/** The workflow that may have to go now: this one without retention, or a parent that has ended. */
+function unkeptBy(attempt: Attempt, { kind, parent }: Ended, { retention }: FinishFacts) {
+  if (parent) return parent.state && isFinal(parent.state.state) ? parent.id : undefined;
+  if (attempt.state.steps !== 1) return undefined;
+  const hasFailed = kind === "failed" || kind === "cancelled";
+  const keepMs = kind === "succeeded" ? retention.succeededMs : hasFailed && retention.failedMs;
+  return keepMs === 0 ? attempt.id : undefined;
 }
 
 /** After another input a task keeps `steps`, but pays for each attempt until it has run one. */

@@ -7,6 +7,8 @@
  * by then. So the last report is always stored, and none is written after the outcome. Until the
  * handler reports progress, the progress may come from its steps (`steps/step-progress.ts`).
  *
+ * The record also says what a workflow waits for while it is awake. No outcome includes that.
+ *
  * While the store is unavailable, a report is kept and retried after the next period. If the store
  * refuses one, the attempt has lost its task, and `onStale` is called.
  */
@@ -14,6 +16,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Write } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -26,6 +29,7 @@ import {
 } from "../../task/progress.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
+import type { AwakeRecord } from "../../task/records/entry-records.ts";
 import type { ProgressRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 250;
@@ -43,6 +47,11 @@ export class ProgressReporter {
   #own = false;
   #isAnew = false;
   #confirmed: ProgressRecord | undefined;
+  #awake: AwakeRecord | undefined;
+  /** The wait that the store has; `null` while that is unknown. */
+  #storedAwake: AwakeRecord | undefined | null;
+  /** The report in the last confirmed write. Unlike `#confirmed`, it is never from a replay. */
+  #stored: ProgressRecord | undefined;
   #writing = false;
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
@@ -98,6 +107,12 @@ export class ProgressReporter {
     this.#cancelCall ??= this.#runtime.clock.after(CALL_MS, () => void this.#nameAgent());
   }
 
+  /** Notes what the workflow waits for; `undefined`: it goes on. */
+  waits(wait: Omit<AwakeRecord, "takenAt"> | undefined): void {
+    this.#awake = wait && { ...wait, takenAt: this.#held.attempt.state.takenAt ?? 0 };
+    this.#writeSoon();
+  }
+
   async #nameAgent(): Promise<void> {
     const { id } = this.#held.attempt;
     const entry = this.#latest
@@ -150,22 +165,38 @@ export class ProgressReporter {
   }
 
   async #write(): Promise<void> {
-    const report = this.#latest;
-    if (report === undefined || report === this.#confirmed || this.#closed) return;
+    const [latest, awake] = [this.#latest, this.#awake];
+    const fresh = latest === this.#confirmed ? undefined : latest;
+    if (this.#closed || (!fresh && awake === this.#storedAwake)) return;
+    if (awake !== this.#storedAwake) this.#storedAwake = null;
     this.#writing = true;
     this.#cancelTimer = this.#runtime.clock.after(PERIOD_MS, () => {
       this.#cancelTimer = undefined;
       if (!this.#writing) this.#write();
     });
     try {
+      const report = fresh ?? this.#stored ?? (await this.#readStored());
       const { attempt } = this.#held;
-      const [result] = await this.#store.commit([progressPart(attempt, report)]);
-      if (result?.applied) this.#confirmed = report;
-      else if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
+      const { awake: _earlier, ...own } = report;
+      const part = progressPart(attempt, awake ? { ...own, awake } : own);
+      const [result] = await this.#store.commit([part]);
+      if (result?.applied) {
+        this.#confirmed = fresh ?? this.#confirmed;
+        this.#stored = report;
+        this.#storedAwake = awake;
+      } else if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
     } catch {
       // The store is unavailable: the report is kept and written after the next period.
     }
     this.#writing = false;
     if (this.#cancelTimer === undefined) this.#write();
+  }
+
+  /** The progress of earlier attempts, which a wait must not hide. */
+  async #readStored(): Promise<ProgressRecord> {
+    const { id, fence, state } = this.#held.attempt;
+    const entry = await getSince(this.#store, taskKey(id, "progress"), fence);
+    const none = { percent: 0, silent: 1, bySteps: 1, attempt: state.attempt } as const;
+    return (entry && readOr(entry, decodeProgress)) ?? { ...none, at: this.#runtime.clock.now() };
   }
 }

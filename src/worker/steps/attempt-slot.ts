@@ -3,13 +3,14 @@
  * but stays in memory ("rests"). After `patienceMs` without activity, the task goes to sleep. If a
  * branch continues after that, the task is woken with a larger `patienceMs`.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
 import type { HostSlot, Pause } from "./engine/host.ts";
 import type { Journal } from "./engine/journal.ts";
 import type { Step } from "./engine/step.ts";
-import { TASKS_MAX } from "./engine/waits.ts";
+import { type AwakeWait, TASKS_MAX } from "./engine/waits.ts";
 import type { Workflow } from "./engine/workflow.ts";
 import type { ObservedCall } from "./rehearsal.ts";
 import { StepProgress } from "./step-progress.ts";
@@ -24,6 +25,8 @@ const TOGETHER_MS = 20;
 const TIMER_MS_MAX = 86_400_000;
 /** Margin added to `patienceMs` when a branch continues after its task went to sleep. */
 const SLACK_MS = 1_000;
+/** A wait is written for readers once it has lasted this long, unless it ends as soon again. */
+const SHOWN_AFTER_MS = 1_000;
 
 /** The fields of `AttemptSteps` that its slot reads. */
 interface SlotOwner {
@@ -42,6 +45,8 @@ export class AttemptSlot implements HostSlot {
   #endRest: (() => void) | undefined;
   #isEvicted = false;
   #isLeftBehind = false;
+  /** What the resting handler waits for, and when readers learn it; `Infinity`: they have. */
+  #wait: { readonly wait: AwakeWait; showAt: number } | undefined;
 
   constructor(worker: StepsWorker, run: StepsRun, owner: SlotOwner) {
     this.#deps = worker;
@@ -61,6 +66,7 @@ export class AttemptSlot implements HostSlot {
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
     const notifyMs = await this.#owner.journal.patiently(() => this.#progress.awake(this.#steps));
+    const showMs = this.#note(rests ? waits.awake : undefined);
     const keys = [...waits.tasks.keys()].map((id) => taskKey(id, "state"));
     if (waits.needsBell) keys.push(bellKey(this.#run.attempt.id));
     const watches = waits.tasks.size <= TASKS_MAX;
@@ -82,6 +88,7 @@ export class AttemptSlot implements HostSlot {
     );
     if (keys.length > 0)
       timers.push(clock.after(rests && watches ? READ_RESTING_MS : READ_MS, hear));
+    if (Number.isFinite(showMs)) timers.push(clock.after(showMs, () => this.#show()));
     const leftMs = Math.min(Math.max(0, until - clock.monotonic()), notifyMs, TIMER_MS_MAX);
     await wakeup.waitFor(leftMs, clock, this.#deps.giveUp);
     for (const cancel of timers) cancel();
@@ -89,7 +96,25 @@ export class AttemptSlot implements HostSlot {
     return hasNews;
   }
 
+  /** Notes the current wait, and takes back an earlier one. Returns when to show it. */
+  #note(wait: AwakeWait | undefined): number {
+    const { clock } = this.#deps.runtime;
+    if (!isDeepStrictEqual(wait, this.#wait?.wait)) {
+      if (this.#wait?.showAt === Infinity) this.#run.waits(undefined);
+      const isShort = !wait || (wait.until ?? Infinity) - clock.now() <= 2 * SHOWN_AFTER_MS;
+      this.#wait = isShort ? undefined : { wait, showAt: clock.monotonic() + SHOWN_AFTER_MS };
+    }
+    return Math.max(0, Math.ceil((this.#wait?.showAt ?? Infinity) - clock.monotonic()));
+  }
+
+  #show(): void {
+    if (!this.#wait) return;
+    this.#wait.showAt = Infinity;
+    this.#run.waits(this.#wait.wait);
+  }
+
   resume(): Promise<boolean> | undefined {
+    this.#note(undefined);
     if (!this.#endRest) return undefined;
     const regain = async () => {
       // Rule 1: pausing a queue also stops handlers that are still in memory from resuming.

@@ -15,6 +15,7 @@ import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
 import type { HostStreams, StepsDeps } from "./engine/host.ts";
+import type { AwakeWait } from "./engine/waits.ts";
 import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNews } from "./step-news.ts";
 
@@ -33,6 +34,7 @@ export interface StepsRun {
   marks(done: Promise<Attempt | undefined>): Promise<void>;
   lostBy(attempt: Attempt): Promise<boolean>;
   stepsAt(percent: number, goesOn: boolean): boolean;
+  waits(wait: AwakeWait | undefined): void;
   leave(outcome: Outcome): void;
   lose(what: string): void;
   delivers(): void;

@@ -5,6 +5,7 @@
  * runs beside processes of the previous release, and beside open transactions of the application:
  *
  * - Functions are replaced in place, with the same parameters. So they keep their owner and grants.
+ * - So is the view `tasks`, unless a transaction is reading it.
  * - No table or index changes. That would need a lock, behind which all other statements queue.
  * - New tables, views and functions get the owner and the grants of the existing ones.
  * - The marker row keeps its version, which the previous release requires.
@@ -13,6 +14,7 @@ import { channelOf, quoted } from "../url.ts";
 import { addedSql, additionsSql } from "./additions.ts";
 import { readingSql } from "./reading.ts";
 import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
+import { replaceViewSql } from "./views.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
@@ -47,7 +49,7 @@ ${refuseTakenNamesSql(schema)}${tablesSql(s)}${firstRowsSql(s)}
 elsif ${functionsVersionSql(schema)} > ${FUNCTIONS_VERSION} then return;
 end if;
 if ${functionsVersionSql(schema)} < ${FUNCTIONS_VERSION} then${functionsSql(schema)}end if;
-${additionsSql(schema)}${copyRightsSql(s)}end $install$;
+${additionsSql(schema)}${replaceViewSql(s)}${copyRightsSql(s)}end $install$;
 ${role === undefined ? "" : grantsSql(schema, quoted(role))}`;
 }
 

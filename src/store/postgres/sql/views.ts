@@ -25,6 +25,9 @@ import {
 /** The id in a key under `task/` or `step/`. Users may have an index on this very expression. */
 const ID = "split_part(encode(substr(e.key, 6), 'escape'), '#', 1)";
 
+/** Version of the view `tasks`, in its comment. Its columns never change. */
+const TASKS_VERSION = 2;
+
 /** The views and their functions. `s` is the quoted schema. */
 export function viewsSql(s: string): string {
   const key = (text: string) => `convert_to(${text}, 'UTF8')`;
@@ -40,8 +43,44 @@ as $$ ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
 `;
 }
 
+/** The condition that the schema `s` has our view `tasks`, but that of an earlier release. */
+export function hasOldViewSql(s: string): string {
+  return `exists (select from pg_class c join pg_proc p on p.prorettype = c.reltype
+    join pg_namespace n on n.oid = c.relnamespace and n.oid = p.pronamespace
+    where '"' || n.nspname || '"' = '${s}' and c.relname = 'tasks' and c.relkind = 'v'
+      and p.proname = 'task'
+      and exists (select from pg_attribute where attrelid = c.oid and attname = 'store_key')
+      and coalesce(substring(obj_description(c.oid, 'pg_class') from '^etask ([0-9]{1,9})$')::int,
+        1) < ${TASKS_VERSION})`;
+}
+
+/**
+ * PL/pgSQL that replaces such a view in place, so that it keeps its grants, its options and the
+ * views on top of it. If a transaction is reading it, that is left to the next start.
+ */
+export function replaceViewSql(s: string): string {
+  return `if ${hasOldViewSql(s)} then
+declare patience text := current_setting('lock_timeout'); options text[];
+begin
+  perform set_config('lock_timeout', '100ms', true);
+  select reloptions into options from pg_class where oid = '${s}.tasks'::regclass;
+  ${tasksSql(s).replace("create view", "create or replace view")}
+  if options is not null then
+    execute format('alter view ${s}.tasks set (%s)', array_to_string(options, ','));
+  end if;
+  perform set_config('lock_timeout', patience, true);
+exception when lock_not_available or insufficient_privilege then null;
+end;
+end if;
+`;
+}
+
 function tasksSql(s: string): string {
-  const due = `case when state->'asleep' is not null then state#>'{asleep,until}'
+  const progress = `${s}.parse_record(${valueAt(s, `'task/' || ${ID} || '#progress'`)})`;
+  // As in `task/read/summary.ts`.
+  const due = `case when state#>'{asleep,until}' is not null
+      then greatest(state#>'{asleep,until}', state->'dueAt')
+    when state->'asleep' is not null then null
     when state#>'{deferred,checkAt}' = state->'dueAt' then state#>'{deferred,dueAt}'
     else state->'dueAt' end`;
   return `
@@ -58,6 +97,9 @@ create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   state->>'worker' as worker,
   ${timeColumn("spec->'createdAt'")} as created_at,
   case when stored is null then ${timeColumn("spec->'dueAt'")}
+    when state->>'state' = 'running' then (select ${timeColumn("awake->'until'")}
+      from (select ${progress}->'awake' as awake offset 0) p
+      where awake->'takenAt' = state->'takenAt')
     when state->'calls' is null then ${timeColumn(due)} end as due_at,
   case when (state->'refused' > '0' and state->'attempt' = '0') is not true
     then ${timeColumn("state->'takenAt'")} end as started_at,
@@ -76,6 +118,7 @@ from (${durableEntries(s)}
   lateral (select ${s}.parse_record(e.value) as spec, ${s}.parse_record(stored) as state, stored
     from (select ${valueAt(s, `'task/' || ${ID} || '#state'`)} as stored offset 0) v offset 0) r
 where ${under("task")} and e.key like '%#spec';
+comment on view ${s}.tasks is 'etask ${TASKS_VERSION}';
 `;
 }
 

@@ -6,6 +6,7 @@ import type { Sleep, StepStart } from "../../../broker/moves/asleep.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
+import type { AwakeRecord } from "../../../task/records/entry-records.ts";
 import type { FailingStep, NextStep } from "../../../task/records/records.ts";
 import type { StepKind } from "../../../task/step-record.ts";
 import type { Interest, StepState } from "./step-state.ts";
@@ -31,6 +32,9 @@ interface WaitingStep {
   readonly listeners: { readonly group: object | undefined };
   readonly work: { readonly isDeaf?: boolean; waitsOn?(waits: Waits, wakes: boolean): void };
 }
+
+/** A wait as readers see it while the handler is awake. */
+export type AwakeWait = Omit<AwakeRecord, "takenAt">;
 
 /** Collects what the steps of a handler wait for. */
 export class Waits {
@@ -118,6 +122,17 @@ export class Waits {
   warnAfter(since: number, warnMs: number): void {
     const warnAt = since + warnMs;
     if (warnAt < (this.#warning?.warnAt ?? Infinity)) this.#warning = { warnAt, warnMs };
+  }
+
+  /** `undefined` if it waits for a task: then work goes on, as for any running workflow. */
+  get awake(): AwakeWait | undefined {
+    if (this.tasks.size > 0 || this.names.size === 0) return undefined;
+    return {
+      waitsFor: firstFew([...this.names], 5),
+      ...(this.signals.size > 0 && { signals: [...this.signals] }),
+      ...(Number.isFinite(this.#until) && { until: this.#until }),
+      ...(this.#failing && { failing: 1 }),
+    };
   }
 
   /** The outcome of an attempt that sleeps. `wokenAt` is by the clock of whoever woke it. */

@@ -1,6 +1,5 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { pause, type Runtime } from "../base/async/loop.ts";
-import { sweepParts } from "../broker/moves/sweep.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
@@ -12,8 +11,10 @@ import { startKey } from "../task/keys/signal-keys.ts";
 import { isBeingRemoved, readOr, readRecords, readTask } from "../task/read/task-reader.ts";
 import { readStartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { decodeState } from "../task/records/decode.ts";
+import { formOf } from "../task/records/form.ts";
 import { isFinal } from "../task/records/state.ts";
 import { DELETIONS_MAX, hidingWrites, removeSteps } from "../task/remove-steps.ts";
+import { sweepParts } from "./moves/sweep.ts";
 
 /**
  * Most deletions in one commit, as many writes as other large commits have. Other writers wait for
@@ -76,6 +77,25 @@ export async function sweepEntries(
   await each(chunksOf(plain.map(removal)), remove);
   await each(groupsOf(workflows, WORKFLOWS_TOGETHER), sweepWorkflows);
   return [...swept];
+}
+
+/**
+ * Removes the top-level workflow of a task, if that has ended with a retention of 0. It stays while
+ * a task below it has not ended.
+ */
+export async function sweepUnkept(
+  store: Store,
+  runtime: Runtime,
+  id: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const task = await readTask(store, id);
+  if (!task?.state || !isFinal(task.state.state)) return;
+  const { spec, state } = task;
+  if (spec.parent) return sweepUnkept(store, runtime, spec.parent.id, signal);
+  if (state.expireAt !== state.at) return;
+  const entry = await store.get(formOf(spec, state, true).expireKey(state.at, id));
+  if (entry) await sweepEntries(store, runtime, [entry], signal);
 }
 
 /**

@@ -1,0 +1,83 @@
+/**
+ * What a task waits for, and until when. Views, `why` and the task feed all ask here, and the SQL
+ * view `tasks` repeats the rule for `until`.
+ */
+import { currentState, loopRound, ownDueAt } from "../records/current.ts";
+import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
+import type {
+  AsleepRecord,
+  CancelRecord,
+  ProgressRecord,
+  SpecRecord,
+  StateRecord,
+} from "../records/records.ts";
+import { isFinal, type TaskStatus } from "../records/state.ts";
+import { isUndoing } from "../undo.ts";
+
+/** The records of one task, where they exist. */
+export interface SummedRecords {
+  readonly spec: SpecRecord;
+  readonly state?: StateRecord | undefined;
+  readonly progress?: ProgressRecord | undefined;
+  readonly cancel?: CancelRecord | undefined;
+}
+
+/** The events that end a workflow's wait, whether it sleeps or is awake. */
+export type StepWait = Pick<AsleepRecord, "on" | "signals" | "next"> & {
+  readonly failing?: unknown;
+};
+
+/** See {@link summaryOf}. */
+export interface TaskSummary {
+  readonly status: TaskStatus;
+  /** The steps that it waits for, or the reason of its snooze. */
+  readonly waitsFor: string | undefined;
+  /** When it starts or continues by itself. */
+  readonly until: number | undefined;
+  /** Set while a workflow waits for steps. */
+  readonly steps: StepWait | undefined;
+}
+
+/** Sums up a task's records. */
+export function summaryOf(task: SummedRecords): TaskSummary {
+  const state = currentState(task.spec, task.state);
+  const awake = awakeIn(task.progress, state);
+  const scheduled = state.state === "scheduled" ? state : undefined;
+  const steps = awake ? { ...awake, on: [] } : scheduled?.asleep;
+  const until = state.state === "running" ? awake?.until : ownDueAt(state);
+  const { waitsFor } = awake ?? scheduled ?? {};
+  return { status: statusOf(task, state, steps, until), waitsFor, until, steps };
+}
+
+/** The note outlasts the take that wrote it, and counts only for that one. */
+function awakeIn(
+  progress: ProgressRecord | undefined,
+  { state, takenAt }: StateRecord,
+): AwakeRecord | undefined {
+  const awake = progress?.awake;
+  const isCurrent = state === "running" && isAwakeRecord(awake) && awake.takenAt === takenAt;
+  return isCurrent ? awake : undefined;
+}
+
+function statusOf(
+  { spec, progress, cancel }: SummedRecords,
+  current: StateRecord,
+  steps: StepWait | undefined,
+  until: number | undefined,
+): TaskStatus {
+  const { state, snoozed = 0, slept = 0 } = current;
+  if (isFinal(state)) return state;
+  if (current.cancel ?? cancel ?? spec.ending?.cancel) return "cancelling";
+  if (isUndoing(current)) return "undoing";
+  if (steps) {
+    if (steps.on.length > 0) return "working";
+    if (steps.failing) return "retrying";
+    return steps.signals?.length ? "waiting" : "sleeping";
+  }
+  if (state === "running") return "working";
+  if (current.error) return "retrying";
+  const hasReported = progress !== undefined && !progress.silent;
+  const hasBegun = current.steps === 1 || snoozed > slept || loopRound(spec) > 1 || hasReported;
+  if (state === "scheduled" && until !== undefined) return hasBegun ? "sleeping" : "planned";
+  return hasBegun ? "working" : "queued";
+}
