@@ -124,7 +124,7 @@ export class TaskEditor implements TaskControl {
     const given = this.#taken(resolveManualRetry(options, clock.now()));
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
-      const edit = await this.#withNewInput(task, given);
+      const edit = await this.#withNewInput(task, given, "retry");
       const { answer: plan, ...part } = await planAndRetry(this.#store, task, edit, {
         clock,
         sequence,
@@ -146,7 +146,7 @@ export class TaskEditor implements TaskControl {
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
       const hasSteps = edit.input !== undefined && (await hasRunSteps(this.#store, task));
-      const changed = await this.#withNewInput(task, edit);
+      const changed = await this.#withNewInput(task, edit, "edit");
       const part = editPart(task, changed, this.#runtime.clock.now(), hasSteps);
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };
@@ -176,10 +176,10 @@ export class TaskEditor implements TaskControl {
     return { ...edit, input: { value } };
   }
 
-  async #withNewInput({ spec }: StoredTask, edit: Edit): Promise<Edit> {
+  async #withNewInput({ spec }: StoredTask, edit: Edit, way: "edit" | "retry"): Promise<Edit> {
     if (!edit.input) return edit;
     const definition = this.#registry.find(spec.name);
-    const input = await resolveNewInput(this.#store, spec, definition, edit.input.value);
+    const input = await resolveNewInput(this.#store, spec, definition, edit.input.value, way);
     return { ...edit, input };
   }
 }

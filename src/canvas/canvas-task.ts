@@ -13,7 +13,7 @@ import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retr
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import { CANVAS } from "../task/keys/canvas-names.ts";
 import { claimText, definitionOf, type SharedOptions, sharedIn } from "./part.ts";
-import { type CanvasInput, type Plan, play } from "./plan.ts";
+import { type CanvasInput, canvasInput, type Plan, play } from "./plan.ts";
 
 /** What a canvas is made of. */
 export interface Canvas {
@@ -45,7 +45,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
   /** The stored input: the plan together with the actual input. */
   wrap(input: unknown, options: DelayOptions = {}): CanvasInput {
     const plan = this.#canvas.plan({ ...sharedIn(this), ...sharedIn(options) });
-    return { plan, ...(input !== undefined && { input }) };
+    return canvasInput(plan, input, options);
   }
 
   /** Runs it as the handler of a derived task that has a name. */

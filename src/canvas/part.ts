@@ -1,41 +1,38 @@
 /** One task of a canvas: what the plan says of it, and how it becomes a step. */
-import type { Duration } from "../base/time/duration.ts";
 import {
   type DelayOptions,
+  type OptionWith,
+  optionsWhere,
   TASK_OPTIONS,
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
-import type { StoredRetryOptions } from "../task/define/retry-policy.ts";
+import { warnOfStep } from "../task/define/option-warning.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
-import type { TimeoutOptions } from "../task/define/timeout.ts";
 import { changesOf, isListed, needsName } from "../task/define/variant.ts";
 import { tagsFollowInput } from "../task/tags.ts";
 
+type Planned = OptionWith<{ given: { delay: 1 }; steps: { part: "yes" | "late" } }>;
+type Shared = OptionWith<{ reaches: { parts: true }; defined: object }>;
+
+/** The options that apply to a part and can be stored. */
+const PLANNED = optionsWhere(
+  ({ given, steps }) => given.delay && (steps?.part === "yes" || steps?.part === "late"),
+) as readonly Planned[];
+
 /** A single task, with the options from its definition that its worker needs. */
-export interface TaskPlan {
+export interface TaskPlan extends Pick<DelayOptions, Exclude<Planned, "limit">> {
   readonly task: string;
-  readonly queue?: string;
-  readonly priority?: number;
-  readonly totalTimeout?: Duration;
-  readonly expiresIn?: Duration;
-  readonly when?: "always" | "idle";
-  readonly preempt?: boolean;
-  readonly atMostOnce?: boolean;
-  readonly whileDrained?: boolean;
-  readonly retry?: StoredRetryOptions;
-  readonly timeout?: Duration | TimeoutOptions;
   readonly limit?: LimitsOption;
-  readonly tags?: readonly string[];
   /** Its limit or tags follow from its input, so only a worker with its definition can start it. */
   readonly keyed?: true;
 }
 
 /** Options of a canvas that hold for each of its parts, unless the part has its own. */
-const SHARED = ["retry", "timeout", "when", "preempt", "atMostOnce"] as const;
+const SHARED = optionsWhere(({ reaches, steps }) => reaches.parts && steps) as readonly Shared[];
 
 /** See {@link SHARED}. */
-export type SharedOptions = Pick<DelayOptions, (typeof SHARED)[number]>;
+export type SharedOptions = Pick<DelayOptions, Shared>;
 
 /** The {@link SharedOptions} among others. */
 export function sharedIn(options: TaskOptions): SharedOptions {
@@ -64,7 +61,7 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
  */
 export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan {
   const changes = changesOf(task);
-  const { name, queue, priority, totalTimeout, expiresIn, limit, tags } = task;
+  const { name, limit, tags } = task;
   const keyed = limitsFollowInput(limit);
   if (keyed && changes?.limit && isListed(task))
     throw needsName(task, `function in ${hasBudget(limit) ? "limit" : "limit.key"}`);
@@ -73,21 +70,15 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   // Workers take the policy and time limit of a listed task from their own definition.
   const policy = (option: "retry" | "timeout") =>
     changes?.[option] ?? (task[option] === undefined ? shared[option] : undefined);
-  const plan: TaskPlan = defined([
-    ["task", name],
-    ["queue", queue],
-    ["priority", priority],
-    ["totalTimeout", totalTimeout],
-    ["expiresIn", expiresIn],
-    ["when", task.when ?? shared.when],
-    ["preempt", task.preempt ?? shared.preempt],
-    ["atMostOnce", task.atMostOnce || shared.atMostOnce],
-    ["whileDrained", task.whileDrained],
-    ["retry", policy("retry")],
-    ["timeout", policy("timeout")],
-    keyed ? ["keyed", true] : ["limit", limit],
-    tagged ? ["keyed", true] : ["tags", tags],
-  ]);
+  const planned = (option: Planned): readonly [string, unknown] => {
+    if (option === "retry" || option === "timeout") return [option, policy(option)];
+    if (option === "atMostOnce") return [option, task.atMostOnce || shared.atMostOnce];
+    if (option === "limit" ? keyed : option === "tags" && tagged) return ["keyed", true];
+    return [option, task[option] ?? shared[option as Shared]];
+  };
+  const plan: TaskPlan = defined([["task", name], ...PLANNED.map(planned)]);
+  // The worker that plays the canvas may not have the definition.
+  warnOfStep(task, "part");
   DEFINITIONS.set(plan, task);
   return plan;
 }

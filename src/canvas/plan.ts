@@ -1,4 +1,6 @@
 import type { TaskContext } from "../task/define/context.ts";
+import type { DelayOptions } from "../task/define/enqueue-options.ts";
+import type { TaskHeaders } from "../task/define/headers.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import { CANVAS, kindOf, standInOf } from "../task/keys/canvas-names.ts";
@@ -23,9 +25,22 @@ export type Find = (plan: TaskPlan) => RegisteredTask | undefined;
 
 /** The stored input of a canvas: the plan, and the input of the whole. */
 export interface CanvasInput {
-  readonly plan: Plan;
+  /** With the headers of the call, which all parts get. */
+  readonly plan: Plan & Pick<DelayOptions, "headers">;
   readonly input?: unknown;
 }
+
+/** The input to store for a call of a canvas. */
+export function canvasInput(
+  plan: Plan,
+  input: unknown,
+  { headers }: DelayOptions = {},
+): CanvasInput {
+  return { plan: headers ? { ...plan, headers } : plan, ...(input !== undefined && { input }) };
+}
+
+/** What a canvas needs of its context. */
+type Steps = Pick<TaskContext, "run" | "map" | "all">;
 
 /**
  * The plan of a task: that of a canvas, or just the task. Options in `shared` hold for the parts
@@ -59,7 +74,7 @@ export function partsOf(plan: Plan): { readonly tasks: number; readonly lists: n
 export function play(
   plan: Plan,
   input: unknown,
-  ctx: TaskContext,
+  ctx: Steps,
   find: Find,
   at: readonly string[] = [],
 ): Promise<unknown> {
@@ -91,9 +106,9 @@ function nameAt(at: readonly string[]): string {
 function partOf(plan: TaskPlan, find: Find): BaseTask {
   const known = find(plan);
   if (known || !plan.keyed) return stepOf(plan, known);
-  const { queue, priority, task } = plan;
+  const { queue, priority, tags, task } = plan;
   const canvas = player(plan, find);
-  return Object.assign(canvas, { name: standInOf(task), queue, priority });
+  return Object.assign(canvas, { name: standInOf(task), queue, priority, tags });
 }
 
 /** What workers take from their own definition, unless the call says otherwise. */
@@ -132,7 +147,7 @@ function endsInTask(plan: Plan): boolean {
 async function playEach(
   { each, chunk, open }: EachPlan,
   input: unknown,
-  ctx: TaskContext,
+  ctx: Steps,
   find: Find,
   at: readonly string[],
 ): Promise<unknown> {
@@ -149,14 +164,14 @@ async function playEach(
 /** A task that executes always the same plan. */
 function player(plan: Plan, find: Find): BaseTask {
   const task = new CanvasPlayer(find);
-  task.wrap = (input) => ({ plan, ...(input !== undefined && { input }) });
+  task.wrap = (input, options) => canvasInput(plan, input, options);
   return task;
 }
 
 /** Runs every canvas. */
 class CanvasPlayer extends BaseTask {
   readonly name: string = CANVAS;
-  wrap?: (input: unknown) => unknown;
+  wrap?: (input: unknown, options?: DelayOptions) => unknown;
   readonly #find: Find;
 
   constructor(find: Find) {
@@ -166,8 +181,18 @@ class CanvasPlayer extends BaseTask {
 
   run(given: unknown, ctx: TaskContext): Promise<unknown> {
     const { plan, input } = given as CanvasInput;
-    return play(plan, input, ctx, this.#find);
+    const { headers, ...own } = plan;
+    return play(own, input, headers ? withHeaders(ctx, headers) : ctx, this.#find);
   }
+}
+
+function withHeaders(ctx: Steps, headers: TaskHeaders): Steps {
+  return {
+    run: (task: BaseTask, input?: unknown, options?: object) =>
+      ctx.run(task, input, { ...options, headers }) as Promise<never>,
+    map: (task, inputs, options) => ctx.map(task, inputs, { ...options, headers }),
+    all: (parts) => ctx.all(parts),
+  };
 }
 
 /** The tasks that a worker can run: its own, and the one that executes plans. */

@@ -1,25 +1,44 @@
 import type { Command } from "commander";
 import { DELAY_FIELDS, field, onlyFields, textField } from "../app/operations/fields.ts";
+import { type OptionFor, optionsWhere } from "../task/define/enqueue-options.ts";
 import { collectOption, headersOf } from "./arguments.ts";
 import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 
-/** If an option takes an object, its flag sets only the most commonly used field. */
-const FLAGS: FlagFields = {
-  ...onlyFields(DELAY_FIELDS, ["queue", "priority", "totalTimeout", "when"]),
-  preempt: field("boolean", "with --when idle: stop and requeue the task when its host gets busy"),
-  ...onlyFields(DELAY_FIELDS, ["atMostOnce", "whileDrained"]),
-  timeout: field("duration", "time limit per attempt"),
-  attempts: field("integer", "total attempts, including the first (default: 1)"),
-  retention: field(
-    "duration",
-    "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
-  ),
-  ...onlyFields(DELAY_FIELDS, ["expiresIn", "tags"]),
-  unique: textField(
-    "key",
-    "deduplication key: create no task while another with this key is unfinished",
-  ),
+/**
+ * The flags that differ from the fields of the HTTP API. If an option takes an object, its flag
+ * sets only the most commonly used field.
+ */
+const OWN_FLAGS: Partial<Record<OptionFor<"cli">, FlagFields>> = {
+  preempt: {
+    preempt: field(
+      "boolean",
+      "with --when idle: stop and requeue the task when its host gets busy",
+    ),
+  },
+  timeout: { timeout: field("duration", "time limit per attempt") },
+  retry: { attempts: field("integer", "total attempts, including the first (default: 1)") },
+  retention: {
+    retention: field(
+      "duration",
+      "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
+    ),
+  },
+  unique: {
+    unique: textField(
+      "key",
+      "deduplication key: create no task while another with this key is unfinished",
+    ),
+  },
+  // `--header` is added below.
+  headers: {},
 };
+
+const FLAGS: FlagFields = Object.assign(
+  {},
+  ...optionsWhere(({ given }) => given.cli && given.schedule).map(
+    (option) => OWN_FLAGS[option as OptionFor<"cli">] ?? onlyFields(DELAY_FIELDS, [option]),
+  ),
+);
 
 /** Adds the options of a task, whether it is enqueued once or by a schedule. */
 export function addTaskOptions(command: Command): FlagReader {

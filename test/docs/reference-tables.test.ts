@@ -8,7 +8,7 @@ import { defineTask } from "../../src/task/define/task.ts";
 import { serveAgent } from "../../src/tasks/rpc/index.ts";
 import { ROOT, textOf } from "../tidy/sources.ts";
 import { readPages } from "./pages.ts";
-import { commandsText, optionsText, regenerated } from "./reference-tables.ts";
+import { commandsText, optionsText, regenerated, waysText } from "./reference-tables.ts";
 
 const tasks = [defineTask({ name: "t", run: () => {} })];
 
@@ -22,7 +22,9 @@ test("reference: docs/cli.md is up to date, and has every command", async () => 
 });
 
 test("reference: docs/options.md is up to date, and has every option", async () => {
-  const page = regenerated(textOf("docs/options.md"), optionsText);
+  const page = regenerated(textOf("docs/options.md"), (name) =>
+    name === "ways" ? waysText() : optionsText(name),
+  );
   await expect(page).toMatchFileSnapshot(join(ROOT, "docs/options.md"));
   await using app = await createApp({ store: "memory:", tasks });
   const known = async (refused: () => unknown) => {

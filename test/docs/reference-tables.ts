@@ -3,7 +3,19 @@ import ts from "@typescript/typescript6";
 import type { Command, Option } from "commander";
 import type { App } from "../../src/app/app.ts";
 import { createProgram } from "../../src/cli/program.ts";
-import { DELAY_OPTIONS, TASK_OPTIONS } from "../../src/task/define/enqueue-options.ts";
+import {
+  cellOf,
+  DELAY_OPTIONS,
+  OPTION_TABLE,
+  optionsWhere,
+  TASK_OPTIONS,
+} from "../../src/task/define/enqueue-options.ts";
+import {
+  CELL_REASONS,
+  type OptionCall,
+  type StepWay,
+  type TopLevelWay,
+} from "../../src/task/define/option-cells.ts";
 import { filesIn, textOf } from "../tidy/sources.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
@@ -81,6 +93,62 @@ export function optionsText(interfaces: string): string {
     }),
   );
   return lines.join("\n");
+}
+
+const WAYS: Readonly<Record<TopLevelWay | StepWay, string>> = {
+  start: "`signalOrStart`",
+  schedule: "Schedule",
+  byName: "By name",
+  run: "Step",
+  chunk: "Chunk",
+  part: "Canvas part",
+  edit: "Edit of the input",
+  retry: "Manual retry",
+};
+
+const CALLS: Readonly<Record<Exclude<OptionCall, "delay" | "change">, string>> = {
+  remote: "HTTP and SQL",
+  cli: "`etask enqueue`",
+  start: "`signalOrStart`",
+  schedule: "a schedule, for its tasks",
+  step: "`ctx.run` and `ctx.map`",
+};
+
+/** The cells of the table of options. Options whose cells are the same share a line. */
+export function waysText(): string {
+  const ways = Object.keys(WAYS) as (keyof typeof WAYS)[];
+  const notes = Object.keys(CELL_REASONS);
+  const listed = (options: readonly string[]) => options.map((each) => `\`${each}\``).join(", ");
+  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  const lines = new Map<string, string[]>();
+  for (const option of TASK_OPTIONS as (keyof typeof OPTION_TABLE)[]) {
+    const cells = ways.map((way) => {
+      const cell = cellOf(OPTION_TABLE[option], way) as string;
+      return notes.includes(cell) ? `${cell.split(":")[0]} (${notes.indexOf(cell) + 1})` : cell;
+    });
+    lines.set(cells.join(" | "), [...(lines.get(cells.join(" | ")) ?? []), option]);
+  }
+  const refused = Object.entries(CALLS).map(([call, name]) =>
+    line([name, listed(optionsWhere(({ given }) => given.delay && !given[call as OptionCall]))]),
+  );
+  const changed = listed(optionsWhere(({ given }) => given.change));
+  const shared = listed(optionsWhere(({ reaches }) => reaches.parts));
+  return [
+    line(["Option", ...Object.values(WAYS)]),
+    `|${"---|".repeat(ways.length + 1)}`,
+    ...[...lines].map(([cells, options]) => line([listed(options), cells])),
+    "",
+    ...Object.values(CELL_REASONS).map(
+      (reason, index) => `${index + 1}. ${reason[0]?.toUpperCase()}${reason.slice(1)}.`,
+    ),
+    "",
+    "A call applies the options that it is given, or refuses them:",
+    "",
+    ...[line(["Call", "Refuses"]), "|---|---|", ...refused],
+    line(["an edit or a manual retry", `all except ${changed}`]),
+    "",
+    `A canvas passes ${shared} on to its parts.`,
+  ].join("\n");
 }
 
 function placeOf(option: string): string {

@@ -149,6 +149,7 @@ export const LOG_LINES: {
     "error",
     `the step ${step} could not be undone; fix the cause, then run: etask tasks retry ${id}`,
   ],
+  "etask:task:option-ignored": ({ warning }) => ["warn", warning],
   "etask:task:retry-warning": ["warn", "task retried despite a warning"],
   "etask:task:paused": [
     "error",

@@ -217,6 +217,8 @@ export interface Events {
   "etask:task:undo-failed": { id: string; name: string; step: string; failure: Failure };
   /** A task was retried manually although its plan has this warning. */
   "etask:task:retry-warning": { id: string; name: string; warning: string };
+  /** An option of a definition does not apply to a step or a new input. Once for each type. */
+  "etask:task:option-ignored": { name: string; option: string; warning: string };
   /** A replay threw at a point that the workflow had passed. The next one is in `delayMs`. */
   "etask:task:paused": { id: string; name: string; delayMs: number; failure: Failure };
   /** Data could not be encoded or decoded. Reported at most every 10 s for each app. */

@@ -128,6 +128,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
   if (request.parent) spec.parent = request.parent;
   if (request.byUndo) spec.byUndo = 1;
   if (request.chunk) spec.chunk = true;
+  if (request.absent) spec.absent = request.absent;
   if (request.agent !== undefined) spec.agent = request.agent;
   return { spec, bytes: formOf(spec).encode(spec), debounce: debounceOf(request) };
 }

@@ -19,6 +19,8 @@ export interface NewInput {
   readonly tagged?: Tagged | undefined;
   /** Default: unknown until a worker computes it. */
   readonly agent?: string | undefined;
+  /** For a chunk, as in the spec. */
+  readonly absent?: readonly number[] | undefined;
   /** As in the spec: a worker has to complete the limits. */
   readonly byName?: readonly string[] | undefined;
 }
@@ -87,13 +89,14 @@ function nextRound({ forgot: _steps, retried: _kept, round = 1, ...spec }: SpecR
 }
 
 function withInput(spec: SpecRecord, input: NewInput): SpecRecord {
-  const { limits: before = [], requestRevision: _outdated, ...unlimited } = spec;
-  const { value, limits = before, agent, byName, tagged } = input;
+  const { limits: before = [], requestRevision: _outdated, absent: _old, ...unlimited } = spec;
+  const { value, limits = before, agent, byName, tagged, absent } = input;
   return {
     ...specWith(unlimited, storedInput(spec, value)),
     ...(limits.length > 0 && { limits }),
     ...(agent !== undefined && { agent }),
     ...(byName && { byName }),
+    ...(absent && { absent }),
     ...(tagged && tagsAfter(spec, tagged)),
   };
 }

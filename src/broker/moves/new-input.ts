@@ -2,12 +2,15 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Store } from "../../store/store.ts";
+import { claimOf, resolveClaim } from "../../task/claim.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { LATE } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
+import { warnOfOption } from "../../task/define/option-warning.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { kindOf } from "../../task/keys/canvas-names.ts";
+import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../../task/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts";
@@ -27,6 +30,7 @@ export async function resolveNewInput(
   spec: SpecRecord,
   definition: RegisteredTask | undefined,
   value: unknown,
+  way: "edit" | "retry",
 ): Promise<NewInput> {
   requireKey(spec, "give it a new input");
   const { name, limits = [] } = withOwnLimits(spec);
@@ -35,6 +39,8 @@ export async function resolveNewInput(
     requireTagsStay(spec, definition, checked);
   // A canvas leaves the limits to the tasks that it starts.
   if (kindOf(name) !== name || isDeepStrictEqual(value, spec.input)) return { value };
+  const stale = staleClaim(spec, definition, checked);
+  if (stale) warnOfOption(name, stale, way);
   const agent = definition?.agentOf?.(checked as never);
   if (!definition || keepsLimits(spec))
     return { ...(await inputByName(store, spec, value)), agent };
@@ -63,6 +69,20 @@ export async function inputByName(
 /** Whether the limits of a task came with its call, so that no input changes them. */
 export function keepsLimits({ limitsGiven, byName }: SpecRecord): boolean {
   return Boolean(limitsGiven || byName?.includes("limit"));
+}
+
+/** The option whose key a task keeps, although the new input gives another, or may do so. */
+function staleClaim(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {
+  const option = CLAIM_KINDS.find((kind) => (definition ?? spec)[kind]);
+  if (!option || !definition) return option;
+  try {
+    const next = resolveClaim(definition, {}, input);
+    const stays = (next && claimKey(next.kind, spec.name, next.key)) === claimOf(spec);
+    return stays ? undefined : option;
+  } catch {
+    // The change does not need the key, so a key function that throws does not prevent it.
+    return option;
+  }
 }
 
 function requireTagsStay(spec: SpecRecord, definition: RegisteredTask | undefined, input: unknown) {

@@ -185,7 +185,7 @@ export const OPTION_TABLE = {
   headers: {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
     defined: "refuses",
-    reaches: { parts: true, view: "settings" },
+    reaches: { parts: true, view: "headers" },
     stored: "headers",
     check: (given: unknown): TaskHeaders => requireTaskHeaders(given),
   },
@@ -199,7 +199,7 @@ export const OPTION_TABLE = {
       retry: "refuses:tags",
     },
     steps: { run: "yes", chunk: "refuses:keyed", part: "late" },
-    reaches: { parts: false, view: "settings" },
+    reaches: { parts: false, view: "tags" },
     stored: "tags",
     check: (given: unknown): readonly string[] | undefined => {
       const tags = requireTags(given);
@@ -228,7 +228,7 @@ export const OPTION_TABLE = {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
     defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "yes", part: "yes" },
-    reaches: { parts: true, view: "settings" },
+    reaches: { parts: true, view: "when" },
     stored: "when",
     check: (given: unknown): "idle" | undefined =>
       requireOneOf("when", given, ["always", "idle"]) === "idle" ? "idle" : undefined,
@@ -239,7 +239,7 @@ export const OPTION_TABLE = {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
     defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "yes", part: "yes" },
-    reaches: { parts: true, view: "settings" },
+    reaches: { parts: true, view: "preempt" },
     stored: "preempt",
     check: (given: unknown): true | undefined => requireBoolean("preempt", given) || undefined,
     inherits: true,
@@ -249,7 +249,7 @@ export const OPTION_TABLE = {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
     defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "refuses:shared", part: "yes" },
-    reaches: { parts: true, view: "settings" },
+    reaches: { parts: true, view: "atMostOnce" },
     stored: "atMostOnce",
     check: (given: unknown): 1 | undefined => (requireBoolean("atMostOnce", given) ? 1 : undefined),
     inherits: true,
@@ -259,7 +259,7 @@ export const OPTION_TABLE = {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 0 },
     defined: { start: "yes", schedule: "yes", byName: "late", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "yes", part: "yes" },
-    reaches: { parts: false, view: "settings" },
+    reaches: { parts: false, view: "whileDrained" },
     stored: "whileDrained",
     check: (given: unknown): 1 | undefined =>
       requireBoolean("whileDrained", given) ? 1 : undefined,

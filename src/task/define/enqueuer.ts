@@ -20,6 +20,8 @@ export interface EnqueueRequest {
   readonly agent?: string;
   /** Its handler runs for each item of its input. */
   readonly chunk?: true;
+  /** For a chunk: the indexes of inputs that are `undefined`. */
+  readonly absent?: readonly number[];
   /** The caller is the undo of a step. */
   readonly byUndo?: true;
   /** The caller's transaction, as it was given. */

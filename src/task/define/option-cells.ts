@@ -1,4 +1,5 @@
 /** The columns of `OPTION_TABLE`, and the reasons in its cells. An enqueue needs only the types. */
+import type { TaskView } from "../read/view.ts";
 import type { TaskSettings } from "../records/records.ts";
 
 /** When or why a way in refuses an option of the definition, warns of it, or ignores it. */
@@ -64,8 +65,8 @@ interface RowOfAny {
   readonly reaches: {
     /** A canvas passes it on to those of its parts that have none of their own. */
     readonly parts: boolean;
-    /** The field of a task's view that shows it; `"settings"`: `SettingsView`, under its name. */
-    readonly view: string | false;
+    /** The field of a task's view that shows it. */
+    readonly view: keyof TaskView | false;
   };
   /** The field that holds the result of `check`, unless that is `undefined`. */
   readonly stored?: keyof TaskSettings;

@@ -15,6 +15,8 @@ export interface TakenInput {
   readonly tagged?: Tagged | undefined;
   /** The agent that it will call, if that is known. */
   readonly agent?: string;
+  /** For a chunk: the indexes of inputs that are `undefined`, which JSON stores as `null`. */
+  readonly absent?: readonly number[];
 }
 
 /**
@@ -55,5 +57,7 @@ export function takeChunk(
   at = "",
 ): TakenInput {
   const inputs = task.wrap ? given.map((one) => task.wrap?.(one)) : given;
-  return { input: inputOf(inputs, bytesMax, task.name, at) };
+  const input = inputOf(inputs, bytesMax, task.name, at);
+  if (!inputs.includes(undefined)) return { input };
+  return { input, absent: [...inputs.keys()].filter((index) => inputs[index] === undefined) };
 }

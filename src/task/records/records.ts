@@ -178,6 +178,8 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly sequence?: string;
   /** Its handler runs for each item of its input. */
   readonly chunk?: true | undefined;
+  /** For a chunk: the indexes of inputs that are `undefined`, and stored as `null`. */
+  readonly absent?: readonly number[];
   /** For a chunk: how often each of its inputs has changed; absent: none has. */
   readonly newItems?: readonly number[];
   /** The steps of this round that retries have forgotten, each with the generation that did. */

@@ -10,11 +10,12 @@ import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
-import { LATE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
+import { LATE, OPTION_TABLE, resolveDelayOptions } from "../../task/define/enqueue-options.ts";
 import { resolveLimits } from "../../task/define/limit-options.ts";
+import type { OptionRow } from "../../task/define/option-cells.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
+import type { SpecRecord, TaskSettings } from "../../task/records/records.ts";
 import { tagsFollowInput, tagsOfDefinition, withTags } from "../../task/tags.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
@@ -50,28 +51,37 @@ export async function definedSpec(
     input,
   );
   const limits = own?.filter(({ name }) => !spec.limits?.some((has) => has.name === name)) ?? [];
-  const when = set.includes("when") ? spec.when : settings.when;
   // A manual retry begins a new period, whose start is not recorded.
   const { generation, at } = run.attempt.state;
   const [createdAt, readyAt] = generation
     ? [at, at]
     : [spec.createdAt, spec.dueAt ?? spec.createdAt];
-  const { totalMs, warnMs, preempt, atMostOnce, whileDrained } = settings;
+  const late = lateSettings(spec, settings, set);
   const added = {
     ...(limits.length > 0 && { limits: [...(spec.limits ?? []), ...limits] }),
-    ...(when && !spec.when && { when }),
-    ...(when && preempt && !set.includes("preempt") && { preempt }),
-    ...(atMostOnce && !spec.atMostOnce && { atMostOnce }),
-    ...(whileDrained && !spec.whileDrained && !set.includes("whileDrained") && { whileDrained }),
+    ...late,
+    ...(late.totalMs && { deadlineAt: readyAt + late.totalMs }),
     ...(expiresInMs &&
       !spec.expiresAt &&
       !set.includes("expiresIn") && { expiresAt: createdAt + expiresInMs }),
-    ...(warnMs && !spec.warnMs && { warnMs }),
-    ...(totalMs && !spec.totalMs && { totalMs, deadlineAt: readyAt + totalMs }),
   };
   const tagged = spec.definedTags ? undefined : tagsOfDefinition(task, input);
   if (!tagged && Object.keys(added).length === 0) return undefined;
   return withTags({ ...spec, ...added }, tagged);
+}
+
+/** The settings of the definition that a spec lacks, unless its call has `set` them. */
+function lateSettings(spec: SpecRecord, defined: TaskSettings, set: readonly string[]) {
+  const late: { -readonly [Field in keyof TaskSettings]?: TaskSettings[Field] } = {};
+  for (const option of LATE) {
+    const { stored }: OptionRow = OPTION_TABLE[option];
+    if (!stored || !defined[stored] || spec[stored]) continue;
+    // No call can turn `atMostOnce` off.
+    if (set.includes(option) && option !== "atMostOnce") continue;
+    Object.assign(late, { [stored]: defined[stored] });
+  }
+  if (!spec.when && !late.when) delete late.preempt;
+  return late;
 }
 
 /** Refuses a cost above the whole budget, as an enqueue with the definition would have. */

@@ -41,7 +41,9 @@ export function callHandler(
   const call =
     spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
-    return runChunk(run.steps, input as unknown[], async (one, prefix) => {
+    const inputs = [...(input as unknown[])];
+    for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;
+    return runChunk(run.steps, inputs, async (one, prefix) => {
       context = context.next(prefix);
       return call(await checkedInput(task, { ...spec, chunk: undefined }, one));
     });

@@ -6,6 +6,7 @@ import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { hasBudget, limitsFollowInput } from "../../../task/define/limit-options.ts";
 import { type Additions, aroundEnqueue } from "../../../task/define/middleware.ts";
+import { warnOfStep } from "../../../task/define/option-warning.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
@@ -73,6 +74,7 @@ export function childDraft(
     ...(follows && { limit: undefined }),
     ...(computesTags && { tags: undefined }),
   };
+  warnOfStep(task, isChunk ? "chunk" : "run");
   const unclaimed = { unique: undefined, throttle: undefined, debounce: undefined };
   const urgent = task.priority === undefined && { priority };
   const own = withMembers(task, { ...unclaimed, ...none, ...urgent });
@@ -87,11 +89,12 @@ export function childDraft(
 export function childRequest(
   draft: EnqueueRequest,
   id: string,
-  { input, limits, tagged, agent }: TakenInput,
+  { input, limits, tagged, agent, absent }: TakenInput,
 ): EnqueueRequest {
   const { options } = draft;
   const settings = withTags(limits ? { ...options.settings, limits } : options.settings, tagged);
-  return { ...draft, input, options: { ...options, id, settings }, ...(agent && { agent }) };
+  const own = { ...draft, input, options: { ...options, id, settings }, ...(agent && { agent }) };
+  return absent ? { ...own, absent } : own;
 }
 
 /** Overrides fields of a task. Uses a proxy, because class getters may need the original `this`. */

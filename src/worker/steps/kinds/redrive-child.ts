@@ -28,7 +28,7 @@ export function redriveChild(
   host: StepsHost,
   stepKey: string,
   task: StoredTask,
-  { input, limits, tagged, agent }: TakenInput,
+  { input, limits, tagged, agent, absent }: TakenInput,
   { options: { expiresAt } }: EnqueueRequest,
   askedAfter?: Position,
 ): Promise<Revision> {
@@ -41,7 +41,7 @@ export function redriveChild(
   const isPlanned = retried?.generation === host.attempt.state.generation && !isUndoing(task.state);
   const edit = {
     ...(isPlanned && choiceBelow(retried, stepKey)),
-    ...(!continues && { input: { value: input, ...own } }),
+    ...(!continues && { input: { value: input, absent, ...own } }),
   };
   const before = task.spec.parent;
   const repeats = continues || digestOf([task.spec.input]) === digestOf([input]);
