@@ -38,6 +38,7 @@ const LASTING = [
   "schedule/",
   "limit/",
   "definition/",
+  "sql-call/",
   "node/",
   "accepted/",
   "finding/",

@@ -73,13 +73,16 @@ class Client:
     def enqueue(self, name, input=None, **options):
         """Returns a TaskId. With `id`, the task is created once, however often this is sent."""
         fields = {"name": name, **_given(input=input), **options}
-        return _task_id(self._send("tasks.enqueue", fields, repeat=bool(options.get("id"))))
+        answer = self._send("tasks.enqueue", fields, repeat=bool(options.get("id")))
+        _warn(answer)
+        return _task_id(answer)
 
     def enqueue_many(self, name, items, **options):
         """Takes up to 10,000 dicts, each with "input" and options. Returns TaskIds in order."""
         items = list(items)
         fields = {"name": name, "items": items, **options}
         answer = self._send("tasks.enqueueMany", fields, repeat=all(each.get("id") for each in items))
+        _warn(answer)
         return [_task_id(each) for each in answer["items"]]
 
     def get(self, id):
@@ -179,6 +182,11 @@ def _answer(request, seconds=REQUEST_SECONDS):
             raise EtaskError(error.code, json.load(error)) from None
         except (ValueError, KeyError, TypeError):
             raise EtaskError(error.code, {"code": "HTTP", "message": str(error)}) from None
+
+
+def _warn(answer):
+    if "warning" in answer:
+        warnings.warn(answer["warning"], stacklevel=3)
 
 
 def _task_id(receipt):

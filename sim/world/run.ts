@@ -64,6 +64,7 @@ export const LASTING: readonly string[] = [
   "queue/",
   "limit/",
   "definition/",
+  "sql-call/",
   "schedule/",
   "stat/",
   "lost/",

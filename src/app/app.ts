@@ -31,6 +31,7 @@ import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { LayoutMonitor } from "../task/layout-monitor.ts";
+import type { SpecRecord } from "../task/records/records.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
 import { Agents } from "./agents.ts";
@@ -150,6 +151,7 @@ export class App implements AsyncDisposable {
     this.callbacks = new Callbacks(this.services, this.#runtime);
     this.schedules = new Schedules(guarded, this.#runtime, {
       find: (name) => registry.find(name),
+      checkByName: (name, options) => this.services.byName.warning(name, [options]),
       handle: (receipt) => this.services.handle(receipt),
       middleware,
     });
@@ -224,6 +226,7 @@ export class App implements AsyncDisposable {
     }
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
+    let startedAt = 0;
     const parts = {
       store: this.store,
       coder: this.#plan.coder,
@@ -236,7 +239,11 @@ export class App implements AsyncDisposable {
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.store.last,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
-      starting: () => publishDefinitions(this.store, registry.tasks, this.#plan),
+      starting: async () => {
+        await publishDefinitions(this.store, registry.tasks, this.#plan);
+        startedAt = this.#runtime.clock.now();
+      },
+      tookByName: (spec: SpecRecord) => this.#own.services.byName.noteTaken(spec, startedAt),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
@@ -248,13 +255,14 @@ export class App implements AsyncDisposable {
 
   #serveRequests(signal: AbortSignal): Promise<void> {
     const { coder, payloadBytesMax } = this.#plan;
-    const { nextSequence } = this.services;
+    const { nextSequence, byName } = this.services;
     // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
     const coded = decodingStore(encodingStore(this.store, coder), coder);
     const store = new LayoutGuard(coded, this.#layout);
     const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence);
     const enqueue = producer.enqueueOn.bind(producer);
-    const deps = { ...this.#runtime, store, payloadBytesMax, nextSequence, enqueue };
+    const noteSqlCall = byName.noteSqlCall.bind(byName);
+    const deps = { ...this.#runtime, store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
     return serveRequests(deps, this.store, signal);
   }
 
@@ -308,6 +316,8 @@ export class App implements AsyncDisposable {
     await services.endWaits();
     const enqueued = services.producer.drain();
     if (enqueued) await within(enqueued, { ms: DRAIN_MS_MAX, clock: this.#runtime.clock });
+    const checked = services.byName.drain();
+    if (checked) await checked;
     const uses = [this.#workforce.departures, host.outliving];
     await this.#release(uses.some((use) => use) ? Promise.all(uses) : undefined);
   }
@@ -412,6 +422,11 @@ async function openApp(plan: AppPlan): Promise<App> {
       );
     }
     app = new App(store, plan, release, layout);
+    for (const { options } of schedules) {
+      const { task } = options;
+      if (typeof task !== "string" || registry.find(task)) continue;
+      await app.services.byName.warning(task, [options]);
+    }
     observed = telemetry?.observe?.(app);
     return app;
   } catch (error) {

@@ -146,8 +146,9 @@ export class Tasks {
   }
 
   /**
-   * Enqueues a task by name. The app need not know the task, but checks the input only if it does.
-   * `task.delay()` is the typed alternative.
+   * Enqueues a task by name. The app need not know the task, but only if it does can it check the
+   * input and apply options such as `queue`; otherwise it logs which ones to pass. `task.delay()`
+   * is the typed alternative, and `declareTask` makes a task without its handler.
    */
   enqueue(
     name: string,
@@ -167,7 +168,10 @@ export class Tasks {
     const task = registry.find(requireTaskName(name)) ?? name;
     const made = requestOf(task, input, services.payloadBytesMax, options);
     const request = made instanceof Promise ? await made : made;
-    return services.handle(await services.producer.enqueue(request, wait));
+    const sent = services.producer.enqueue(request, wait);
+    return services.handle(
+      await (task === name ? services.byName.during(name, [options ?? {}], sent) : sent),
+    );
   }
 
   /**
@@ -202,7 +206,10 @@ export class Tasks {
         }
       }
     }
-    return host.enqueueMany(requests());
+    const sent = host.enqueueMany(requests());
+    if (task !== name) return sent;
+    const calls = items.map((own) => ({ ...options, ...own }));
+    return this.#services.byName.during(name, calls, sent);
   }
 
   /** A handle for a task that was enqueued earlier or elsewhere. Reads nothing until it is used. */

@@ -6,6 +6,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { createIdSource, type IdSource } from "../base/time/ids.ts";
 import { Consumer } from "../broker/consumer.ts";
+import { CallsByName } from "../broker/definitions/calls-by-name.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
 import { Producer } from "../broker/producer.ts";
 import { TaskEditor } from "../broker/task-editor.ts";
@@ -41,6 +42,7 @@ export class TaskServices {
   readonly producer: Producer;
   readonly editor: TaskEditor;
   readonly consumer: Consumer;
+  readonly byName: CallsByName;
   readonly parts: HandleParts;
 
   constructor(store: Store, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
@@ -55,6 +57,7 @@ export class TaskServices {
     this.consumer = new Consumer(writer, runtime, bytesMax);
     const { control = this.editor, workers = () => [] } = options;
     const { coder = new Coder(undefined, runtime.clock), stored = store } = options.codec ?? {};
+    this.byName = new CallsByName(stored, runtime.clock, coder.encodes);
     const waiters = new Waiters(stored, runtime);
     const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
     const streams = new StreamWatch(stored, runtime);

@@ -8,6 +8,7 @@ import type { Random } from "../base/values/random.ts";
 import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
+import type { MissingOptions } from "../task/missing-options.ts";
 import {
   type AppFlags,
   type AppModule,
@@ -15,6 +16,7 @@ import {
   type StoreChoice,
   usualStore,
 } from "./app-module.ts";
+import { missingFlagsText } from "./missing-flags.ts";
 import type { Output } from "./output.ts";
 
 /** The environment of a command. */
@@ -154,6 +156,10 @@ export async function withApp<T>(
     warn: (message, facts) => {
       // All other events show in the command's result or error.
       if (facts.event === "etask:task:unattended") cli.output.note(message, facts);
+      if (facts.event === "etask:task:options-missing") {
+        const { name, missing } = facts as { name: string; missing: MissingOptions };
+        cli.output.note(missingFlagsText(name, missing), { name, missing });
+      }
     },
   });
   const run = async (opening: Promise<App>) => {

@@ -1,4 +1,4 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { DELAY_FIELDS, field, onlyFields, textField } from "../app/operations/fields.ts";
 import { type OptionFor, optionsWhere } from "../task/define/enqueue-options.ts";
 import { collectOption, headersOf } from "./arguments.ts";
@@ -45,10 +45,15 @@ export function addTaskOptions(command: Command): FlagReader {
   const read = addFlags(command, FLAGS, { tags: "--tag" });
   const help = "header that the handler reads from ctx.headers; repeatable";
   command.option("--header <key=value>", help, collectOption);
+  const none = new Option("--no-unique", "no deduplication key, whatever the definition has");
+  // A flag of its own, so that it can be combined with those that exclude --unique.
+  none.negate = false;
+  command.addOption(none.conflicts("unique"));
   return async (given, cli) => {
     const { attempts, ...options } = await read(given, cli);
     return {
       ...options,
+      ...(given.noUnique === true && { unique: false }),
       ...(attempts !== undefined && { retry: { attempts } }),
       ...(given.header !== undefined && { headers: headersOf(given.header as string[]) }),
     };

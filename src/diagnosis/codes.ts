@@ -53,6 +53,7 @@ export const CHECK_OF = {
   "schedule-dropped": "schedules",
   "signal-overdue": "signals",
   "signals-unread": "signals",
+  "sql-options-missing": "calls",
   "damaged-records": "records",
   stranded: "stranded",
   selftest: "selftest",

@@ -24,6 +24,7 @@ import { checkSchedules } from "./schedules.ts";
 import { checkServers, withoutEffects } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
 import { checkSpace } from "./space.ts";
+import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
 import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
 
@@ -112,13 +113,14 @@ export async function checkWork(
 ): Promise<Finding[]> {
   const scene = { store, now: now(), see };
   // Run concurrently, so that the store's driver can combine their reads.
-  const [work, ofSchedules, lost, nodes, beat, unread] = await Promise.all([
+  const [work, ofSchedules, lost, nodes, beat, unread, ofSql] = await Promise.all([
     given ?? viewHeldWork(store, scene.now),
     checkSchedules(scene),
     checkLostWorkers(scene),
     listNodes(store),
     checkBeat(store, now),
     checkUnreadSignals(scene),
+    checkSqlCalls(scene),
   ]);
   const { workers, running, queues } = work;
   const tasks = firstFindings(problemsIn(await checkTasks(scene, work)), "group");
@@ -137,7 +139,7 @@ export async function checkWork(
   const all = [
     workerFinding(workers),
     ...lost,
-    ...firstFindings(unread, "task type"),
+    ...firstFindings([...unread, ...ofSql], "task type"),
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),

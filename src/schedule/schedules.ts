@@ -64,6 +64,8 @@ export interface SchedulePage extends Page<ScheduleView> {
 export interface SchedulesApp {
   /** Returns a task of the app by name; inputs are validated by its schema. */
   find(task: string): RegisteredTask | undefined;
+  /** Tells the caller what a schedule for a task that `find` does not know lacks. */
+  checkByName?(task: string, options: ScheduleSettings): Promise<unknown>;
   handle(receipt: EnqueueReceipt): TaskHandle;
   /** The middleware around every enqueue. */
   readonly middleware: readonly Middleware[];
@@ -309,6 +311,7 @@ export class Schedules {
     const given = options as unknown as ScheduleOptions<never>;
     const definition = await resolveSchedule(given, (task) => this.#app.find(task));
     await new BudgetCheck().require(this.#store, definition.limits);
+    if (definition.byName) await this.#app.checkByName?.(definition.task, given);
     return definition;
   }
 

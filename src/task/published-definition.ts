@@ -71,6 +71,8 @@ export async function readPublished(
   return entry && readOr(entry, decodePublished);
 }
 
+type Found = PublishedDefinition | undefined;
+
 /** How long a record, or its absence, is remembered. */
 const KEPT_MS = 1_000;
 const NAMES_MAX = 1_000;
@@ -79,7 +81,7 @@ const NAMES_MAX = 1_000;
 export class PublishedDefinitions {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #known = new Map<string, { at: number; read: Promise<DefinitionFacts | undefined> }>();
+  readonly #known = new Map<string, { at: number; read: Promise<Found> }>();
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -87,7 +89,7 @@ export class PublishedDefinitions {
   }
 
   /** @throws StoreError; the next call then reads again. */
-  find(name: string): Promise<DefinitionFacts | undefined> {
+  find(name: string): Promise<Found> {
     const at = this.#clock.now();
     const known = this.#known.get(name);
     if (known && Math.abs(at - known.at) < KEPT_MS) return known.read;

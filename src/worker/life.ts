@@ -32,6 +32,7 @@ import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
 import { takesFrom } from "../task/keys/names.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
+import type { SpecRecord } from "../task/records/records.ts";
 import { noteRelease } from "../task/releases.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
@@ -86,6 +87,7 @@ export interface WorkerDeps {
   readonly enqueuedAt?: (() => Revision) | undefined;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: ((id: string) => void) | undefined;
+  readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
   /** Aborts when the worker has stopped for good and outcomes need no more retries. */
   readonly giveUp: AbortSignal;
   /** The previous life ended in an outage of the store. */
@@ -159,8 +161,7 @@ export class Incarnation {
       coder: deps.coder,
       runtime: deps.runtime,
       registry: this.#tasks,
-      host: deps.host,
-      middleware: deps.middleware,
+      ...{ host: deps.host, middleware: deps.middleware, tookByName: deps.tookByName },
       ...{ takenBatches, worker, resultBytesMax },
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,

@@ -23,7 +23,7 @@ import { workerIdOf } from "../task/keys/worker-name.ts";
 import type { LayoutMonitor } from "../task/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
-import { encodeRecord } from "../task/records/records.ts";
+import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import { Isolation } from "./isolation/isolation.ts";
 import { Incarnation, type WorkerDeps } from "./life.ts";
@@ -59,6 +59,8 @@ export interface WorkerParts {
   readonly ran?: () => Promise<void>;
   /** Called with a task that this worker does not take, to check whether another one does. */
   readonly neglected?: (id: string) => void;
+  /** Called with the spec of a task that was enqueued without its definition. */
+  readonly tookByName?: (spec: SpecRecord) => void;
   /** Opens the meter of the host; for tests. Default: the real host. */
   readonly openMeter?: () => HostMeter;
 }

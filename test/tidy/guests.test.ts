@@ -58,6 +58,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "layout-monitor",
     "layout-upgrade",
     "log",
+    "missing-options",
     "node-selector",
     "nodes",
     "query/dead-letter",

@@ -33,6 +33,7 @@ import {
   type TaskStats,
   type TaskStatsOptions,
 } from "../../task/read/work-series.ts";
+import type { App } from "../app.ts";
 import {
   BULK,
   CHANGE,
@@ -112,9 +113,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "enqueue",
     args: KIND,
     options: ENQUEUE,
-    returns: "{ id, created, enqueued, revision }",
-    run: async ({ tasks }, { name, input, ...options }: Given<"name" | "input">) =>
-      receiptFor(await tasks.enqueue(name, input, options)),
+    returns: "{ id, created, enqueued, revision }, and a warning if the call lacks options.",
+    run: async (app, { name, input, ...options }: Given<"name" | "input">) => ({
+      ...receiptFor(await app.tasks.enqueue(name, input, options)),
+      ...(await warningFor(app, name, [options])),
+    }),
   }),
   "tasks.enqueueMany": operation({
     help: "Enqueues tasks of one type, in order. If one is invalid, none is enqueued.",
@@ -124,10 +127,12 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       items: field("json", "the tasks", { list: true, itemsMax: 10_000, fields: ENQUEUE }),
     },
     options: taskFields("remote"),
-    returns: "{ items }, each as from tasks.enqueue.",
-    run: async ({ tasks }, { name, items, ...options }) => ({
-      items: (await tasks.enqueueMany(name, items, options)).map(receiptFor),
-    }),
+    returns: "{ items }, each as from tasks.enqueue, and one warning for all.",
+    run: async (app, { name, items, ...options }) => {
+      const handles = await app.tasks.enqueueMany(name, items, options);
+      const calls = (items as readonly object[]).map((own) => ({ ...options, ...own }));
+      return { items: handles.map(receiptFor), ...(await warningFor(app, name, calls)) };
+    },
   }),
   "tasks.list": operation({
     help: "Lists tasks, sorted by id or newest first.",
@@ -602,9 +607,11 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...taskFields("schedule"),
       replace: field("boolean", "replace the definition of an existing schedule"),
     },
-    returns: "The schedule.",
-    run: ({ schedules }, { name, replace, ...options }: Given<"name" | "task" | "replace">) =>
-      schedules.create(name, options, { replace }),
+    returns: "The schedule, and a warning as from tasks.enqueue.",
+    run: async (app, { name, replace, ...options }: Given<"name" | "task" | "replace">) => ({
+      ...(await app.schedules.create(name, options, { replace })),
+      ...(await warningFor(app, options.task, [options])),
+    }),
     redact: redactedSchedule,
   }),
   "schedules.preview": operation({
@@ -765,6 +772,16 @@ type Given<Name extends string> = Readonly<Record<Name, never>>;
 /** Tells the compiler which fields `run` has. */
 function operation<Args extends string = never>(entry: Operation<Args>): Operation {
   return entry;
+}
+
+/** Says what calls by name lack of the task's definition, if this app does not have that. */
+async function warningFor(
+  { registry, services }: App,
+  name: string,
+  calls: readonly object[],
+): Promise<{ warning?: string }> {
+  const warning = registry.find(name) ? undefined : await services.byName.warning(name, calls);
+  return warning === undefined ? {} : { warning };
 }
 
 function receiptFor({ id, created, enqueued, revision }: TaskHandle) {

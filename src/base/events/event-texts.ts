@@ -96,6 +96,10 @@ export const LOG_LINES: {
     "warn",
     "a task has a retry policy without attempts, so it is never retried: set retry.attempts",
   ],
+  "etask:task:options-missing": ({ message }) => [
+    "warn",
+    `${message} With declareTask, a program gets all options without the handler.`,
+  ],
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
   "etask:beat:finding": ({ severity, finding, resolved }) =>
     resolved

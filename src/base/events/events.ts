@@ -148,6 +148,8 @@ export interface Events {
   "etask:task:defined-again": { name: string };
   /** A task has a retry policy without a number of attempts, so it is never retried. */
   "etask:task:never-retried": { name: string };
+  /** A call by name lacks options of the task's definition. Once for each app and type. */
+  "etask:task:options-missing": { name: string; missing: object; message: string };
   /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
   "etask:task:retry-after-invalid": { id?: string; given: string };
   /** The leading Beat has found something that needs attention, or that it is `resolved`. */

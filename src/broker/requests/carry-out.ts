@@ -31,6 +31,8 @@ export interface RequestDeps extends Runtime {
   readonly store: Store;
   readonly payloadBytesMax: number;
   readonly nextSequence: IdSource;
+  /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
+  noteSqlCall?(name: string, options: object): Promise<void>;
   /** Enqueues a checked task on a view of the store. */
   enqueue(
     on: Store,
@@ -99,6 +101,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
         if (mayPass(error)) throw error;
         await refuse(error);
       }
+      if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
     };
     return { op, at, run, subjects: task?.claim ? [id, `${task.name}#${task.claim.key}`] : [id] };
   } catch (error) {

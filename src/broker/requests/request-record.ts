@@ -29,6 +29,8 @@ export interface RequestRecord {
   readonly value?: unknown;
   /** The options of a signal or cancel; from SQL, also those of the task. */
   readonly options?: object;
+  /** Not stored: the options of a task from SQL, once they have been checked. */
+  readonly given?: object;
   /** The payloads of a call from SQL, which are neither checked nor encoded. */
   readonly sql?: { readonly input?: unknown; readonly value?: unknown };
 }
@@ -62,5 +64,11 @@ export function readRequest(entry: NewValue, bytesMax: number): RequestRecord {
   };
   const name = requireTaskName(record.name);
   const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
-  return { ...record, value, task: task as EnqueueRequest, options: { id: signalId } };
+  return {
+    ...record,
+    value,
+    task: task as EnqueueRequest,
+    options: { id: signalId },
+    given: options,
+  };
 }

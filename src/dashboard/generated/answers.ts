@@ -5,6 +5,7 @@ export const ANSWER_SCHEMAS: Readonly<Record<string, object>> = {
   "tasks.enqueue": {
     "type": "object",
     "properties": {
+      "warning": {"type":"string"},
       "id": {"type":"string"},
       "created": {"type":"boolean"},
       "enqueued": {"type":"string","enum":["created","joined","replaced","requested"]},
@@ -15,6 +16,7 @@ export const ANSWER_SCHEMAS: Readonly<Record<string, object>> = {
   "tasks.enqueueMany": {
     "type": "object",
     "properties": {
+      "warning": {"type":"string"},
       "items": {
         "type": "array",
         "items": {
@@ -125,7 +127,88 @@ export const ANSWER_SCHEMAS: Readonly<Record<string, object>> = {
     "required": ["items","revision"]
   },
   "schedules.get": {"$ref":"#/components/schemas/ScheduleView"},
-  "schedules.create": {"$ref":"#/components/schemas/ScheduleView"},
+  "schedules.create": {
+    "type": "object",
+    "properties": {
+      "warning": {"type":"string"},
+      "name": {"type":"string"},
+      "task": {"type":"string"},
+      "input": {},
+      "every": {"type":"number","format":"double"},
+      "cron": {"type":"string"},
+      "at": {"type":"string","format":"date-time"},
+      "timeZone": {"type":"string"},
+      "dst": {"$ref":"#/components/schemas/DstRecord"},
+      "jitter": {"type":"number","format":"double"},
+      "start": {"type":"string","format":"date-time"},
+      "end": {"type":"string","format":"date-time"},
+      "overlap": {"type":"string","enum":["allow","bufferAll","bufferOne","cancelOther","skip"]},
+      "catchUp": {
+        "anyOf": [{"type":"number","format":"double"},{"type":"string","enum":["last","none"]}]
+      },
+      "queue": {"type":"string"},
+      "priority": {"type":"number","format":"double"},
+      "expiresIn": {"type":"number","format":"double"},
+      "totalTimeout": {"type":"number","format":"double"},
+      "unique": {"type":"string"},
+      "throttle": {
+        "type": "object",
+        "properties": {"key":{"type":"string"},"perMs":{"type":"number","format":"double"}},
+        "required": ["key","perMs"]
+      },
+      "debounce": {
+        "type": "object",
+        "properties": {
+          "key": {"type":"string"},
+          "waitMs": {"type":"number","format":"double"},
+          "maxWaitMs": {"type":"number","format":"double"},
+          "payload": {"type":"string","enum":["first","last"]},
+          "again": {"type":"boolean"}
+        },
+        "required": ["key","waitMs","maxWaitMs","payload"]
+      },
+      "timeout": {"$ref":"#/components/schemas/TimeoutRecord"},
+      "retry": {"$ref":"#/components/schemas/RetryRecord"},
+      "retention": {"$ref":"#/components/schemas/RetentionRecord"},
+      "paused": {"$ref":"#/components/schemas/PauseView"},
+      "nextRun": {"type":"string","format":"date-time"},
+      "lastRun": {"type":"string","format":"date-time"},
+      "runs": {"type":"array","items":{"$ref":"#/components/schemas/RunView"}},
+      "fired": {"type":"number","format":"double"},
+      "skipped": {"type":"number","format":"double"},
+      "buffered": {"type":"array","items":{"type":"string","format":"date-time"}},
+      "declared": {"$ref":"#/components/schemas/DeclaredView"},
+      "createdAt": {"type":"string","format":"date-time"},
+      "updatedAt": {"type":"string","format":"date-time"},
+      "revision": {"type":"integer","format":"int64"},
+      "when": {"type":"string","enum":["always","idle"]},
+      "preempt": {"type":"boolean"},
+      "atMostOnce": {"type":"boolean"},
+      "whileDrained": {"type":"boolean"},
+      "headers": {"type":"object","additionalProperties":{"type":"string"}},
+      "tags": {"type":"array","items":{"type":"string"}}
+    },
+    "required": [
+      "name",
+      "task",
+      "jitter",
+      "overlap",
+      "catchUp",
+      "queue",
+      "priority",
+      "runs",
+      "fired",
+      "skipped",
+      "buffered",
+      "createdAt",
+      "updatedAt",
+      "revision",
+      "when",
+      "preempt",
+      "headers",
+      "tags"
+    ]
+  },
   "schedules.preview": {
     "type": "object",
     "properties": {

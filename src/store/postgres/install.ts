@@ -11,6 +11,7 @@ import {
   installSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
+import { hasOldRequestFunctionsSql } from "./sql/request-functions.ts";
 import { firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
 import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
@@ -50,9 +51,10 @@ export async function ensureInstalled(
   const { schema, address, connectTimeoutMs: budgetMs } = location;
   const run: Run = (text, ...columns) =>
     statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
-  const [version, user, hasTables, functionsVersion, hasOldView] = await run(
+  const old = [hasOldViewSql, hasOldRequestFunctionsSql].map((sql) => sql(quoted(schema)));
+  const [version, user, hasTables, functionsVersion, hasOldParts] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
-      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}, ${hasOldViewSql(quoted(schema))}`,
+      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}, ${old.join(" or ")}`,
     ...(["integer", "text", "boolean", "integer", "boolean"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
@@ -70,7 +72,7 @@ export async function ensureInstalled(
     if (!isInstalled) await run(installSql(schema));
     await requireRights(run, location);
     await requireTablesVersion(run, location);
-    if (isInstalled && (Number(functionsVersion) < FUNCTIONS_VERSION || hasOldView === "t")) {
+    if (isInstalled && (Number(functionsVersion) < FUNCTIONS_VERSION || hasOldParts === "t")) {
       await run(installSql(schema)).catch((error: unknown) => {
         // The role may not upgrade. The old functions work, and a warning follows.
         if (isTemporary(error)) throw error;

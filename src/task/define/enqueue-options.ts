@@ -137,6 +137,11 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
+   * A call by name from a process without the workers' codec may store the input unencoded, and
+   * gets no warning. It changes nothing else. Default false.
+   */
+  readonly allowPlain?: boolean;
+  /**
    * An open transaction of your SQL library or ORM. The task is enqueued if and only if the
    * transaction commits. Requires a PostgreSQL store.
    */
@@ -383,6 +388,11 @@ export const OPTION_TABLE = {
     defined: "refuses",
     reaches: { parts: false, view: "expiresAt" },
   },
+  allowPlain: {
+    given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 0, change: 0 },
+    defined: "refuses",
+    reaches: { parts: false, view: false },
+  },
   tx: {
     given: { delay: 1, remote: 0, cli: 0, start: 1, schedule: 0, step: 0, change: 0 },
     defined: "refuses",
@@ -456,6 +466,7 @@ export function resolveDelayOptions(
   if (given.id !== undefined && given.idPrefix !== undefined) {
     throw new InvalidOptionsError("Set either id or idPrefix, not both.");
   }
+  if (given.allowPlain !== undefined) requireBoolean("allowPlain", given.allowPlain);
   requireOneOfTwo(given, "in", "at");
   requireOneOfTwo(given, "expiresIn", "expiresAt");
   const idPrefix = given.idPrefix ?? definition.idPrefix;
@@ -469,10 +480,17 @@ export function resolveDelayOptions(
     at: at === undefined ? undefined : instantMs("at", at),
     expiresInMs: optionalMs("expiresIn", expiresIn, SECOND_MS),
     expiresAt: expiresAt === undefined ? undefined : instantMs("expiresAt", expiresAt),
-    settings: known
-      ? settings
-      : { ...settings, byName: LATE.filter((of) => given[of] !== undefined) },
+    settings: known ? settings : { ...settings, byName: statedIn(given) },
   };
+}
+
+/** The options of a call by name that its spec would not tell from those that it left out. */
+function statedIn(given: DelayOptions): string[] {
+  const stated: string[] = LATE.filter((option) => given[option] !== undefined);
+  if (given.queue === DEFAULT_QUEUE) stated.push("queue");
+  if (given.priority === DEFAULT_PRIORITY) stated.push("priority");
+  if (given.unique === false) stated.push("unique");
+  return stated;
 }
 
 function resolveSettings(definition: TaskOptions, given: DelayOptions): TaskSettings {

@@ -8,3 +8,11 @@ export function definitionKey(name: string): string {
 
 /** The published definitions of all task types. */
 export const DEFINITIONS_RANGE: KeyRange = prefixRange(definitionKey(""));
+
+/** `sql-call/{name}`: what a recent call from SQL lacked of that definition. */
+export function sqlCallKey(name: string): string {
+  return `sql-call/${name}`;
+}
+
+/** The same for all task types. */
+export const SQL_CALLS_RANGE: KeyRange = prefixRange(sqlCallKey(""));

@@ -48,7 +48,7 @@ import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { resultOf } from "../../task/read/task-payloads.ts";
-import type { CancelRecord } from "../../task/records/records.ts";
+import type { CancelRecord, SpecRecord } from "../../task/records/records.ts";
 import { isUndoing } from "../../task/undo.ts";
 import type { Isolation } from "../isolation/isolation.ts";
 import type { PendingCancel } from "../peers/inbox.ts";
@@ -96,6 +96,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal
   readonly isolation: Isolation;
   /** How long a handler that waits for steps stays awake while nothing moves. */
   readonly awakeMs: number;
+  readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
   /** The known cancel request for a task that is about to run. */
   cancelRequestOf(id: string): PendingCancel | undefined;
 }
@@ -304,7 +305,9 @@ export class Executor {
   /** Gives a task back with its definition applied, or calls `start` if that changes nothing. */
   async #defined(run: AttemptRun, start: () => Promise<Outcome>): Promise<Outcome> {
     try {
-      const spec = await definedSpec(run, await readSpec(run, this.#deps));
+      const stored = await readSpec(run, this.#deps);
+      if (stored.byName) this.#deps.tookByName?.(stored);
+      const spec = await definedSpec(run, stored);
       if (spec?.limits?.some(isBudget)) await requireBudgets(this.#deps, spec);
       if (spec) return { kind: "released", spec: await withRequestRevision(run, this.#deps, spec) };
     } catch (error) {
@@ -340,6 +343,7 @@ export class Executor {
     const judged = () => judgedNow(run, this.#deps);
     try {
       const spec = specAtHand(run) ?? (await readSpec(run, this.#deps));
+      if (spec.byName) this.#deps.tookByName?.(spec);
       const { task } = run;
       if (!task)
         throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);

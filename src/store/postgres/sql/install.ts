@@ -13,6 +13,7 @@
 import { channelOf, quoted } from "../url.ts";
 import { addedSql, additionsSql } from "./additions.ts";
 import { readingSql } from "./reading.ts";
+import { replaceRequestFunctionsSql } from "./request-functions.ts";
 import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
 import { replaceViewSql } from "./views.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
@@ -49,7 +50,8 @@ ${refuseTakenNamesSql(schema)}${tablesSql(s)}${firstRowsSql(s)}
 elsif ${functionsVersionSql(schema)} > ${FUNCTIONS_VERSION} then return;
 end if;
 if ${functionsVersionSql(schema)} < ${FUNCTIONS_VERSION} then${functionsSql(schema)}end if;
-${additionsSql(schema)}${replaceViewSql(s)}${copyRightsSql(s)}end $install$;
+${additionsSql(schema)}${replaceViewSql(s)}${replaceRequestFunctionsSql(s)}
+${copyRightsSql(s)}end $install$;
 ${role === undefined ? "" : grantsSql(schema, quoted(role))}`;
 }
 

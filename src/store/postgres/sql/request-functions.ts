@@ -3,6 +3,8 @@
  * carries out a request checks everything again (`broker/requests/request-record.ts`).
  */
 
+/** Version of these functions, in the comment of `request`. Their parameters never change. */
+const VERSION = 2;
 const BYTES_MAX = 1_048_576;
 const DURATION = "^ *([0-9]+([.][0-9]+)? *[mshdw][a-z]*,? *(and +)?)+$";
 
@@ -33,18 +35,21 @@ const RULES: Readonly<Record<string, Rule>> = {
   signal: [matching("^[A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99}$"), "a name of 1 to 100 characters"],
   priority: ["@ >= 0 && @ <= 9 && @ == @.floor()", "an integer from 0 to 9"],
   tags: ['@.size() <= 8 && !exists(@[*] ? (@.type() != "string"))', "a list of up to 8 strings"],
-  unique: ['@.type() == "string" || @.key.type() == "string"', 'a string, or {"key": a string}'],
+  unique: [
+    '@.type() == "string" || @ == false || @.key.type() == "string"',
+    'a string, {"key": a string}, or false',
+  ],
   throttle: keyed("per"),
   debounce: keyed("wait"),
   "in,expiresIn,totalTimeout,warnAfter,grace": [duration("@"), 'a duration such as "5m"'],
   "by,reason,signalId": ['@.type() == "string"', "a string"],
-  "preempt,atMostOnce,whileDrained": ['@.type() == "boolean"', "true or false"],
+  "preempt,atMostOnce,whileDrained,allowPlain": ['@.type() == "boolean"', "true or false"],
   "options,headers,retry": ['@.type() == "object"', "an object"],
 };
 
 const START =
   "queue,priority,headers,tags,totalTimeout,warnAfter,when,preempt,atMostOnce,whileDrained," +
-  "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt";
+  "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt,allowPlain";
 const EXCLUSIVE =
   "{{id,idPrefix},{in,at},{expiresIn,expiresAt},{unique,throttle},{unique,debounce}," +
   "{throttle,debounce},{debounce,id},{debounce,in},{debounce,at},{debounce,expiresAt}}";
@@ -76,6 +81,21 @@ create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWN
   select ${s}.request('cancel', jsonb_build_object('id', id),
     null, null, options, '{by,reason,grace}') $$;
 `;
+}
+
+/** The condition that the schema `s` has these functions, but those of an earlier release. */
+export function hasOldRequestFunctionsSql(s: string): string {
+  return `exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace
+    where '"' || n.nspname || '"' = '${s}' and p.proname = 'request'
+      and strpos(p.prosrc, '.leave_request(case') > 0
+      and coalesce(substring(obj_description(p.oid, 'pg_proc') from '^etask ([0-9]{1,9})$')::int,
+        1) < ${VERSION})`;
+}
+
+/** PL/pgSQL that replaces such functions in place, so that they keep their owner and grants. */
+export function replaceRequestFunctionsSql(s: string): string {
+  const replaced = requestFunctionsSql(s).replace(/^create /gm, "create or replace ");
+  return `if ${hasOldRequestFunctionsSql(s)} then${replaced}end if;\n`;
 }
 
 function idSql(s: string): string {
@@ -131,5 +151,6 @@ begin
   perform ${s}.leave_request(case when target ? 'name' then target->>'id' else '' end, bytes);
   return target->>'id';
 end $$;
+comment on function ${s}.request(text, jsonb, jsonb, jsonb, jsonb, text[]) is 'etask ${VERSION}';
 `;
 }

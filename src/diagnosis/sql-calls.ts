@@ -1,0 +1,30 @@
+import { inLanes } from "../base/async/lanes.ts";
+import { ageText } from "../base/time/duration.ts";
+import { SQL_CALLS_RANGE } from "../task/keys/definition-keys.ts";
+import { decodeSqlCall, factsNamed, missingText, optionsAdvice } from "../task/missing-options.ts";
+import { readPublished } from "../task/published-definition.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { type Finding, type Scene, warning } from "./finding.ts";
+
+const TYPES_MAX = 200;
+/**
+ * How long a call stays a finding. A correct call shortens that, but not to nothing, because it may
+ * come from other code than the faulty one.
+ */
+const LASTS_MS = { alone: 86_400_000, corrected: 60_000 };
+
+/** The task types that SQL has recently enqueued without options of their definition. */
+export async function checkSqlCalls({ store, now }: Scene): Promise<Finding[]> {
+  const { entries } = await store.range(SQL_CALLS_RANGE, { limit: TYPES_MAX });
+  const found = await inLanes(entries, async (entry): Promise<Finding[]> => {
+    const call = readOr(entry, decodeSqlCall);
+    if (!call || now - call.at >= LASTS_MS[call.corrected ? "corrected" : "alone"]) return [];
+    const name = entry.key.slice(SQL_CALLS_RANGE.start.length);
+    const missing = factsNamed((await readPublished(store, name)) ?? {}, call.missing);
+    if (!missing) return [];
+    const message = `${missingText(name, missing)}, from SQL, ${ageText(now - call.at)} ago`;
+    const finding = warning("sql-options-missing", message, optionsAdvice(missing));
+    return [{ ...finding, key: `sql ${name}` }];
+  });
+  return found.flat();
+}
