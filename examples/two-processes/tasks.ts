@@ -1,9 +1,9 @@
-/** The tasks that producers and workers share. */
-import { defineTask } from "etask";
+/** What producers and workers share: the tasks without their handlers. */
+import { declareTask } from "etask";
 import { z } from "zod";
 
-export const countWords = defineTask({
+export const countWords = declareTask({
   name: "text.count-words",
   input: z.object({ text: z.string().max(10_000) }),
-  run: ({ text }) => ({ words: text.split(/\s+/).filter((word) => word !== "").length }),
+  output: z.object({ words: z.number() }),
 });

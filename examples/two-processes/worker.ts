@@ -6,7 +6,11 @@
 import { createApp } from "etask";
 import { countWords } from "./tasks.ts";
 
-await using app = await createApp({ tasks: [countWords] });
+const counter = countWords.implement({
+  run: ({ text }) => ({ words: text.split(/\s+/).filter((word) => word !== "").length }),
+});
+
+await using app = await createApp({ tasks: [counter] });
 await using worker = app.createWorker({ concurrency: 10 });
 await worker.start();
 console.log(`worker ${worker.id} takes tasks; Ctrl-C stops it`);

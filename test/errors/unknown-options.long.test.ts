@@ -150,6 +150,10 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["list nodes", BAD],
     ["drain forget get resume", "node", BAD],
   ],
+  "declareTask()": [
+    ["derive", BAD],
+    ["implement", { run, ...BAD }],
+  ],
   BaseTask: [
     ["delay delayMany", [1], BAD],
     ["delay delayMany", [1], {}, BAD],
@@ -258,6 +262,7 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
   App: (use, app) => use(app),
   TaskOperations: (use, app) => use(app.tasks),
   BaseTask: (use) => use(job),
+  "declareTask()": (use) => use(etask.declareTask({ name: "declared" })),
   TaskHandle: (use) => use(job.handle(ID)),
   TakenTask: async (use, app) => use(await app.tasks.take(ID)),
   TaskSteps: inHandler,
