@@ -1,6 +1,11 @@
 import { type Command, Option } from "commander";
-import { DELAY_FIELDS, field, onlyFields, textField } from "../app/operations/fields.ts";
-import { type OptionFor, optionsWhere } from "../task/define/enqueue-options.ts";
+import {
+  DELAY_FIELDS,
+  FLAGGED_OPTIONS,
+  field,
+  onlyFields,
+  textField,
+} from "../app/operations/fields.ts";
 import { collectOption, headersOf } from "./arguments.ts";
 import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 
@@ -8,7 +13,7 @@ import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
  * The flags that differ from the fields of the HTTP API. If an option takes an object, its flag
  * sets only the most commonly used field.
  */
-const OWN_FLAGS: Partial<Record<OptionFor<"cli">, FlagFields>> = {
+const OWN_FLAGS: Readonly<Record<string, FlagFields>> = {
   preempt: {
     preempt: field(
       "boolean",
@@ -35,9 +40,7 @@ const OWN_FLAGS: Partial<Record<OptionFor<"cli">, FlagFields>> = {
 
 const FLAGS: FlagFields = Object.assign(
   {},
-  ...optionsWhere(({ given }) => given.cli && given.schedule).map(
-    (option) => OWN_FLAGS[option as OptionFor<"cli">] ?? onlyFields(DELAY_FIELDS, [option]),
-  ),
+  ...FLAGGED_OPTIONS.both.map((option) => OWN_FLAGS[option] ?? onlyFields(DELAY_FIELDS, [option])),
 );
 
 /** Adds the options of a task, whether it is enqueued once or by a schedule. */

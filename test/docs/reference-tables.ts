@@ -147,7 +147,7 @@ export function waysText(): string {
     ...[line(["Call", "Refuses"]), "|---|---|", ...refused],
     line(["an edit or a manual retry", `all except ${changed}`]),
     "",
-    `A canvas passes ${shared} on to its parts.`,
+    `A canvas passes ${shared} on to its parts. Any step inherits \`priority\`.`,
   ].join("\n");
 }
 

@@ -1,6 +1,6 @@
 /** The fields of operations' inputs, with those that several operations share. */
 import type { Right } from "../../base/security/rights.ts";
-import { type OptionFor, optionsFor } from "../../task/define/enqueue-options.ts";
+import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
 
@@ -186,6 +186,12 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
 export function taskFields(call: "remote" | "schedule"): InputFields {
   return onlyFields(DELAY_FIELDS, optionsFor(call));
 }
+
+/** The options that have a flag: in `etask enqueue` only, or in `etask schedules create`, too. */
+export const FLAGGED_OPTIONS: Readonly<Record<"once" | "both", readonly string[]>> = {
+  once: optionsWhere(({ given }) => given.cli && !given.schedule),
+  both: optionsWhere(({ given }) => given.cli && given.schedule),
+};
 
 /** When a schedule runs. */
 export const RHYTHM: InputFields = {

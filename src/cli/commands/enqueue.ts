@@ -1,11 +1,10 @@
 import { type Command, Option } from "commander";
-import { onlyFields } from "../../app/operations/fields.ts";
+import { FLAGGED_OPTIONS, onlyFields } from "../../app/operations/fields.ts";
 import { WAIT_MS_MAX } from "../../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import type { TaskHandle, WaitOptions } from "../../index.ts";
-import { optionsWhere } from "../../task/define/enqueue-options.ts";
 import { EnqueuePartialError } from "../../task/define/enqueuer.ts";
 import { durationArgument, type EachInputs, readEach } from "../arguments.ts";
 import type { Cli } from "../cli.ts";
@@ -39,7 +38,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
     .summary("enqueue a task")
     .description("Enqueues a task and prints its id once it is stored on disk.")
     .argument("<name>", "task name");
-  const own = ["input", ...optionsWhere(({ given }) => given.cli && !given.schedule)];
+  const own = ["input", ...FLAGGED_OPTIONS.once];
   const readFields = addFlags(command, onlyFields(operationOf("tasks.enqueue").options ?? {}, own));
   const readOptions = addTaskOptions(command);
   const each = new Option(

@@ -163,7 +163,7 @@ export interface ResolvedDelayOptions {
 }
 
 /**
- * All options of a task, and what every way in does with each. {@link OptionRow} explains the
+ * All options of a task, and what every way in does with each. `OptionRow` explains the
  * columns, and `test/options/matrix.long.test.ts` tries every cell.
  */
 export const OPTION_TABLE = {
@@ -323,7 +323,7 @@ export const OPTION_TABLE = {
   throttle: {
     given: { delay: 1, remote: 1, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
     defined: {
-      start: "yes",
+      start: "refuses:start",
       schedule: "yes",
       byName: "warns:pass",
       edit: "warns:key",
@@ -335,7 +335,7 @@ export const OPTION_TABLE = {
   debounce: {
     given: { delay: 1, remote: 1, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
     defined: {
-      start: "refuses:id",
+      start: "refuses:start",
       schedule: "yes",
       byName: "warns:pass",
       edit: "warns:key",

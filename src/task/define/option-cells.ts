@@ -4,11 +4,11 @@ import type { TaskSettings } from "../records/records.ts";
 
 /** When or why a way in refuses an option of the definition, warns of it, or ignores it. */
 export const CELL_REASONS = {
-  "refuses:id": "a debounce chooses the id itself",
+  "refuses:start": "the call must be able to start the task at any time",
   "refuses:tags": "if the new input gives other tags",
   "refuses:keyed": "if the value depends on the input",
   "refuses:shared": "each input needs a task of its own",
-  "warns:pass": "the call has to pass the option itself",
+  "warns:pass": "the call has to pass the option itself; HTTP refuses one without `queue`",
   "warns:key": "the task keeps the key of its first input",
   "warns:join": "a step always gets a task of its own",
   "ignores:kept": "a step is kept as long as its workflow, which needs its result",
