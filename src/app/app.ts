@@ -4,6 +4,7 @@ import { logEvents } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
+import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { runTicker } from "../beat/ticker.ts";
@@ -13,6 +14,8 @@ import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
 import { Producer } from "../broker/producer.ts";
 import { Queues } from "../broker/queues.ts";
+import type { RequestDeps } from "../broker/requests/carry-out.ts";
+import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
 import { logFindings } from "../diagnosis/diagnose.ts";
 import { declareSchedules, NAMELESS } from "../schedule/declare-schedules.ts";
@@ -140,6 +143,12 @@ export class App implements AsyncDisposable {
       middleware,
       begin: workforce.enqueue,
       writer: workforce.store,
+      order: new RequestOrder(() => ({
+        ...this.#requestDeps(),
+        // The app of the workers may allow larger payloads.
+        payloadBytesMax: PAYLOAD_BYTES_MAX,
+        ...(!plan.coder.encodes && { requireAble: () => requireNoCodec(store) }),
+      })),
       workers: () => workforce.workers,
     });
     this.broker = new Broker(this.services, this.#runtime, payloadBytesMax);
@@ -249,11 +258,12 @@ export class App implements AsyncDisposable {
     };
     const worker: Worker = new Worker(parts, options);
     this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.createBeat() : undefined));
-    if (this.store.inbox?.requests) this.#workforce.runBeside((ends) => this.#serveRequests(ends));
+    if (this.store.inbox?.requests)
+      this.#workforce.runBeside((ends) => serveRequests(this.#requestDeps(), ends));
     return worker;
   }
 
-  #serveRequests(signal: AbortSignal): Promise<void> {
+  #requestDeps(): RequestDeps {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;
     // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
@@ -262,8 +272,8 @@ export class App implements AsyncDisposable {
     const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence);
     const enqueue = producer.enqueueOn.bind(producer);
     const noteSqlCall = byName.noteSqlCall.bind(byName);
-    const deps = { ...this.#runtime, store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
-    return serveRequests(deps, this.store, signal);
+    const own = { store, stored: this.store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
+    return { ...this.#runtime, ...own };
   }
 
   /**

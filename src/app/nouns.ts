@@ -384,8 +384,10 @@ export class Tasks {
    *   undone.
    */
   resolve(id: string, options: ResolveOptions): Promise<ResolveReceipt> {
-    const { writer, clock, nextSequence, payloadBytesMax: bytesMax } = this.#services;
-    return resolveTask(writer, { clock, sequence: nextSequence(), bytesMax }, id, options);
+    const { writer, order, clock, nextSequence, payloadBytesMax: bytesMax } = this.#services;
+    return order.change(writer, id, (store, found) =>
+      resolveTask(store, { clock, sequence: nextSequence(), bytesMax }, found, options),
+    );
   }
 
   /** Retries tasks that match a filter: failed ones, unless `state` selects others. */
@@ -455,7 +457,8 @@ export class Tasks {
 
   /** Removes a task that waits or has ended. Returns whether it existed. */
   remove(id: string, options?: IfRevision): Promise<boolean> {
-    return removeTask(this.#services.writer, requireId(id), options);
+    const { writer, order } = this.#services;
+    return order.change(writer, id, (store, found) => removeTask(store, found, options), true);
   }
 
   /**

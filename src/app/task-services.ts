@@ -9,6 +9,7 @@ import { Consumer } from "../broker/consumer.ts";
 import { CallsByName } from "../broker/definitions/calls-by-name.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
 import { Producer } from "../broker/producer.ts";
+import { RequestOrder } from "../broker/requests/request-order.ts";
 import { TaskEditor } from "../broker/task-editor.ts";
 import type { Store } from "../store/store.ts";
 import { Coder } from "../task/codec/coder.ts";
@@ -23,6 +24,7 @@ interface ServiceOptions {
   readonly middleware?: readonly Middleware[] | undefined;
   readonly begin?: BeginNew | undefined;
   readonly writer?: Store;
+  readonly order?: RequestOrder;
   /** With a codec: its coder, and the store below it. */
   readonly codec?: { readonly coder: Coder; readonly stored: Store };
   readonly workers?: (() => Iterable<OwnWorker>) | undefined;
@@ -39,6 +41,7 @@ export class TaskServices {
   readonly clock: Clock;
   readonly payloadBytesMax: number;
   readonly nextSequence: IdSource;
+  readonly order: RequestOrder;
   readonly producer: Producer;
   readonly editor: TaskEditor;
   readonly consumer: Consumer;
@@ -52,8 +55,18 @@ export class TaskServices {
     this.clock = runtime.clock;
     this.payloadBytesMax = bytesMax;
     this.nextSequence = createIdSource(runtime.clock, runtime.random);
-    this.producer = new Producer(writer, runtime, bytesMax, this.nextSequence, middleware, begin);
-    this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry);
+    const { order = new RequestOrder() } = options;
+    this.order = order;
+    this.producer = new Producer(
+      writer,
+      runtime,
+      bytesMax,
+      this.nextSequence,
+      middleware,
+      begin,
+      order,
+    );
+    this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry, order);
     this.consumer = new Consumer(writer, runtime, bytesMax);
     const { control = this.editor, workers = () => [] } = options;
     const { coder = new Coder(undefined, runtime.clock), stored = store } = options.codec ?? {};

@@ -3,7 +3,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { PendingCalls } from "../base/async/pending-calls.ts";
 import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
-import { type BoundedStore, boundedBy } from "../store/bounded-store.ts";
+import { BoundedStore, boundedBy } from "../store/bounded-store.ts";
 import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
@@ -49,6 +49,8 @@ import {
 import { UsedLimits } from "./limits/declare-limits.ts";
 import type { SentSignal } from "./moves/signal.ts";
 import { requestTasks } from "./requests/leave-request.ts";
+import { RequestOrder } from "./requests/request-order.ts";
+import { subjectsOfSpecs } from "./requests/subjects.ts";
 
 /** Enqueues tasks. Any number of callers in any number of processes may do so at once. */
 export class Producer {
@@ -61,6 +63,7 @@ export class Producer {
   readonly #middleware: readonly Middleware[];
   readonly #limits: UsedLimits;
   readonly #begin: BeginNew;
+  readonly #order: RequestOrder;
   #pending = new PendingCalls();
 
   constructor(
@@ -70,7 +73,9 @@ export class Producer {
     nextSequence: IdSource,
     middleware: readonly Middleware[] = [],
     begin: BeginNew = (part, commit) => commit(part),
+    order: RequestOrder = new RequestOrder(),
   ) {
+    this.#order = order;
     this.#store = store;
     this.#runtime = runtime;
     this.#payloadBytesMax = payloadBytesMax;
@@ -103,11 +108,12 @@ export class Producer {
     const summarize = ({ id }: EnqueueReceipt) => ({ id, count: 1 });
     pending.begin();
     try {
-      return await this.#sending(wait, ({ store, one }) => {
+      return await this.#sending(wait, ({ store }) => {
         const enqueue = (added: Additions) => {
           const facts = { createdAt: this.#runtime.clock.now(), sequence };
           const encoded = encodeSpec(withAdditions(taken, added), facts);
-          return signal ? this.#enqueue(encoded, store, signal) : one(encoded);
+          const own = (on: BoundedStore) => this.#enqueue(encoded, on, signal);
+          return this.#afterRequests(store, [encoded], own, signal !== undefined);
         };
         const send = () => aroundEnqueue(this.#middleware, call, enqueue, summarize, store.signal);
         const { limits } = request.options.settings;
@@ -229,8 +235,26 @@ export class Producer {
 
   readonly #sending: Sending = (wait, act) =>
     boundedBy(wait, { store: this.#store, clock: this.#runtime.clock }, (store) =>
-      act({ store, one: (encoded) => this.#enqueue(encoded, store) }),
+      act({
+        store,
+        one: (encoded, on) => this.#enqueue(encoded, on),
+        afterRequests: (specs, send) => this.#afterRequests(store, specs, send),
+      }),
     );
+
+  /** `signals`: the call may change the task that has its id. */
+  #afterRequests<T>(
+    store: BoundedStore,
+    tasks: readonly EncodedSpec[],
+    act: (store: BoundedStore) => Promise<T>,
+    signals = false,
+  ): Promise<T> {
+    if (!this.#order.appliesTo(store)) return act(store);
+    const subjects = subjectsOfSpecs(tasks.map(({ spec }) => spec));
+    const call = { subjects: signals ? { ...subjects, changed: subjects.ids } : subjects };
+    const bounded = (on: Store) => (on === store ? store : new BoundedStore(on, store.signal));
+    return this.#order.run(store, { ...call, signal: store.signal }, (on) => act(bounded(on)));
+  }
 
   /** The id of a task whose removal has begun is free, so that removal is finished first. */
   async #enqueue(

@@ -19,7 +19,6 @@ import type {
 import type { Registry } from "../task/define/registry.ts";
 import { requireId } from "../task/keys/names.ts";
 import { isPaused } from "../task/paused.ts";
-import { withRequested } from "../task/read/requested-task.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
@@ -29,6 +28,7 @@ import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from ".
 import { resolveNewInput } from "./moves/new-input.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
+import type { RequestOrder } from "./requests/request-order.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
 import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
 
@@ -39,6 +39,7 @@ export class TaskEditor implements TaskControl {
   readonly #payloadBytesMax: number;
   readonly #registry: Registry;
   readonly #nextSequence: IdSource;
+  readonly #order: RequestOrder;
 
   /** Validates new inputs with the schemas of the tasks in `registry`. */
   constructor(
@@ -47,7 +48,9 @@ export class TaskEditor implements TaskControl {
     payloadBytesMax: number,
     nextSequence: IdSource,
     registry: Registry,
+    order: RequestOrder,
   ) {
+    this.#order = order;
     this.#store = store;
     this.#runtime = runtime;
     this.#payloadBytesMax = payloadBytesMax;
@@ -81,9 +84,9 @@ export class TaskEditor implements TaskControl {
       const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
     }
-    return withRequested({ store: this.#store, clock }, id, (found) =>
-      cancelTask(this.#store, this.#runtime, found, own, isMeant, true),
-    );
+    const cancel = (store: Store, found: string) =>
+      cancelTask(store, this.#runtime, found, own, isMeant, true);
+    return this.#order.change(this.#store, id, cancel, true);
   }
 
   async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {
@@ -96,8 +99,8 @@ export class TaskEditor implements TaskControl {
       const whole = { ...request, signal: sent.name, value: sent.value };
       return (await requestChange(inbox, tx, whole)).revision;
     }
-    return withRequested({ store: this.#store, clock }, requireId(id), (found) =>
-      sendSignal(this.#store, clock, this.#nextSequence, found, sent),
+    return this.#order.change(this.#store, id, (store, found) =>
+      sendSignal(store, clock, this.#nextSequence, found, sent),
     );
   }
 
@@ -106,14 +109,10 @@ export class TaskEditor implements TaskControl {
   ): ReturnType<TaskControl["sendAsking"]> {
     const once = { ...options, id: options.id ?? this.#nextSequence() };
     const sent = { ...signalOf(signal, value, once, this.#payloadBytesMax), asks: true as const };
-    const at = await sendSignal(
-      this.#store,
-      this.#runtime.clock,
-      this.#nextSequence,
-      requireId(id),
-      sent,
-    );
-    return { key: keyOfSent(id, sent), at };
+    return this.#order.change(this.#store, id, async (store, found) => {
+      const at = await sendSignal(store, this.#runtime.clock, this.#nextSequence, found, sent);
+      return { key: keyOfSent(found, sent), at };
+    });
   }
 
   retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
@@ -166,7 +165,9 @@ export class TaskEditor implements TaskControl {
       ...edit.author,
       detail: editText(edit),
     };
-    return actOnTask(this.#store, requireId(id), record, decide, edit);
+    return this.#order.change(this.#store, id, (store, found) =>
+      actOnTask(store, found, record, decide, edit),
+    );
   }
 
   /** Copies the input, so that later changes to it have no effect. */

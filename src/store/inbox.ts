@@ -34,14 +34,53 @@ export interface StoreInbox {
  * A request is a value that a process has to act on after the commit. To leave some, `put` deposits
  * whose keys are all `request/{subject}`. The store later writes each to
  * `request/{place}#{subject}`, in order and after the other deposits of its transaction. With a
- * subject, the store also writes `requested/{subject}#{place}`.
+ * subject, the store also writes `requested/{subject}#{place}`. A place is
+ * `{revision}.{number}.{transaction}`, and its value is JSON whose first `id` names its task.
  *
  * Once a transaction has left a request, an ordinary deposit would overtake it. So `read` finds
- * a value at `request/`, and `put` throws `FOLLOWS_REQUEST` for ordinary deposits.
+ * a value at `request/`, and `put` throws `FOLLOWS_REQUEST` for ordinary deposits. `read` also
+ * finds that value if a committed request waits for one of the tasks whose specs it reads.
  */
 export interface StoreRequests {
   /** Resolves when the requests that were committed before the call have their keys. */
   takeIn(): Promise<void>;
+
+  /**
+   * Whether the store is known to have had a request. Once it has had one, it refuses each part
+   * with a guard on the key `request/`, and this is true when such a commit returns.
+   */
+  readonly isUsed: boolean;
+
+  /** Whether a request that was committed before the call is left. Updates `isUsed`. */
+  isWaiting(): Promise<boolean>;
+
+  /** The waiting requests that match, in order, with or without keys; `undefined` if too many. */
+  search(filter: RequestFilter): Promise<readonly WaitingRequest[] | undefined>;
+
+  /**
+   * The first requests of the transactions that wait behind a large one, except for those in
+   * `skipped`. Small transactions come first.
+   */
+  behindLarge(skipped: readonly string[]): Promise<readonly WaitingRequest[]>;
+
+  /** Gives these requests their keys ahead of older ones, or takes in deposits that come first. */
+  takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
+}
+
+/** Selects requests by the id of their task, or by a name and a text that are both in the value. */
+export interface RequestFilter {
+  readonly ids: readonly string[];
+  readonly names: readonly string[];
+  readonly texts: readonly string[];
+}
+
+/** A request that has committed, and has not been carried out. */
+export interface WaitingRequest {
+  readonly number: string;
+  readonly transaction: string;
+  readonly value: Uint8Array;
+  /** Its key and the revision of that, once it is taken in. */
+  readonly stored: { readonly key: string; readonly revision: Revision } | undefined;
 }
 
 /** The start of the keys of requests. */

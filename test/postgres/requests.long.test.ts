@@ -51,7 +51,7 @@ async function openShop(options: AppOptions = {}) {
   /** One pass of a process that believes that it leads. */
   const carryOut = async () => {
     const { producer } = app.services;
-    const deps = { ...app.services, clock: systemClock, random: systemRandom };
+    const deps = { ...app.services, stored: app.store, clock: systemClock, random: systemRandom };
     await app.store.inbox?.requests?.takeIn();
     const enqueue = producer.enqueueOn.bind(producer);
     await carryOutRequests({ ...deps, enqueue }, new AbortController().signal);

@@ -15,7 +15,12 @@ import type { EncodedSpec } from "./spec.ts";
 export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
   /** Enqueues one task, whatever its claim. */
-  readonly one: (encoded: EncodedSpec) => Promise<EnqueueReceipt>;
+  readonly one: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
+  /** Calls `send` so that it takes effect after the committed requests for these tasks. */
+  readonly afterRequests: <T>(
+    specs: readonly EncodedSpec[],
+    send: (store: BoundedStore) => Promise<T>,
+  ) => Promise<T>;
 }
 
 /** Calls `act` with a store whose calls are bounded by `wait`. */
@@ -77,10 +82,12 @@ export class EnqueueBatch {
       const error = first !== spec && tagMismatch(spec, first);
       if (error) return { error };
     }
-    return (await this.#sendTogether(deps)) ?? (await this.#sendSingly(deps));
+    const send = async (store: BoundedStore) =>
+      (await this.#sendTogether(store)) ?? (await this.#sendSingly({ ...deps, store }));
+    return deps.afterRequests(this.#specs, send).catch((error: unknown) => ({ error }));
   }
 
-  async #sendTogether({ store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
+  async #sendTogether(store: BoundedStore): Promise<EnqueueFailure> {
     const open = this.#open().filter((index) => {
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
@@ -98,12 +105,12 @@ export class EnqueueBatch {
     return failure;
   }
 
-  async #sendSingly({ one }: EnqueueBatchDeps): Promise<EnqueueFailure> {
+  async #sendSingly({ one, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
     await inLanes(this.#open(), async (index) => {
       if (failure) return;
       try {
-        this.#receipts.set(index, await one(this.#encoded(index)));
+        this.#receipts.set(index, await one(this.#encoded(index), store));
         this.#unknown.delete(index);
       } catch (error) {
         failure ??= { error };

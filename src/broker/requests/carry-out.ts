@@ -29,6 +29,10 @@ const HOLDS_TRANSACTION_MS = 60_000;
 /** What carrying out requests needs. The store encodes and decodes. */
 export interface RequestDeps extends Runtime {
   readonly store: Store;
+  /** The same store without its codec. */
+  readonly stored: Store;
+  /** Rejects if this process must leave all requests to the workers. */
+  requireAble?(): Promise<void>;
   readonly payloadBytesMax: number;
   readonly nextSequence: IdSource;
   /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
@@ -52,38 +56,65 @@ interface Planned {
 
 /** Returns the revision up to which no request is left. Throws the error of one that stays. */
 export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): Promise<Revision> {
-  const failures: unknown[] = [];
-  const held = new Set<string>();
+  const left: Left = { failures: [], held: new Set() };
   let revision = 0;
   for await (const page of pagesOf(deps.store, REQUESTS_RANGE, { limit: PAGE })) {
     revision ||= page.revision;
-    const running: Promise<void>[] = [];
-    const busy = new Set<string>();
-    const settle = () => Promise.all(running.splice(0)).then(() => busy.clear());
-    let last: string | undefined;
-    for (const entry of page.entries) {
-      if (signal.aborted) break;
-      const { op, at = 0, subjects: given, run } = planned(deps, entry);
-      if (op !== last) await settle();
-      last = op;
-      const isChange = op === "signal" || op === "cancel";
-      const subjects = isChange ? [await joinedId(deps.store, given[0] as string)] : given;
-      if (subjects.some((each) => busy.has(each))) await settle();
-      for (const each of subjects) busy.add(each);
-      const isRecent = deps.clock.now() < at + HOLDS_TRANSACTION_MS;
-      const all = isRecent ? [...subjects, `#${parseRequestKey(entry.key).transaction}`] : subjects;
-      const hold = (error?: unknown) => {
-        for (const each of all) held.add(each);
-        failures[0] ??= error;
-      };
-      if (all.some((each) => held.has(each))) hold();
-      else running.push(run().catch(hold));
-    }
-    await settle();
+    await carryOutPage(deps, page.entries, left, signal);
     if (signal.aborted) break;
   }
-  if (failures.length > 0) throw failures[0];
+  if (left.failures.length > 0) throw left.failures[0];
   return revision;
+}
+
+/** Carries out these requests in their order. Throws the error of one that stays. */
+export async function carryOutEntries(
+  deps: RequestDeps,
+  entries: readonly Entry[],
+  signal: AbortSignal,
+): Promise<void> {
+  const left: Left = { failures: [], held: new Set() };
+  for (let from = 0; from < entries.length; from += PAGE) {
+    await carryOutPage(deps, entries.slice(from, from + PAGE), left, signal);
+  }
+  if (left.failures.length > 0) throw left.failures[0];
+}
+
+/** Why requests have stayed so far, and the subjects and transactions that wait for them. */
+interface Left {
+  readonly failures: unknown[];
+  readonly held: Set<string>;
+}
+
+async function carryOutPage(
+  deps: RequestDeps,
+  entries: readonly Entry[],
+  { failures, held }: Left,
+  signal: AbortSignal,
+): Promise<void> {
+  const running: Promise<void>[] = [];
+  const busy = new Set<string>();
+  const settle = () => Promise.all(running.splice(0)).then(() => busy.clear());
+  let last: string | undefined;
+  for (const entry of entries) {
+    if (signal.aborted) break;
+    const { op, at = 0, subjects: given, run } = planned(deps, entry);
+    if (op !== last) await settle();
+    last = op;
+    const isChange = op === "signal" || op === "cancel";
+    const subjects = isChange ? [await joinedId(deps.store, given[0] as string)] : given;
+    if (subjects.some((each) => busy.has(each))) await settle();
+    for (const each of subjects) busy.add(each);
+    const isRecent = deps.clock.now() < at + HOLDS_TRANSACTION_MS;
+    const all = isRecent ? [...subjects, `#${parseRequestKey(entry.key).transaction}`] : subjects;
+    const hold = (error?: unknown) => {
+      for (const each of all) held.add(each);
+      failures[0] ??= error;
+    };
+    if (all.some((each) => held.has(each))) hold();
+    else running.push(run().catch(hold));
+  }
+  await settle();
 }
 
 function planned(deps: RequestDeps, entry: Entry): Planned {

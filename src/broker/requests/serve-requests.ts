@@ -4,6 +4,8 @@
  *
  * A transaction notifies nobody, because that would make the application's commits wait for each
  * other. So the leader polls: often after a request, and less often when none has come for a while.
+ *
+ * While it works through a backlog, it also looks for transactions that wait behind a large one.
  */
 import { pause, runLoop } from "../../base/async/loop.ts";
 import { standForElection } from "../../coordination/election.ts";
@@ -11,41 +13,61 @@ import type { Revision, Store } from "../../store/store.ts";
 import { REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { carryOutRequests, type RequestDeps } from "./carry-out.ts";
+import { passLargeTransaction } from "./carry-out-ahead.ts";
 
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
 const BUSY_MS = 60_000;
+/** Each look for such transactions scans all waiting requests. */
+const PASS_MS = 300;
 
-/** Works until `signal` aborts. `stored` is the store without a codec. */
-export function serveRequests(
-  deps: RequestDeps,
-  stored: Store,
-  signal: AbortSignal,
-): Promise<void> {
+/** Works until `signal` aborts. */
+export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<void> {
+  const { stored } = deps;
   const value = () => encodeRecord({ id: deps.random.hex(8) });
   const election = { key: REQUEST_LEADER_KEY, value, ttlMs: LEASE_MS };
   return runLoop("requests", deps, signal, async () => {
     const { entries, revision } = await stored.range(REQUESTS_RANGE, { limit: 1 });
     if (entries.length === 0) await untilRequest(stored, revision, signal);
-    await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, stored, ends));
+    await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, ends));
   });
 }
 
-async function lead(deps: RequestDeps, stored: Store, signal: AbortSignal): Promise<void> {
+async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
+  const { stored } = deps;
   let busyUntil = 0;
+  /** How many loops are carrying out requests, or taking them in. */
+  let working = 0;
+  const work = async <T>(act: () => Promise<T> | undefined) => {
+    working += 1;
+    try {
+      return await act();
+    } finally {
+      working -= 1;
+    }
+  };
   const carryOut = async () => {
     while (!signal.aborted) {
       busyUntil = deps.clock.monotonic() + BUSY_MS;
-      await untilRequest(stored, await carryOutRequests(deps, signal), signal);
+      const revision = await work(() => carryOutRequests(deps, signal));
+      await untilRequest(stored, revision as Revision, signal);
+    }
+  };
+  const pass = async () => {
+    const skipped = new Set<string>();
+    while (!signal.aborted) {
+      await pause(deps, PASS_MS, signal);
+      if (working === 0) skipped.clear();
+      else if (!signal.aborted) await passLargeTransaction(deps, skipped, signal);
     }
   };
   const poll = async () => {
     while (!signal.aborted) {
-      await stored.inbox?.requests?.takeIn();
+      await work(() => stored.inbox?.requests?.takeIn());
       await pause(deps, deps.clock.monotonic() < busyUntil ? POLL_MS.busy : POLL_MS.quiet, signal);
     }
   };
-  await Promise.all([carryOut, poll].map((loop) => runLoop("requests", deps, signal, loop)));
+  await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
 }
 
 async function untilRequest(store: Store, after: Revision, signal: AbortSignal): Promise<void> {

@@ -1,8 +1,10 @@
 /** A commit as the arguments of the procedure `commit`, and its answer as results. */
+import { REQUEST_PREFIX } from "../inbox.ts";
 import type { Guard, Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
+import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
 const KINDS: Readonly<Record<Guard["is"], number>> = {
@@ -11,6 +13,10 @@ const KINDS: Readonly<Record<Guard["is"], number>> = {
   unchanged: 2,
   created: 3,
 };
+/** A guard on `request/`, which becomes `present`, and so fails, once there has been a request. */
+const NO_REQUESTS = 4;
+/** The number of no part. It gets that guard too, so that the answer says whether it failed. */
+const PROBE = 1_000;
 const NONE: readonly never[] = [];
 
 /** The number of a lease; for text that cannot be one of ours, a number that no lease has. */
@@ -19,7 +25,7 @@ export function leaseNumber(lease: LeaseId): number {
 }
 
 /** The call that commits `parts`. */
-export function commitCall(parts: readonly Part[]): ProcedureCall {
+export function commitCall(parts: readonly Part[], s: string): ProcedureCall {
   const guardParts: number[] = [];
   const guardKeys: string[] = [];
   const guardKinds: number[] = [];
@@ -34,7 +40,7 @@ export function commitCall(parts: readonly Part[]): ProcedureCall {
     for (const guard of guards) {
       guardParts.push(index);
       guardKeys.push(guard.key);
-      guardKinds.push(KINDS[guard.is]);
+      guardKinds.push(guard.key === REQUEST_PREFIX ? NO_REQUESTS : KINDS[guard.is]);
       guardRevisions.push(revisionIn(guard));
     }
     for (const key of otherwise) {
@@ -49,8 +55,18 @@ export function commitCall(parts: readonly Part[]): ProcedureCall {
       leases.push(lease === undefined ? undefined : leaseNumber(lease));
     }
   }
+  const asks = guardKinds.includes(NO_REQUESTS);
+  if (asks) {
+    guardParts.push(PROBE);
+    guardKeys.push(REQUEST_PREFIX);
+    guardKinds.push(NO_REQUESTS);
+    guardRevisions.push(undefined);
+  }
+  const kinds = (given: string) =>
+    `array_replace(${given}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
   return {
     procedure: "commit",
+    ...(asks && { computed: { 2: kinds } }),
     columns: ["integer", "integer", "integers?", "hex?"],
     isCommit: true,
     values: [
@@ -74,6 +90,11 @@ export function resultsIn(
     const found = otherwise.map((key) => entries.get(key));
     return { applied: false, revision: Number(judged), reads: found };
   });
+}
+
+/** Whether the answer to {@link commitCall} says that the store has had a request. */
+export function showsRequests([, , refused]: Row): boolean {
+  return membersIn(refused).includes(String(PROBE));
 }
 
 function revisionIn(guard: Guard): number | undefined {

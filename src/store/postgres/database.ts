@@ -17,6 +17,8 @@ const UNKNOWN_TYPE = "42704";
 /** A call of a procedure that writes. Its last parameter or first column must be a `bigint`. */
 export interface ProcedureCall extends Omit<SqlRequest, "text" | "purpose"> {
   readonly procedure: "commit" | "tend" | "revoke";
+  /** The SQL of an argument, given that of its parameter, by index. */
+  readonly computed?: Readonly<Record<number, (parameter: string) => string>>;
 }
 
 /** The answer of the procedure `tend`. */
@@ -39,6 +41,8 @@ export class Database {
   readonly logOid: number;
   /** Whether the schema has the table and functions for requests. */
   readonly hasRequests: boolean;
+  /** Whether it is known that a transaction has ever left a request. */
+  hasHadRequests = false;
   /** The server that answered the last tick; see `server()` in `sql/writing.ts`. */
   server = "";
   /** The highest revision that any answer had. */
@@ -83,7 +87,9 @@ export class Database {
     const isUpgraded = this.#isUpgraded;
     // Each column is an argument too, whose value is ignored.
     const values = columns.length > 0 ? [...given, null] : given;
-    const parameters = values.map((_, index) => `$${index + 1}`).join(", ");
+    const parameters = values
+      .map((_, index) => call.computed?.[index]?.(`$${index + 1}`) ?? `$${index + 1}`)
+      .join(", ");
     const others = ", null".repeat(Math.max(0, columns.length - 1));
     const textWith = (type: string) =>
       `call ${this.s}.${procedure}(${parameters}::${type}${others})`;

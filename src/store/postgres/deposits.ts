@@ -5,6 +5,7 @@ import type { Revision } from "../store.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
 import { hasRequestedSql } from "./sql/requests.ts";
+import { isRequestedSql } from "./sql/waiting-requests.ts";
 import type { CallerTransaction } from "./transaction.ts";
 
 /** The schema, a table or a function is missing. */
@@ -53,9 +54,11 @@ export class Deposits {
     const { s } = this.#database;
     const isolation = "current_setting('transaction_isolation')";
     const isCurrent = `(xmax = '0' or ${isolation} = 'read committed')`;
+    // A deposit would pass a committed request for one of these tasks.
+    const follows = this.#database.hasRequests ? isRequestedSql(s, "$2::text::json") : "false";
     const text = `select case when ${s}.server() <> $1::text then 'elsewhere' else (
       select json_agg(encode(coalesce(
-        case when name = '${REQUEST_PREFIX}' and ${hasRequestedSql(s)} then ''::bytea end,
+        case when name = '${REQUEST_PREFIX}' and (${hasRequestedSql(s)} or ${follows}) then ''::bytea end,
         (select value from ${s}.entries where key = wanted and ${isCurrent}
           and created <= ${s}.durable_revision()),
         (select value from ${s}.inbox where key = wanted and ${isCurrent}

@@ -1,7 +1,13 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { Deposit, NewValue, PendingDeposit, StoreInbox } from "../inbox.ts";
+import {
+  type Deposit,
+  type NewValue,
+  type PendingDeposit,
+  REQUEST_PREFIX,
+  type StoreInbox,
+} from "../inbox.ts";
 import { prefixRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreClosedError } from "../store-errors.ts";
@@ -67,8 +73,12 @@ export class TickingInbox implements StoreInbox {
     if (this.#isClosed) throw new StoreClosedError();
     const transaction = transactionOf(tx);
     const found: NewValue[] = [];
-    for (let from = 0; from < keys.length; from += READ_KEYS) {
-      found.push(...(await this.#deposits.read(transaction, keys.slice(from, from + READ_KEYS))));
+    // What is found at this key depends on the others of its statement.
+    const always = keys.filter((key) => key === REQUEST_PREFIX);
+    const others = keys.filter((key) => key !== REQUEST_PREFIX);
+    for (let from = 0; from < Math.max(others.length, always.length); from += READ_KEYS) {
+      const some = [...others.slice(from, from + READ_KEYS), ...always];
+      found.push(...(await this.#deposits.read(transaction, some)));
     }
     return found;
   }

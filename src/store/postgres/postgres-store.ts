@@ -19,7 +19,7 @@ import type {
 } from "../store.ts";
 import { LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
-import { commitCall, leaseNumber, resultsIn } from "./commit.ts";
+import { commitCall, leaseNumber, resultsIn, showsRequests } from "./commit.ts";
 import { loadPg } from "./connection.ts";
 import { Database } from "./database.ts";
 import { TickingInbox } from "./inbox.ts";
@@ -128,7 +128,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
     checkCommit(parts);
-    const row = await database.call(commitCall(parts));
+    const row = await database.call(commitCall(parts, database.s));
+    if (showsRequests(row)) database.hasHadRequests = true;
     const [judged, revision] = row;
     const results = resultsIn(row, parts);
     const applied = parts.filter((_, index) => results[index]?.applied);

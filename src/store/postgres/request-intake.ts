@@ -1,47 +1,114 @@
-import type { StoreRequests } from "../inbox.ts";
+import { shared } from "../../base/async/shared.ts";
+import type { RequestFilter, StoreRequests, WaitingRequest } from "../inbox.ts";
 import { prefixRange } from "../range.ts";
 import type { Database } from "./database.ts";
+import { INTAKE } from "./sql/inbox.ts";
+import {
+  behindLargeSql,
+  FOUND_MAX,
+  hasEntriesSql,
+  isUsedSql,
+  searchSql,
+  takeAheadSql,
+} from "./sql/waiting-requests.ts";
+import { byteArrays } from "./wire.ts";
 
 /** A snapshot in which no transaction has committed. */
 const BEGINNING = "1:1:";
 /** Most intakes in one call, in case requests keep coming. */
 const INTAKES_MAX = 2_000;
 
-/** Takes in requests before the next tick would. While there are none, it only reads. */
+/** A row of `answerSql`; without a value if the answer is too large. */
+type Found = [
+  number: string,
+  xid: string,
+  key: string | null,
+  revision: number,
+  hex: string | null,
+];
+
+/** Finds requests, and takes them in before the next tick would. While there are none, it reads. */
 export class RequestIntake implements StoreRequests {
   readonly #database: Database;
   /** All requests that this snapshot shows on this server were taken in. */
   #done = { server: "", snapshot: BEGINNING };
-  #last: Promise<unknown> = Promise.resolve();
-  /** The next run, which all callers share until it begins. */
-  #next: Promise<void> | undefined;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
-  takeIn(): Promise<void> {
-    this.#next ??= this.#last.then(() => {
-      this.#next = undefined;
-      return this.#run();
-    });
-    this.#last = this.#next.catch(() => {});
-    return this.#next;
+  get isUsed(): boolean {
+    return this.#database.hasHadRequests;
   }
 
-  async #run(): Promise<void> {
-    const { s, statements, hasRequests } = this.#database;
-    if (!hasRequests) return;
-    const [isDue, server, snapshot] = await statements.row({
-      text: `select ${s}.has_requests(case when ${s}.server() = $1::text then $2::text
-        else '${BEGINNING}' end::pg_snapshot), ${s}.server(), pg_current_snapshot()::text`,
-      values: [this.#done.server, this.#done.snapshot],
-      columns: ["boolean", "text", "text"],
-    });
-    let more = isDue === "t";
+  readonly takeIn: () => Promise<void> = shared(async () => {
+    const found = await this.#look();
+    let more = found?.hasRows === true;
     for (let round = 0; more && round < INTAKES_MAX; round += 1) {
       ({ more } = await this.#database.tend(prefixRange("")));
     }
-    if (!more) this.#done = { server: String(server), snapshot: String(snapshot) };
+    if (found && !more) this.#done = found.at;
+  });
+
+  readonly isWaiting: () => Promise<boolean> = shared(async () => {
+    const found = await this.#look();
+    if (found && !found.hasRows) this.#done = found.at;
+    return found !== undefined && (found.hasRows || found.hasEntries);
+  });
+
+  async search({ ids, names, texts }: RequestFilter): Promise<WaitingRequest[] | undefined> {
+    const found = await this.#find(searchSql(this.#database.s), ids, names, texts);
+    const isWhole = found.length <= FOUND_MAX && found.every((row) => row[4] !== null);
+    return isWhole ? found.map(requestIn) : undefined;
   }
+
+  async behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
+    const found = await this.#find(behindLargeSql(this.#database.s), skipped);
+    return found.filter((row) => row[4] !== null).map(requestIn);
+  }
+
+  async takeInAhead(requests: readonly WaitingRequest[]): Promise<void> {
+    const { s, statements } = this.#database;
+    // One revision, so that a later request cannot pass one that still waits for deposits.
+    let bytes = 0;
+    const first = requests.filter(({ value }, index) => {
+      bytes += value.byteLength;
+      return index === 0 || (index < FOUND_MAX && bytes <= INTAKE.bytes);
+    });
+    const text = takeAheadSql(
+      s,
+      first.map(({ number }) => number),
+    );
+    await statements.row({ text, columns: [], purpose: "write" });
+  }
+
+  /** Resolves when all that it has found, or missed, can be read from the store. */
+  async #find(text: string, ...lists: (readonly string[])[]): Promise<Found[]> {
+    if (!this.#database.hasRequests) return [];
+    const values = lists.map(byteArrays);
+    const { statements } = this.#database;
+    const [json, isAhead] = await statements.row({ text, values, columns: ["text?", "boolean"] });
+    if (isAhead === "t") await this.#database.tend();
+    return JSON.parse(json ?? "[]");
+  }
+
+  async #look() {
+    const { s, statements, hasRequests } = this.#database;
+    if (!hasRequests) return undefined;
+    const [hasRows, hasEntries, isUsed, server, snapshot] = await statements.row({
+      text: `select ${s}.has_requests(case when ${s}.server() = $1::text then $2::text
+        else '${BEGINNING}' end::pg_snapshot), ${hasEntriesSql(s)}, ${isUsedSql(s)},
+        ${s}.server(), pg_current_snapshot()::text`,
+      values: [this.#done.server, this.#done.snapshot],
+      columns: ["boolean", "boolean", "boolean", "text", "text"],
+    });
+    if (isUsed === "t" || hasEntries === "t") this.#database.hasHadRequests = true;
+    const at = { server: String(server), snapshot: String(snapshot) };
+    return { hasRows: hasRows === "t", hasEntries: hasEntries === "t", at };
+  }
+}
+
+function requestIn([number, transaction, key, revision, hex]: Found): WaitingRequest {
+  const value = Buffer.from(hex ?? "", "hex");
+  return { number, transaction, value, stored: key === null ? undefined : { key, revision } };
 }

@@ -3,6 +3,7 @@
  * attempts of one process share such a list, and it reads only one at a time.
  */
 
+import { shared } from "../../base/async/shared.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { requireSince } from "../../store/read-since.ts";
@@ -15,8 +16,7 @@ interface Listing {
   readonly revision: Revision;
 }
 
-/** By store, the list that is being read, and the one that follows it. */
-const searches = new WeakMap<Store, { current?: Promise<unknown>; next?: Promise<Listing> }>();
+const searches = new WeakMap<Store, () => Promise<Listing>>();
 
 /** The records of a task, as of this call and of `since`. */
 export async function searchAcceptances(
@@ -24,15 +24,9 @@ export async function searchAcceptances(
   id: string,
   since: Revision,
 ): Promise<Acceptance[]> {
-  const search = searches.get(store) ?? {};
+  const search = searches.get(store) ?? shared(() => list(store));
   searches.set(store, search);
-  search.next ??= Promise.resolve(search.current).then(() => {
-    const listing = list(store);
-    search.current = listing.then(nothing, nothing);
-    delete search.next;
-    return listing;
-  });
-  const { byTask, revision } = await search.next;
+  const { byTask, revision } = await search();
   requireSince(since, revision);
   return (byTask.get(id) ?? []).flatMap((entry) => acceptanceIn(entry) ?? []);
 }
@@ -41,5 +35,3 @@ async function list(store: Store): Promise<Listing> {
   const { entries, revision } = await listAll(store, acceptancesRange());
   return { byTask: groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? ""), revision };
 }
-
-function nothing(): void {}

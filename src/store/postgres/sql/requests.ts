@@ -10,6 +10,16 @@ export function hasRequestedSql(s: string): string {
   return `strpos(current_setting('etask.requested', true), '${s}') > 0`;
 }
 
+/** PL/pgSQL that moves the requests with these numbers into the revision after `head`. */
+export function moveSql(s: string, numbers: string): string {
+  return `with taken as (delete from ${s}.requests where number = any(${numbers}) returning *,
+    concat_ws('.', lpad(head::text, 16, '0'), lpad(number::text, 19, '0'), xid) as place)
+  select array_agg(convert_to(w.key, 'UTF8')), array_agg(w.value) into keys, vals
+  from taken t, lateral (select '${REQUEST_PREFIX}' || place || '#' || subject, t.value union all
+    select '${REQUESTED_PREFIX}' || subject || '#' || place, '' where subject <> '') w(key, value);
+  head := ${s}.write(head, keys, vals, null);`;
+}
+
 /** All objects for requests in the schema `s`, a quoted name. */
 export function requestsSql(s: string): string {
   return `
@@ -60,12 +70,7 @@ begin
     order by number limit ${INTAKE.rows}) oldest where bytes < ${INTAKE.bytes});
   select * into head, more from ${s}.take_in(head, '', stop);
   if more then return; end if;
-  with taken as (delete from ${s}.requests where number = any(numbers) returning *,
-    concat_ws('.', lpad(head::text, 16, '0'), lpad(number::text, 19, '0'), xid) as place)
-  select array_agg(convert_to(w.key, 'UTF8')), array_agg(w.value) into keys, vals
-  from taken t, lateral (select '${REQUEST_PREFIX}' || place || '#' || subject, t.value union all
-    select '${REQUESTED_PREFIX}' || subject || '#' || place, '' where subject <> '') w(key, value);
-  head := ${s}.write(head, keys, vals, null);
+  ${moveSql(s, "numbers")}
   more := ${s}.has_requests(since);
 end $$;
 ${requestFunctionsSql(s)}`;

@@ -1,0 +1,82 @@
+/**
+ * Carries out some requests ahead of their turn: those of a caller's id or key, or those that wait
+ * behind a large transaction. Every request that concerns the same tasks goes with them, in order.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
+import { REQUEST_PREFIX, type StoreRequests, type WaitingRequest } from "../../store/inbox.ts";
+import { getSince } from "../../store/read-since.ts";
+import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
+import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
+
+/**
+ * Returns true when no request with these subjects is left, and false if there are too many to find
+ * them. Throws the error of one that stays.
+ */
+export async function carryOutAhead(
+  deps: RequestDeps,
+  subjects: readonly Subjects[],
+  signal: AbortSignal,
+): Promise<boolean> {
+  const requests = deps.store.inbox?.requests as StoreRequests;
+  const known = new SubjectSet();
+  for (const each of subjects) known.add(each);
+  for (;;) {
+    signal.throwIfAborted();
+    const size = known.size;
+    const found = await requests.search(known.filter);
+    if (!found) return false;
+    const related = found.filter((request) => {
+      const its = subjectsOf(request);
+      if (known.overlaps(its)) known.add(its);
+      return known.overlaps(its);
+    });
+    // After the search, because a request that it has missed may have created a holder.
+    await known.addAliases(deps.stored);
+    if (known.size > size) continue;
+    if (related.length > 0) await deps.requireAble?.();
+    const rows = related.filter(({ stored }) => !stored);
+    if (rows.length > 0) await requests.takeInAhead(rows);
+    else {
+      const places = related.flatMap(({ stored }) => stored ?? []);
+      const read = await inLanes(places, ({ key, revision }) =>
+        getSince(deps.store, key, revision),
+      );
+      await carryOutEntries(
+        deps,
+        read.flatMap((entry) => entry ?? []),
+        signal,
+      );
+      signal.throwIfAborted();
+      return true;
+    }
+  }
+}
+
+/**
+ * Carries out the first requests that wait behind a large transaction; returns their number. Adds
+ * the transactions to `skipped` that are stuck, or concern the same tasks as too many others.
+ */
+export async function passLargeTransaction(
+  deps: RequestDeps,
+  skipped: Set<string>,
+  signal: AbortSignal,
+): Promise<number> {
+  const waiting = (await deps.store.inbox?.requests?.behindLarge([...skipped])) ?? [];
+  const pass = async (transactions: readonly [string, WaitingRequest[]][]): Promise<void> => {
+    const subjects = transactions.flatMap(([, requests]) => requests.map(subjectsOf));
+    const isNamed = subjects.every(({ ids }) => ids.length > 0);
+    const isDone = isNamed && (await carryOutAhead(deps, subjects, signal).catch(() => false));
+    if (isDone || signal.aborted) return;
+    const half = Math.floor(transactions.length / 2);
+    if (half === 0) return void skipped.add(transactions[0]?.[0] ?? "");
+    await pass(transactions.slice(0, half));
+    await pass(transactions.slice(half));
+  };
+  if (waiting.length > 0) await pass([...groupBy(waiting, ({ transaction }) => transaction)]);
+  return waiting.length;
+}
+
+function subjectsOf({ stored, number, value }: WaitingRequest): Subjects {
+  return subjectsOfRequest({ key: stored?.key ?? REQUEST_PREFIX + number, value });
+}

@@ -1,0 +1,180 @@
+/**
+ * What has committed comes first: a call takes effect after the committed requests for its id or
+ * key. The caller carries them out itself, so it needs no worker.
+ *
+ * Until the store has had a request, a call asks nothing. Its commit has a guard instead, which
+ * fails once there has been one. Then the requests are carried out, and the commit is sent again.
+ */
+import { pause } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { messageOf } from "../../base/errors.ts";
+import { firstFew } from "../../base/text/first-few.ts";
+import { BoundedStore } from "../../store/bounded-store.ts";
+import { REQUEST_PREFIX, type StoreRequests } from "../../store/inbox.ts";
+import { keyAbsent, type Part } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import type { PartResult, Store } from "../../store/store.ts";
+import { InvalidCommitError, StoreBusyError, StoreError } from "../../store/store-errors.ts";
+import { CODEC_LAYOUT, DecodeFailedError } from "../../task/codec/codec.ts";
+import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
+import { META_KEY } from "../../task/keys/keyspace.ts";
+import { requireId } from "../../task/keys/names.ts";
+import { decodePublished } from "../../task/published-definition.ts";
+import { joinedId } from "../../task/read/requested-task.ts";
+import { readNamed } from "../../task/read/task-reader.ts";
+import { readMeta } from "../../task/records/meta.ts";
+import { carryOutRequests, type RequestDeps } from "./carry-out.ts";
+import { carryOutAhead } from "./carry-out-ahead.ts";
+import { type Subjects, subjectsOfChange } from "./subjects.ts";
+
+const WAIT_MS = 5_000;
+const AGAIN_MS = 100;
+
+/** A call that has to follow requests. */
+export interface OrderedCall {
+  readonly subjects: Subjects;
+  /** It takes effect even if the requests cannot be carried out in time, as a cancel does. */
+  readonly goesAhead?: boolean;
+  /** Aborts when the caller gives up. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Puts the calls of one app after the committed requests. */
+export class RequestOrder {
+  readonly #deps: (() => RequestDeps) | undefined;
+
+  /** Without `deps`, calls run at once. */
+  constructor(deps?: () => RequestDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether {@link run} has anything to do on this store. */
+  appliesTo(store: Store): boolean {
+    return this.#deps !== undefined && store.inbox?.requests !== undefined;
+  }
+
+  /** Like {@link run}, for a change of the task that has this id, or that the id has joined. */
+  async change<T>(
+    store: Store,
+    id: string,
+    act: (store: Store, id: string) => Promise<T>,
+    goesAhead = false,
+  ): Promise<T> {
+    const call = { subjects: subjectsOfChange(requireId(id)), goesAhead };
+    return this.run(store, call, async (on) =>
+      act(on, store.inbox?.requests?.isUsed ? await joinedId(store, id) : id),
+    );
+  }
+
+  /**
+   * Calls `act` with the store that it has to use.
+   *
+   * @throws StoreBusyError (`STORE_BUSY`) if requests are left after 5 s. Nothing was written then.
+   */
+  async run<T>(store: Store, call: OrderedCall, act: (store: Store) => Promise<T>): Promise<T> {
+    const requests = store.inbox?.requests;
+    const { ids, claims } = call.subjects;
+    if (!requests || !this.#deps || ids.length + claims.length === 0) return act(store);
+    let caughtUp: Promise<void> | undefined;
+    const catchUp = () => {
+      caughtUp ??= new BoundedStore(store, call.signal).until(() => this.#catchUp(requests, call));
+      return caughtUp;
+    };
+    if (!requests.isUsed) {
+      const guarded = new UntilRequested(store, requests, catchUp);
+      const [outcome] = await Promise.allSettled([act(guarded)]);
+      const isFailure = outcome.status === "rejected" && outcome.reason instanceof StoreError;
+      // An outcome that rests on reads alone, such as "not found", has met no guard.
+      if (!guarded.hasCommitted && !isFailure) await requests.isWaiting();
+      if (guarded.hasCommitted || isFailure || !requests.isUsed) {
+        if (outcome.status === "rejected") throw outcome.reason;
+        return outcome.value;
+      }
+    }
+    await catchUp();
+    return act(store);
+  }
+
+  async #catchUp(requests: StoreRequests, { subjects, goesAhead }: OrderedCall): Promise<void> {
+    if (!(await requests.isWaiting())) return;
+    const deps = (this.#deps as () => RequestDeps)();
+    const late = new AbortController();
+    let failure: unknown;
+    const carryOut = async () => {
+      while (!late.signal.aborted) {
+        try {
+          if (await carryOutAhead(deps, [subjects], late.signal)) return true;
+          await deps.requireAble?.();
+          await Promise.all([requests.takeIn(), carryOutRequests(deps, late.signal)]);
+        } catch (error) {
+          failure = error;
+          await pause(deps, AGAIN_MS, late.signal);
+        }
+      }
+      return false;
+    };
+    const isDone = await within(carryOut(), { ms: WAIT_MS, clock: deps.clock });
+    const why = failure === undefined ? "" : ` ${messageOf(failure)}`;
+    late.abort();
+    if (isDone || goesAhead) return;
+    throw new StoreBusyError(
+      `Nothing was changed: a committed transaction has an earlier request for ` +
+        `${firstFew([...subjects.ids, ...subjects.claims], 3)}, which could not be carried out ` +
+        `within 5 s.${why} Try again later. If this lasts, run: etask doctor`,
+      { cause: failure },
+    );
+  }
+}
+
+/**
+ * A caller without the codec of the workers would store a payload from SQL in plain text.
+ *
+ * @throws DecodeFailedError (`DECODE_FAILED`) unless the store is known to have no codec.
+ */
+export async function requireNoCodec(store: Store): Promise<void> {
+  const [meta, definitions] = await Promise.all([
+    store.get(META_KEY),
+    readNamed(store, DEFINITIONS_RANGE, decodePublished),
+  ]);
+  const allowsCodec = meta !== undefined && readMeta(meta).schema >= CODEC_LAYOUT.layout;
+  const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);
+  if (!allowsCodec || isPlain) return;
+  throw new DecodeFailedError("This process has no codec, so a worker has to carry it out.");
+}
+
+/** Guards each commit by the absence of all requests, until the store has had one. */
+class UntilRequested extends PassingStore {
+  hasCommitted = false;
+  readonly #requests: StoreRequests;
+  readonly #catchUp: () => Promise<void>;
+
+  constructor(below: Store, requests: StoreRequests, catchUp: () => Promise<void>) {
+    super(below);
+    this.#requests = requests;
+    this.#catchUp = catchUp;
+  }
+
+  override async commit(parts: readonly Part[]): Promise<PartResult[]> {
+    this.hasCommitted = true;
+    const results = this.#requests.isUsed ? undefined : await this.#guarded(parts);
+    if (results && (!this.#requests.isUsed || results.every(({ applied }) => applied))) {
+      return results;
+    }
+    await this.#catchUp();
+    const again = await this.below.commit(parts.filter((_, index) => !results?.[index]?.applied));
+    return parts.map((_, index) => {
+      const first = results?.[index];
+      return first?.applied ? first : (again.shift() as PartResult);
+    });
+  }
+
+  /** `undefined` if the parts have no room for the guard. */
+  #guarded(parts: readonly Part[]): Promise<PartResult[] | undefined> {
+    const guard = keyAbsent(REQUEST_PREFIX);
+    const guarded = parts.map((part) => ({ ...part, guards: [...part.guards, guard] }));
+    return this.below.commit(guarded).catch((error: unknown) => {
+      if (error instanceof InvalidCommitError) return undefined;
+      throw error;
+    });
+  }
+}

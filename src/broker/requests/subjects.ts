@@ -1,0 +1,111 @@
+/**
+ * What a request or a call concerns: the id of a task, and perhaps a claim. Those that concern the
+ * same task must keep their order, although one may name it by its id and another by its key.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { fieldsIn } from "../../base/values/json.ts";
+import { PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
+import type { NewValue, RequestFilter } from "../../store/inbox.ts";
+import type { Store } from "../../store/store.ts";
+import { claimOf } from "../../task/claim.ts";
+import { claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
+import { cleanupRange } from "../../task/keys/cleanup-keys.ts";
+import { keyText } from "../../task/keys/key-text.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { isId } from "../../task/keys/names.ts";
+import { joinedKey } from "../../task/keys/request-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeSpec } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { readRequest } from "./request-record.ts";
+
+/** The ids and the keys of claims that something concerns. */
+export interface Subjects {
+  readonly ids: readonly string[];
+  readonly claims: readonly string[];
+  /** Those of `ids` whose tasks it may change. An enqueue changes none by its id. */
+  readonly changed: readonly string[];
+}
+
+/** The subjects of a signal, a cancel or another change. */
+export function subjectsOfChange(id: string): Subjects {
+  return { ids: [id], claims: [], changed: [id] };
+}
+
+/** The subjects of enqueues. No request can know an id that was just generated. */
+export function subjectsOfSpecs(specs: readonly SpecRecord[]): Subjects {
+  const ids = specs.flatMap(({ id, sequence }) => (sequence === undefined ? [] : id));
+  return { ids, claims: specs.flatMap((spec) => claimOf(spec) ?? []), changed: [] };
+}
+
+/** The subjects of a request; only its id if it will be refused. */
+export function subjectsOfRequest(entry: NewValue): Subjects {
+  try {
+    const { op, id, task } = readRequest(entry, PAYLOAD_BYTES_MAX);
+    const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
+    return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
+  } catch {
+    const { id } = fieldsIn(entry.value);
+    return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
+  }
+}
+
+/** A growing set of subjects. */
+export class SubjectSet {
+  readonly #ids = new Set<string>();
+  readonly #claims = new Set<string>();
+  readonly #changed = new Set<string>();
+
+  /** Grows when a subject is added. */
+  get size(): number {
+    return this.#ids.size + this.#claims.size + this.#changed.size;
+  }
+
+  add({ ids = [], claims = [], changed = [] }: Partial<Subjects>): void {
+    for (const id of ids) this.#ids.add(id);
+    for (const claim of claims) this.#claims.add(claim);
+    for (const id of changed) this.#changed.add(id);
+  }
+
+  overlaps({ ids, claims }: Subjects): boolean {
+    return ids.some((id) => this.#ids.has(id)) || claims.some((key) => this.#claims.has(key));
+  }
+
+  /** Adds the other names of these tasks: holders of claims, their claims, and joined ids. */
+  async addAliases(store: Store): Promise<void> {
+    const addNamed = async (key: string) => {
+      const { id } = fieldsIn((await store.get(key))?.value);
+      if (isId(id)) this.add(subjectsOfChange(id));
+    };
+    await inLanes([...this.#claims, ...[...this.#changed].map(joinedKey)], addNamed);
+    await inLanes([...this.#changed], async (id) => {
+      const [entry, cleanups] = await Promise.all([
+        store.get(taskKey(id, "spec")),
+        store.range(cleanupRange(id)),
+      ]);
+      const spec = entry && readOr(entry, decodeSpec);
+      const keys = cleanups.entries.flatMap(({ value }) => fieldsIn(value).keys ?? []) as string[];
+      const joined = keys.filter((key) => key.startsWith(joinedKey("")));
+      const claim = spec && claimOf(spec);
+      this.add({
+        ids: joined.map((key) => key.slice(joinedKey("").length)),
+        claims: claim ? [claim] : [],
+      });
+    });
+  }
+
+  /** Matches the requests with these subjects, and perhaps others. */
+  get filter(): RequestFilter {
+    const claims = [...this.#claims].flatMap((claim) => parseClaimKey(claim) ?? []);
+    const names = claims.map(({ name }) => JSON.stringify(name));
+    // A request from SQL has its key as it was given, of which a long one is stored shortened.
+    const texts = claims.flatMap(({ key }) => {
+      const [given, beginning] = [keyText(key), /^(.+)…#[\w-]+$/su.exec(keyText(key))?.[1]];
+      return [
+        `"${key}"`,
+        beginning ? JSON.stringify(beginning).slice(0, -1) : JSON.stringify(given),
+      ];
+    });
+    return { ids: [...this.#ids], names: [...new Set(names)], texts: [...new Set(texts)] };
+  }
+}
