@@ -250,8 +250,7 @@ export class Worker implements AsyncDisposable {
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
-    await this.#parts.starting?.();
-    const first = await beginIncarnation(this.#deps);
+    const first = await beginIncarnation(this.#deps, this.#parts.starting);
     this.#current = first;
     this.#lives = this.#live(first);
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
@@ -313,9 +312,13 @@ export class Worker implements AsyncDisposable {
 }
 
 /** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
-async function beginIncarnation(deps: WorkerDeps): Promise<Incarnation> {
+async function beginIncarnation(
+  deps: WorkerDeps,
+  before?: () => Promise<void>,
+): Promise<Incarnation> {
   const { store, options, registry, slots, room } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
+  if (before) await before();
   const record: WorkerRecord = {
     ...{ host: hostname(), pid: process.pid, queues: options.queues },
     kinds: registry.names,

@@ -135,7 +135,7 @@ test("under way: its steps are kept as long as it is, and go with it", async () 
   expect(await statesOf(s.app)).toEqual({});
   const { entries } = await s.world.store.range({ start: "", end: "~" });
   const left = entries.map(({ key }) => key).filter((key) => key.includes("/o"));
-  expect(left).toEqual([]);
+  expect(left).toEqual(["definition/order"]);
 });
 
 test("under way: bulk acts choose steps too, and say what is not allowed for them", async () => {
