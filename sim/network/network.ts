@@ -6,7 +6,6 @@
 import type { Clock } from "../../src/base/time/clock.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
-import { keyRange } from "../../src/store/range.ts";
 import type { LeaseId, PartResult } from "../../src/store/store.ts";
 import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
@@ -116,11 +115,10 @@ export class Network {
 
   /** Applies a commit that has arrived. */
   commit(process: Process, parts: readonly Part[], late: boolean): PartResult[] {
-    for (const { key } of parts.flatMap(({ guards }) => guards))
-      this.database?.reveal(keyRange(key));
+    const judged = this.database?.prepare(parts) ?? parts;
     this.#writer = { process, parts, late };
     try {
-      return this.storage.commit(parts);
+      return this.storage.commit(judged);
     } finally {
       this.#writer = undefined;
     }

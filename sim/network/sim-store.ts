@@ -105,13 +105,16 @@ export class SimStore implements Store {
   }
 
   commit(parts: readonly Part[]): Promise<PartResult[]> {
+    let wasUsed = false;
     const act = (late: boolean) => {
       const results = this.#network.commit(this.#process, parts, late);
       this.#note(parts, results);
+      wasUsed = this.#network.database?.isUsed === true;
       return results;
     };
     const what = `commit ${parts.map(textOf).join("; ")}`;
-    return this.#ask({ what, writes: true, act });
+    const answer = this.#ask({ what, writes: true, act });
+    return this.inbox ? this.inbox.committed(parts, answer, () => wasUsed) : answer;
   }
 
   watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
@@ -217,8 +220,8 @@ export class SimStore implements Store {
 
   /** The revision that a stale read sees; `undefined` if it sees the present. */
   #staleRevision(what: string, range: KeyRange): Revision | undefined {
-    const { storage, database } = this.#network;
-    const known = Math.max(1, storage.compactRevision, database?.takenInAt ?? 0);
+    const { storage } = this.#network;
+    const known = Math.max(1, storage.compactRevision, this.inbox?.readsFrom ?? 0);
     const oldest = Math.max(known, storage.revision - STALE_REVISIONS_MAX);
     if (oldest >= storage.revision) return undefined;
     const stale = this.#network.strike("stale", { process: this.#process, what });

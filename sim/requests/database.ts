@@ -2,16 +2,22 @@
  * The application's database, in which the store lives: its transactions, and the rows that they
  * have committed and the store has not taken in yet. It follows `src/store/postgres/sql`.
  */
+import { groupBy } from "../../src/base/collections/group-by.ts";
+import { fieldsIn } from "../../src/base/values/json.ts";
 import {
   type Deposit,
   type NewValue,
   REQUEST_PREFIX,
   REQUESTED_PREFIX,
+  type RequestFilter,
+  type WaitingRequest,
 } from "../../src/store/inbox.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
-import { put } from "../../src/store/part.ts";
-import { inRange, type KeyRange } from "../../src/store/range.ts";
+import { keyPresent, type Part, put } from "../../src/store/part.ts";
+import { inRange, type KeyRange, keyRange } from "../../src/store/range.ts";
 import type { Revision } from "../../src/store/store.ts";
+import { taskKey } from "../../src/task/keys/keyspace.ts";
+import { REQUESTS_RANGE } from "../../src/task/keys/request-keys.ts";
 
 /** A row of the table of requests. */
 export interface RequestRow {
@@ -34,6 +40,20 @@ export class Transaction {
   }
 }
 
+/** Far smaller than those of PostgreSQL, so that small worlds reach them. */
+export interface Bounds {
+  /** Most requests in one intake. */
+  readonly intake: number;
+  /** Most requests that a search returns. */
+  readonly found: number;
+  /** A transaction with more requests is large. */
+  readonly large: number;
+}
+
+type Waiting = WaitingRequest & { readonly subject: string };
+
+/** The keys of so many requests fit one part. */
+const INTAKE_MAX = 16;
 const EMPTY = new Uint8Array();
 
 /** The database of one world. */
@@ -41,21 +61,25 @@ export class Database {
   /** The revision of the last intake. No read shows an earlier state. */
   takenInAt: Revision = 0;
   readonly #storage: MemoryStorage;
-  readonly #intakeRows: number;
+  readonly #bounds: Bounds;
   #deposits: Deposit[] = [];
   #requests: RequestRow[] = [];
   #xids = 0;
   #numbers = 0;
 
-  /** One intake moves at most `intakeRows` requests. */
-  constructor(storage: MemoryStorage, intakeRows: number) {
+  constructor(storage: MemoryStorage, bounds: Bounds) {
     this.#storage = storage;
-    this.#intakeRows = intakeRows;
+    this.#bounds = bounds;
   }
 
   /** Whether committed rows wait for their intake. */
   get hasRows(): boolean {
     return this.#deposits.length + this.#requests.length > 0;
+  }
+
+  /** Whether any transaction has left a request, even one that was rolled back. */
+  get isUsed(): boolean {
+    return this.#numbers > 0;
   }
 
   begin(): Transaction {
@@ -74,12 +98,64 @@ export class Database {
     this.#requests = [...this.#requests, ...tx.requests].sort((a, b) => a.number - b.number);
   }
 
-  /** What a transaction sees at a key. */
-  read(tx: Transaction, key: string): NewValue | undefined {
-    if (key === REQUEST_PREFIX && tx.requests.length > 0) return { key, value: EMPTY };
+  /** What a transaction sees at some keys. */
+  read(tx: Transaction, keys: readonly string[]): NewValue[] {
     const deposits = [...this.#deposits, ...tx.deposits].sort(byRefusedKey);
-    const found = this.#storage.get(key) ?? deposits.find((each) => each.key === key);
-    return found && { key, value: found.value };
+    const isRead = ({ subject }: Waiting) => keys.includes(taskKey(subject, "spec"));
+    return keys.flatMap((key) => {
+      if (key === REQUEST_PREFIX) {
+        return tx.requests.length > 0 || this.waiting().some(isRead) ? { key, value: EMPTY } : [];
+      }
+      const found = this.#storage.get(key) ?? deposits.find((each) => each.key === key);
+      return found ? { key, value: found.value } : [];
+    });
+  }
+
+  /** The committed requests that are left: those with keys, and then the rows. */
+  waiting(): Waiting[] {
+    const { entries } = this.#storage.range(REQUESTS_RANGE, {});
+    const stored = entries.map(({ key, value, modRevision: revision }) => {
+      const [, , transaction = "", subject = ""] = key.split(/[.#]/);
+      return {
+        number: `${rowNumberIn(key)}`,
+        transaction,
+        subject,
+        value,
+        stored: { key, revision },
+      };
+    });
+    const rows = this.#requests.map(({ number, xid, subject, value }) => {
+      return { number: `${number}`, transaction: `${xid}`, subject, value, stored: undefined };
+    });
+    return [...stored, ...rows];
+  }
+
+  search({ ids, names, texts }: RequestFilter): Waiting[] | undefined {
+    const found = this.waiting().filter(({ value }) => {
+      const has = (text: string) => Buffer.from(value).includes(text);
+      return ids.includes(String(fieldsIn(value).id)) || (names.some(has) && texts.some(has));
+    });
+    return found.length > this.#bounds.found ? undefined : found;
+  }
+
+  behindLarge(skipped: readonly string[]): Waiting[] {
+    const byNumber = this.waiting().sort((a, b) => Number(a.number) - Number(b.number));
+    const all = [...groupBy(byNumber, ({ transaction }) => transaction)];
+    const large = all.findIndex(([, { length }]) => length > this.#bounds.large);
+    const behind = all.slice(large + 1).filter(([xid]) => large >= 0 && !skipped.includes(xid));
+    const bySize = behind.map(([, requests]) => requests).sort((a, b) => a.length - b.length);
+    return bySize.flat().slice(0, this.#bounds.intake);
+  }
+
+  /** The parts as they are judged, after the deposits for their guards. */
+  prepare(parts: readonly Part[]): Part[] {
+    return parts.map((part) => {
+      const guards = part.guards.map((guard) => {
+        this.reveal(keyRange(guard.key));
+        return guard.key === REQUEST_PREFIX && this.isUsed ? keyPresent(guard.key) : guard;
+      });
+      return { ...part, guards };
+    });
   }
 
   /** Reads and guards see the deposits for their keys, but no request before its intake. */
@@ -89,11 +165,13 @@ export class Database {
     if (this.#deposits.some(isWanted)) this.#takeInDeposits();
   }
 
-  /** One intake: the deposits, and then the oldest requests. Returns whether there are more. */
-  takeIn(): boolean {
+  /** One intake: the deposits, then these requests or the oldest. Returns whether more are left. */
+  takeIn(numbers?: readonly string[]): boolean {
     this.#takeInDeposits();
     const head = String(this.#storage.revision).padStart(16, "0");
-    const rows = this.#requests.splice(0, this.#intakeRows);
+    const wanted = this.#requests.filter(({ number }) => numbers?.includes(`${number}`) ?? true);
+    const rows = wanted.slice(0, numbers ? INTAKE_MAX : this.#bounds.intake);
+    this.#requests = this.#requests.filter((row) => !rows.includes(row));
     this.#write(
       rows.flatMap(({ number, xid, subject, value }) => {
         const place = `${head}.${String(number).padStart(19, "0")}.${xid}`;

@@ -1,4 +1,5 @@
 import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
+import { shared } from "../../src/base/async/shared.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
 import {
   type Deposit,
@@ -9,6 +10,7 @@ import {
   type StoreInbox,
   type StoreRequests,
 } from "../../src/store/inbox.ts";
+import type { Part } from "../../src/store/part.ts";
 import type { Revision } from "../../src/store/store.ts";
 import type { Network, Process } from "../network/network.ts";
 import { type Database, Transaction } from "./database.ts";
@@ -30,7 +32,17 @@ interface Open {
 
 /** The inbox of one process, like `src/store/postgres/inbox.ts`. */
 export class SimInbox implements StoreInbox {
-  readonly requests: StoreRequests = { takeIn: () => this.#takeIn() };
+  readonly requests: StoreRequests & { isUsed: boolean } = {
+    isUsed: false,
+    takeIn: shared(() => this.#takeIn()),
+    isWaiting: shared(() => this.#look("waiting", () => this.#database.waiting().length > 0)),
+    search: (filter) => this.#look(`search ${filter.ids}`, () => this.#database.search(filter)),
+    behindLarge: (skipped) => this.#look("behind", () => this.#database.behindLarge(skipped)),
+    takeInAhead: async (requests) => {
+      const numbers = requests.map(({ number }) => number);
+      await this.#ask(`take in ${numbers}`, () => this.#database.takeIn(numbers));
+    },
+  };
   readonly #network: Network;
   readonly #database: Database;
   readonly #process: Process;
@@ -38,6 +50,7 @@ export class SimInbox implements StoreInbox {
   readonly #open = new Map<Transaction, Open>();
   #pauseMs = TICK_MS;
   #cancelTick: (() => void) | undefined;
+  #lookedAt: Revision = 0;
   #poll = { calls: 0, at: 0 };
 
   constructor(network: Network, database: Database, process: Process, ask: Ask) {
@@ -48,9 +61,26 @@ export class SimInbox implements StoreInbox {
     this.#tickAfter(ALERT_MS);
   }
 
+  /** No read of this process shows a revision before the last intake, or before its last search. */
+  get readsFrom(): Revision {
+    return Math.max(this.#database.takenInAt, this.#lookedAt);
+  }
+
+  /** The answer to a commit that has a guard on `request/` tells whether there was a request. */
+  async committed<T>(
+    parts: readonly Part[],
+    answer: Promise<T>,
+    wasUsed: () => boolean,
+  ): Promise<T> {
+    const results = await answer;
+    const asks = parts.some(({ guards }) => guards.some(({ key }) => key === REQUEST_PREFIX));
+    this.requests.isUsed ||= asks && wasUsed();
+    return results;
+  }
+
   async read(given: unknown, keys: readonly string[]): Promise<NewValue[]> {
     const tx = await this.#statementIn(given);
-    return keys.flatMap((key) => this.#database.read(tx, key) ?? []);
+    return this.#database.read(tx, keys);
   }
 
   async put(given: unknown, deposits: readonly Deposit[]): Promise<Revision> {
@@ -84,6 +114,16 @@ export class SimInbox implements StoreInbox {
     await this.#sleep(this.#network.delayMs("slow", { process: this.#process, what: "statement" }));
     if (tx instanceof Transaction && tx.state === "open") return tx;
     throw new InvalidOptionsError("tx is not an open transaction.");
+  }
+
+  async #look<Found>(what: string, find: () => Found): Promise<Found> {
+    const [found, isUsed, revision] = await this.#ask(
+      `requests: ${what}`,
+      () => [find(), this.#database.isUsed, this.#network.storage.revision] as const,
+    );
+    this.requests.isUsed ||= isUsed && what === "waiting";
+    this.#lookedAt = Math.max(this.#lookedAt, revision);
+    return found;
   }
 
   async #takeIn(): Promise<void> {

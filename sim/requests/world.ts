@@ -57,7 +57,11 @@ export function createWorld(seed: number, ms: number): World {
   const chance = chanceFor(seed, "world");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
-  const database = new Database(network.storage, chance.pick([2, 16]));
+  const database = new Database(network.storage, {
+    intake: chance.pick([2, 16]),
+    found: chance.pick([6, 2_000, 2_000]),
+    large: chance.pick([2, 50]),
+  });
   network.database = database;
   network.hasTags = true;
   const tenants = ["tenant:a", "tenant:b", "tenant:c"].slice(0, 2 + chance.below(2));
