@@ -1,7 +1,7 @@
 /** A call that a transaction leaves, to be carried out after its commit. */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { encodeJson, fieldsIn } from "../../base/values/json.ts";
+import { decodeAnswer, encodeJson, fieldsIn } from "../../base/values/json.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { type Deposit, type NewValue, REQUEST_PREFIX } from "../../store/inbox.ts";
 import { VALUE_BYTES_MAX } from "../../store/limits.ts";
@@ -12,6 +12,9 @@ import { parseRequestKey } from "../../task/keys/request-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 
 const OPERATIONS = ["enqueue", "signalOrStart", "signal", "cancel"] as const;
+/** No stored record may have a field of this name. It is matched as PostgreSQL prints it. */
+const PROTO = /(?<=[{,] ?)"__proto__"(?=:)/g;
+const PROTO_KEPT_AS = '"[__proto__]"';
 
 /** A stored request. */
 export interface RequestRecord {
@@ -48,14 +51,38 @@ export function requestDeposit(record: RequestRecord): Deposit {
   return { key, value, others: [], refusedKey: "" };
 }
 
+/**
+ * The unchecked fields of a request; none if it is damaged. In one from SQL, numbers that
+ * JavaScript cannot hold become strings, and a field `__proto__` becomes `[__proto__]`.
+ */
+export function requestIn(value: Uint8Array): Partial<RequestRecord> & { hadProto?: boolean } {
+  const record: Partial<RequestRecord> = fieldsIn(value);
+  if (record.op && !record.sql) return record;
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(value);
+    const renamed = text.replace(PROTO, PROTO_KEPT_AS);
+    return { ...Object(decodeAnswer(Buffer.from(renamed))), hadProto: renamed !== text };
+  } catch {
+    return {};
+  }
+}
+
+/** The tags that came with a request. A signal or cancel from SQL has none. */
+export function tagsOfRequest({ tags, options }: Partial<RequestRecord>): unknown[] | undefined {
+  const given: unknown = tags ?? Object(options).tags;
+  return Array.isArray(given) ? given : undefined;
+}
+
 /** Reads a request. One from SQL is checked like a call by name, and throws the same errors. */
 export function readRequest(entry: NewValue, bytesMax: number): RequestRecord {
-  const record = fieldsIn(entry.value) as unknown as RequestRecord;
+  const { hadProto, ...fields } = requestIn(entry.value);
+  const record = fields as RequestRecord;
   const { op, sql, signal } = record;
   if (!OPERATIONS.includes(op)) {
     throw new InvalidOptionsError("A row in the table of requests does not describe a call.");
   }
   requireId(record.id);
+  if (hadProto) refuseProto(entry, bytesMax);
   if (!sql) return record;
   const value = inputOf(sql.value, bytesMax, `signal ${signal}`);
   if (op === "signal" || op === "cancel") return { ...record, value };
@@ -71,4 +98,12 @@ export function readRequest(entry: NewValue, bytesMax: number): RequestRecord {
     options: { id: signalId },
     given: options,
   };
+}
+
+/** Throws the error of an ordinary call, which says where the field is. */
+function refuseProto({ value }: NewValue, bytesMax: number): never {
+  const { name, signal, sql } = JSON.parse(new TextDecoder().decode(value));
+  inputOf(sql?.input, bytesMax, name);
+  inputOf(sql?.value, bytesMax, `signal ${signal}`);
+  throw new InvalidOptionsError('The options have a field named "__proto__". Rename it.');
 }

@@ -19,6 +19,7 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { loopRound } from "../../task/records/current.ts";
+import { lostByRetry } from "../../task/refused.ts";
 import { chunkKey } from "../../task/step-record.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
@@ -86,6 +87,8 @@ export async function planRetry(
   // Whoever retries a task that has succeeded wants its work done again.
   const isOnce = lateResults.length === 0 && run.task.state.state !== "succeeded";
   const warnings = isOnce && !isUndoing(task.state) ? aboutAtMostOnce(run, [run.task], []) : [];
+  const lost = lostByRetry(task);
+  if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
   const { repeats: _forParents, ...plan } = mergedPlan([
     {

@@ -7,6 +7,7 @@ import { TaskNotUniqueError } from "../../task/failure.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { isPaused } from "../../task/paused.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { lostByRetry } from "../../task/refused.ts";
 import { isUndoing } from "../../task/undo.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
@@ -35,6 +36,11 @@ async function adviceFor(store: Store, now: number, task: StoredTask, retry: str
   // A retry only replays a paused workflow, also if it is a step.
   if (isPaused(state)) return undefined;
   if (isUndoing(state)) return undoAdvice(store, task);
+  const lost = lostByRetry(task);
+  if (lost) {
+    const sentences = [lost, "Correct the call and repeat it, then remove this task"];
+    return { sentences, remedy: `etask tasks get ${task.id}` };
+  }
   if (spec.parent) {
     const sentences = [`It can only be retried with its workflow, ${spec.parent.id}`];
     return { sentences, remedy: `etask tasks why ${spec.parent.id}` };

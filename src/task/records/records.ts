@@ -129,6 +129,8 @@ export const SPEC = {
   parent: "parent?",
   /** 1: an undo has enqueued it, so an erasure lets it run. */
   byUndo: "number?",
+  /** Its request was refused: the parts of that call which it lacks, such as `at`. */
+  dropped: "texts?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
   /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */
