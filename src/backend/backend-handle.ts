@@ -348,7 +348,7 @@ export class BackendHandle implements TaskHandle {
     signal?.throwIfAborted();
     if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
     if (there === null) return;
-    requireSameName(call, there);
+    await requireSameName(store, call, there);
     this.#deposited = undefined;
   }
 

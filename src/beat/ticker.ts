@@ -286,7 +286,7 @@ class Ticker implements ActingSink {
     const { name, record } = stored;
     const step = leftOut(record, run);
     const advance = advancePart(stored, step.next);
-    const join = joinPart(record, holder, now);
+    const join = await joinPart(this.#store, record, holder, now);
     const both = join && {
       guards: [...advance.guards, ...join.guards],
       writes: [...advance.writes, ...join.writes],

@@ -6,9 +6,10 @@ import { encodeSpec, withAdditions } from "../broker/enqueue/spec.ts";
 import type { Holder } from "../broker/moves/claim-holder.ts";
 import { debouncePart } from "../broker/moves/debounce.ts";
 import { keyPresent, keyUnchanged, type Part, put } from "../store/part.ts";
+import type { Store } from "../store/store.ts";
 import type { Additions, EnqueueCall } from "../task/define/middleware.ts";
 import { ADMISSION_KEY, OPEN_RUNS_MAX, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
-import { mayJoin } from "../task/tags.ts";
+import { tagMismatch } from "../task/same-name.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import {
   claimOfRuns,
@@ -95,13 +96,14 @@ export function advancePart(
  * Merges an instant of the schedule into the waiting task of a debounce, like any other call.
  * `undefined` if the claim is not held by a debounce, or by a task with other tags.
  */
-export function joinPart(
+export async function joinPart(
+  store: Store,
   { definition }: ScheduleRecord,
   { task }: Holder,
   now: number,
-): Part | undefined {
+): Promise<Part | undefined> {
   const { debounce, input, limits, priority } = definition;
-  if (!task || !debounce || !mayJoin(definition, task.spec)) return undefined;
+  if (!task || !debounce || (await tagMismatch(store, definition, task.spec))) return undefined;
   return debouncePart(task, { input, limits, priority, tagged: definition, how: debounce }, now);
 }
 

@@ -23,6 +23,7 @@ import type { IfRevision } from "../task/if-revision.ts";
 import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
+import { requireSameName } from "../task/same-name.ts";
 import {
   changeSchedule,
   readSchedule,
@@ -289,12 +290,13 @@ export class Schedules {
         const { task, queue, ...settings } = stored.record.definition;
         const own = { ...settings, id: run.id, name: task };
         const receipt = { ...receiptOf(own, result), created: true };
+        if (result.reads[0]) await requireSameName(this.#store, own, result.reads[0]);
         publish("etask:task:enqueued", { name: task, queue, how: "created", count: 1 });
         return this.#app.handle(receipt);
       }
       const holder = await holderOf(this.#store, claim, now);
       if (holder) await requireJoinable(this.#store, holder, stored.record.definition);
-      const join = holder && joinPart(stored.record, holder, now);
+      const join = holder && (await joinPart(this.#store, stored.record, holder, now));
       const [joined = result] = join ? await this.#store.commit([join]) : [];
       if (join && !joined.applied) return AGAIN;
       const { revision } = joined;

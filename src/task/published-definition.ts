@@ -1,6 +1,6 @@
 /**
  * What a producer must know of a task type, as its workers have published it. A type that has only
- * ever had the defaults has no record.
+ * ever had the defaults has no record, unless the store takes requests.
  */
 import type { Clock } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";

@@ -1,18 +1,77 @@
-import type { Entry } from "../store/store.ts";
+/** Decides whether a call may join the task that has its id or key. */
+import type { Entry, Store } from "../store/store.ts";
 import { IdTakenError } from "./define/enqueuer.ts";
+import { readPublished } from "./published-definition.ts";
 import { readOr } from "./read/task-reader.ts";
 import { decodeSpec } from "./records/decode.ts";
 import type { SpecRecord } from "./records/records.ts";
-import { type Tagged, tagMismatch } from "./tags.ts";
+import { mayJoin, type Tagged, TagMismatchError } from "./tags.ts";
+
+/** Marks a call whose type counts as having tags until it is published. It is never stored. */
+export const PRESUMES_TAGS: unique symbol = Symbol("presumes tags");
+
+/** What decides whether a call may join a task with its key. */
+export type TaggedCall = Tagged & { readonly [PRESUMES_TAGS]?: boolean };
 
 /** What decides whether a call may join the task with its id. */
-export type JoiningCall = Pick<SpecRecord, "id" | "name"> & Tagged;
+export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
+
+type Reader = Pick<Store, "get">;
+
+/** The part of a spec that a handle keeps, to check a join after the commit. */
+export function joiningCall({ id, name, tags, definedTags }: SpecRecord): JoiningCall {
+  return { id, name, ...(tags && { tags }), ...(definedTags && { definedTags }) };
+}
+
+/**
+ * The error for a call that may be another tenant's. It omits the task's tags, which may name one.
+ *
+ * If neither has the tags of the definition, any tag may be the tenant's, so one set must contain
+ * the other. Only if it does not is the store asked whether the definition has tags at all.
+ */
+export async function tagMismatch(
+  store: Reader,
+  call: TaggedCall,
+  task: SpecRecord,
+): Promise<TagMismatchError | undefined> {
+  if (mayJoin(call, task)) {
+    const isKnown = call.definedTags ?? task.definedTags;
+    if (isKnown || contains(call, task) || contains(task, call)) return undefined;
+    const published = await readPublished(store, task.name);
+    if (!(published ? published.tags : call[PRESUMES_TAGS])) return undefined;
+  }
+  return new TagMismatchError(
+    `Task ${task.id} has the same id or key as this call, but other tags than ` +
+      `${JSON.stringify(call.tags ?? [])}. Nothing was enqueued. Make the tenant part of the id ` +
+      "or key. A call by name must pass the tags of the definition.",
+  );
+}
+
+function contains({ tags: all = [] }: Tagged, { tags = [] }: Tagged): boolean {
+  return tags.every((tag) => all.includes(tag));
+}
+
+/** @throws TagMismatchError (`TAG_MISMATCH`) from {@link tagMismatch}. */
+export async function requireSameTags(
+  store: Reader,
+  call: TaggedCall,
+  task: SpecRecord,
+): Promise<void> {
+  const mismatch = await tagMismatch(store, call, task);
+  if (mismatch) throw mismatch;
+}
 
 /** The error for a task whose id belongs to the spec `there`, unless it may join that. */
-export function clashWith(task: JoiningCall, there: Entry): Error | undefined {
+export async function clashWith(
+  store: Reader,
+  task: JoiningCall,
+  there: Entry,
+): Promise<Error | undefined> {
   const other = readOr(there, decodeSpec);
   if (!other) return undefined;
-  return other.name === task.name ? tagMismatch(task, other) : idTakenError(task, other.name);
+  return other.name === task.name
+    ? tagMismatch(store, task, other)
+    : idTakenError(task, other.name);
 }
 
 /** The error for a task whose id belongs to a task with the name `other`. */
@@ -24,7 +83,11 @@ export function idTakenError({ id, name }: JoiningCall, other: string): IdTakenE
 }
 
 /** @throws IdTakenError or TagMismatchError from {@link clashWith}. */
-export function requireSameName(task: JoiningCall, there: Entry): void {
-  const clash = clashWith(task, there);
+export async function requireSameName(
+  store: Reader,
+  task: JoiningCall,
+  there: Entry,
+): Promise<void> {
+  const clash = await clashWith(store, task, there);
   if (clash) throw clash;
 }

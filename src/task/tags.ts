@@ -4,7 +4,7 @@
  */
 import { EtaskError, InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
-import type { SpecRecord, TaskSettings } from "./records/records.ts";
+import type { TaskSettings } from "./records/records.ts";
 
 const TAGS_MAX = 8;
 const TAG_LENGTH_MAX = 200;
@@ -118,26 +118,10 @@ export function tagsAfter(task: Tagged, call: Tagged): Tagged {
 
 /**
  * Whether each has the tags that the other got from its definition. A task without any may be older
- * than the definition's tags, so it accepts every call.
+ * than the definition's tags, so it accepts every call. A join also needs `tagMismatch`.
  */
 export function mayJoin(call: Tagged, task: Tagged): boolean {
   const covers = ({ tags }: Tagged, { definedTags = [] }: Tagged) =>
     definedTags.every((tag) => tags?.includes(tag));
   return !task.tags || (covers(call, task) && covers(task, call));
-}
-
-/** The error unless {@link mayJoin}. It omits the task's tags, which may name another tenant. */
-export function tagMismatch(call: Tagged, task: SpecRecord): TagMismatchError | undefined {
-  if (mayJoin(call, task)) return undefined;
-  return new TagMismatchError(
-    `Task ${task.id} has the same id or key as this call, but other tags than ` +
-      `${JSON.stringify(call.tags ?? [])}. Nothing was enqueued. Make the tenant part of the id ` +
-      "or key. A call by name must pass the tags of the definition.",
-  );
-}
-
-/** @throws TagMismatchError (`TAG_MISMATCH`) from {@link tagMismatch}. */
-export function requireSameTags(call: Tagged, task: SpecRecord): void {
-  const mismatch = tagMismatch(call, task);
-  if (mismatch) throw mismatch;
 }

@@ -60,7 +60,8 @@ export async function publishDefinitions(
     const entry = stored.get(key);
     const before = (entry && readOr(entry, decodePublished)) ?? DEFAULTS;
     const hash = digestOf(facts);
-    if (before.hash === hash) return true;
+    // For a request, a type without a record counts as having tags.
+    if (before.hash === hash && (entry || !store.inbox?.requests)) return true;
     const others = [...before.superseded, before.hash].filter((each) => each !== hash);
     let next = { ...facts, hash, superseded: others.slice(-SUPERSEDED_MAX), at: clock.now() };
     if (before.superseded.includes(hash) && (await isDeploying(name, before))) {

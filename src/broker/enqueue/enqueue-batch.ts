@@ -7,7 +7,8 @@ import { mayRefuseJoin, TaskCancellingError } from "../../task/cancelling.ts";
 import { claimOf } from "../../task/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
-import { TagMismatchError, tagMismatch } from "../../task/tags.ts";
+import { requireSameName, tagMismatch } from "../../task/same-name.ts";
+import { TagMismatchError } from "../../task/tags.ts";
 import { EnqueuedTally, type EnqueueReceipt, enqueuePart, receiptOf } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
@@ -79,7 +80,8 @@ export class EnqueueBatch {
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
     for (const { spec } of this.#specs) {
       const first = this.#spec(this.#firstOfId.get(spec.id) as number);
-      const error = first !== spec && tagMismatch(spec, first);
+      const error =
+        first !== spec && (await tagMismatch(deps.store, spec, first).catch((thrown) => thrown));
       if (error) return { error };
     }
     const send = async (store: BoundedStore) =>
@@ -99,7 +101,7 @@ export class EnqueueBatch {
     for (const [at, outcome] of outcomes.entries()) {
       const index = open[at] as number;
       if (outcome.kind === "missing") this.#note(index, outcome.applied);
-      else failure = this.#read(index, outcome.result) ?? failure;
+      else failure = (await this.#read(store, index, outcome.result)) ?? failure;
     }
     this.#tally.flush();
     return failure;
@@ -126,7 +128,7 @@ export class EnqueueBatch {
     return [...this.#firstOfId.values()].filter((index) => !this.#receipts.has(index));
   }
 
-  #read(index: number, result: PartResult): EnqueueFailure {
+  async #read(store: BoundedStore, index: number, result: PartResult): Promise<EnqueueFailure> {
     const { spec } = this.#encoded(index);
     // The first copy of a part that was sent again may still arrive.
     if (result.resent && !result.applied) this.#unknown.add(index);
@@ -137,6 +139,7 @@ export class EnqueueBatch {
     if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
       const receipt = receiptOf(spec, result);
+      if (result.reads[0]) await requireSameName(store, spec, result.reads[0]);
       this.#receipts.set(index, receipt);
       this.#tally.add(spec, receipt);
       return undefined;

@@ -45,7 +45,7 @@ export async function enqueueClaimed(
     const { applied, revision, reads, resent = false } = result as PartResult;
     copyInFlight ||= resent;
     const [same, entry] = reads;
-    if (same) requireSameName(spec, same);
+    if (same) await requireSameName(store, spec, same);
     if (same) await requireJoinableById(store, spec, reads);
     if (applied || same) return { id: spec.id, revision, created: applied };
     if ((entry?.modRevision ?? 0) === seen) throw nearlyFull(spec.id);

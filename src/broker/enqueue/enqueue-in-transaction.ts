@@ -31,7 +31,7 @@ import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { clashWith, requireSameName } from "../../task/same-name.ts";
+import { clashWith, joiningCall, requireSameName } from "../../task/same-name.ts";
 import { tagWrites } from "../../task/tag-index.ts";
 import { moveWrites } from "../moves/move-writes.ts";
 import { finalState } from "../moves/next-state.ts";
@@ -93,11 +93,13 @@ export async function depositTasks(
     const records = (await store.until(() => inbox.read(tx, own))).map((each) => unwritten(each));
     requireNotCancelling(joinTask([there, ...records], 0), ID_ADVICE);
   }
+  const get = async (key: string) =>
+    (await store.until(() => inbox.read(tx, [key]))).map(unwritten)[0];
   const fresh = new Set<DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
     const there = known.get(key);
-    if (there) requireSameName(task.spec, there);
+    if (there) await requireSameName({ get }, task.spec, there);
     else {
       fresh.add(task);
       known.set(key, unwritten({ key, value: task.bytes }));
@@ -109,8 +111,8 @@ export async function depositTasks(
     throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
   });
   return tasks.map((task) => {
-    const { id, name, tags = [], definedTags = [] } = task.spec;
-    return { id, revision, created: fresh.has(task), deposited: { id, name, tags, definedTags } };
+    const deposited = joiningCall(task.spec);
+    return { id: deposited.id, revision, created: fresh.has(task), deposited };
   });
 }
 
@@ -141,7 +143,7 @@ export async function settleDeposit(store: Store, entry: Entry, facts: SpecFacts
     };
     const [there] = ((await store.commit([whole]))[0] as PartResult).reads;
     if (!there) return;
-    failure = clashWith(spec, there);
+    failure = await clashWith(store, spec, there);
   }
   if (failure === undefined) {
     await store.commit([{ guards, writes }]);

@@ -1,6 +1,6 @@
 import { type Events, hasListeners, publish } from "../../base/events/events.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
-import type { PartResult, Revision, Store } from "../../store/store.ts";
+import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import {
   asUnknown,
   isUnavailable,
@@ -71,24 +71,22 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, claimSeen: Re
 }
 
 /**
- * Interprets the result of {@link enqueuePart} for a task without a claim.
+ * Interprets the result of {@link enqueuePart} for a task without a claim. If it was refused, the
+ * caller checks the join with `requireSameName`.
  *
  * @throws StoreNearlyFullError (`STORE_NEARLY_FULL`) when the store accepts no new tasks.
- * @throws IdTakenError (`ID_TAKEN`) when the id belongs to a task of another name.
  */
 export function receiptOf(
-  spec: JoiningCall,
+  { id }: Pick<SpecRecord, "id">,
   { applied, revision, reads: [there] }: PartResult,
 ): EnqueueReceipt {
-  const { id } = spec;
   if (!applied && !there) throw nearlyFull(id);
-  if (there) requireSameName(spec, there);
   return { id, revision, created: applied };
 }
 
 /**
  * Joins the task that has the id, after {@link enqueuePart} was refused. Throws like
- * {@link receiptOf}, or `TASK_CANCELLING`.
+ * {@link receiptOf}, or `ID_TAKEN`, `TAG_MISMATCH` or `TASK_CANCELLING`.
  */
 export async function joinById(
   store: Store,
@@ -97,6 +95,7 @@ export async function joinById(
 ): Promise<EnqueueReceipt> {
   try {
     const receipt = receiptOf(spec, refusal);
+    await requireSameName(store, spec, refusal.reads[0] as Entry);
     await requireJoinableById(store, spec, refusal.reads);
     return receipt;
   } catch (error) {

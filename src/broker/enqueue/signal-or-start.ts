@@ -43,8 +43,7 @@ import type { StartRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removeWorkflow } from "../../task/remove-task.ts";
-import { idTakenError } from "../../task/same-name.ts";
-import { requireSameTags } from "../../task/tags.ts";
+import { idTakenError, requireSameTags } from "../../task/same-name.ts";
 import { withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { inputByName, keepsLimits } from "../moves/new-input.ts";
@@ -98,7 +97,7 @@ export async function signalOrStart(
     const { task } = read;
     // The removal has taken some of its signals and their ids already.
     if (task && isBeingRemoved(task)) throw beingRemoved(id);
-    if (task) requireAddressee(spec, task);
+    if (task) await requireAddressee(store, spec, task);
     const before = await readSent(store, sent, task ?? read);
     if (task && before && before.modRevision >= task.createRevision) {
       return { id, revision: before.modRevision, created: false };
@@ -132,10 +131,10 @@ export async function signalOrStart(
   return await untilHeld(send, () => new StoreBusyError(busy));
 }
 
-function requireAddressee(spec: SpecRecord, { spec: there }: StoredTask): void {
+async function requireAddressee(store: Store, spec: SpecRecord, { spec: there }: StoredTask) {
   if (there.name !== spec.name) throw idTakenError(spec, there.name);
   if (there.parent) throw new TaskHasParentError(there.id, there.parent.id);
-  requireSameTags(spec, there);
+  await requireSameTags(store, spec, there);
 }
 
 /** Creates or restarts the task; `undefined` if it has to be read again. */

@@ -27,7 +27,7 @@ import { decodePermit } from "../../task/records/decode-limit.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { requireSameTags, type Tagged } from "../../task/tags.ts";
+import { requireSameTags, type TaggedCall } from "../../task/same-name.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its
@@ -73,7 +73,7 @@ export async function holderOf(
 export async function requireJoinable(
   store: Store,
   { id, task, unreadable }: Holder,
-  call: Tagged,
+  call: TaggedCall,
 ): Promise<void> {
   if (unreadable) {
     throw new RecordMalformedError(
@@ -83,7 +83,7 @@ export async function requireJoinable(
   }
   const when = task ? "it has ended and released its key" : "the period of its throttle is over";
   const held = task ?? (await readRecords(store, id)).task;
-  if (held) requireSameTags(call, held.spec);
+  if (held) await requireSameTags(store, call, held.spec);
   requireNotCancelling(held, `Enqueue again when ${when}.`);
 }
 

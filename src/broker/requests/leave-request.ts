@@ -10,6 +10,7 @@ import { joinTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
+import { joiningCall, PRESUMES_TAGS } from "../../task/same-name.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import type { SentSignal } from "../moves/signal.ts";
 import { type RequestRecord, requestDeposit } from "./request-record.ts";
@@ -39,9 +40,9 @@ export async function requestTasks(
     .catch((error: unknown) => {
       throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
     });
-  return calls.map(({ spec: { id, name, tags = [], definedTags = [] } }) => {
-    const deposited = { id, name, tags, definedTags };
-    return { id, revision, created: false, requested: true, deposited };
+  return calls.map(({ spec }) => {
+    const deposited = { ...joiningCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
+    return { id: spec.id, revision, created: false, requested: true, deposited };
   });
 }
 
