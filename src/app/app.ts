@@ -34,6 +34,7 @@ import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { LayoutMonitor } from "../task/layout-monitor.ts";
+import { factsOf } from "../task/published-definition.ts";
 import type { SpecRecord } from "../task/records/records.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
@@ -273,7 +274,11 @@ export class App implements AsyncDisposable {
     const enqueue = producer.enqueueOn.bind(producer);
     const noteSqlCall = byName.noteSqlCall.bind(byName);
     const own = { store, stored: this.store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
-    return { ...this.#runtime, ...own };
+    const hasTags = (name: string) => {
+      const task = this.registry.find(name);
+      return task && factsOf(task, false).tags !== undefined;
+    };
+    return { ...this.#runtime, ...own, hasTags };
   }
 
   /**

@@ -32,6 +32,7 @@ import {
   listWorkers,
   type WorkerView,
 } from "../broker/queues/worker-view.ts";
+import { removeRequests } from "../broker/requests/remove-requests.ts";
 import { type ResolveOptions, type ResolveReceipt, resolveTask } from "../broker/retry/resolve.ts";
 import {
   type RetryEndedOptions,
@@ -455,10 +456,13 @@ export class Tasks {
     return actOnMany({ store, clock, order: "id", ...selection, can, act }, options);
   }
 
-  /** Removes a task that waits or has ended. Returns whether it existed. */
+  /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */
   remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
-    return order.change(writer, id, (store, found) => removeTask(store, found, options), true);
+    const remove = (store: Store, found: string) => removeTask(store, found, options);
+    const removed = order.change(writer, id, remove, true);
+    if (options?.ifRevision !== undefined) return removed;
+    return removed.then((existed) => existed || removeRequests(writer, id));
   }
 
   /**

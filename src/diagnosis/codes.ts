@@ -54,6 +54,7 @@ export const CHECK_OF = {
   "signal-overdue": "signals",
   "signals-unread": "signals",
   "sql-options-missing": "calls",
+  "request-stuck": "requests",
   "damaged-records": "records",
   stranded: "stranded",
   selftest: "selftest",

@@ -20,6 +20,7 @@ import { checkDownNodes } from "./down-nodes.ts";
 import { error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkNodes } from "./nodes.ts";
+import { checkStuckRequests } from "./requests.ts";
 import { checkSchedules } from "./schedules.ts";
 import { checkServers, withoutEffects } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
@@ -113,7 +114,7 @@ export async function checkWork(
 ): Promise<Finding[]> {
   const scene = { store, now: now(), see };
   // Run concurrently, so that the store's driver can combine their reads.
-  const [work, ofSchedules, lost, nodes, beat, unread, ofSql] = await Promise.all([
+  const [work, ofSchedules, lost, nodes, beat, unread, ofSql, stuck] = await Promise.all([
     given ?? viewHeldWork(store, scene.now),
     checkSchedules(scene),
     checkLostWorkers(scene),
@@ -121,6 +122,7 @@ export async function checkWork(
     checkBeat(store, now),
     checkUnreadSignals(scene),
     checkSqlCalls(scene),
+    checkStuckRequests(scene),
   ]);
   const { workers, running, queues } = work;
   const tasks = firstFindings(problemsIn(await checkTasks(scene, work)), "group");
@@ -140,6 +142,7 @@ export async function checkWork(
     workerFinding(workers),
     ...lost,
     ...firstFindings([...unread, ...ofSql], "task type"),
+    ...stuck,
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),

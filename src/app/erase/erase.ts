@@ -1,5 +1,5 @@
 /**
- * Erases a tag: first its schedules, then its tasks.
+ * Erases a tag: first its schedules, then its waiting requests, then its tasks.
  *
  * A pass goes through the tag's index page by page. It cancels the tasks that have not ended, and
  * removes the others with their entries, so the next pass reads only what is left. Passes repeat
@@ -19,6 +19,7 @@ import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import type { BeatOptions } from "../../beat/beat-options.ts";
 import { historyMsMax } from "../../beat/compactor.ts";
 import { cancelTask } from "../../broker/moves/cancel.ts";
+import { deleteRequest } from "../../broker/requests/remove-requests.ts";
 import { type StoredSchedule, schedulesIn } from "../../schedule/change-schedule.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -39,6 +40,7 @@ import { idOfTagEntry } from "../../task/tag-index.ts";
 import { requireTag } from "../../task/tags.ts";
 import { isolatedTask } from "../../worker/isolation/in-runner.ts";
 import { attemptHere } from "../../worker/run/strays.ts";
+import { refusedWithTag, requestsWithTag, type TaggedRequest } from "./erase-requests.ts";
 import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
 import {
   type EraseOptions,
@@ -100,6 +102,7 @@ class Erasure {
     const own = caller === undefined ? undefined : await readTask(this.#store, caller);
     this.#caller = own?.spec.parent?.root ?? own?.spec.parent?.id ?? caller;
     if (!dryRun) await this.#removeSchedules();
+    if (!dryRun) await this.#removeRequests();
     this.#begin = await currentRevision(this.#store);
     let end: number | undefined;
     for (let ms = POLL_MS_FIRST; !dryRun && (await this.#pass()); ms *= 2) {
@@ -133,6 +136,44 @@ class Erasure {
     for await (const { entries } of pagesOf(new PageReader(this.#store), SCHEDULES_RANGE)) {
       yield* schedulesIn(entries).filter(({ record }) => record.definition.tags?.includes(tag));
     }
+  }
+
+  /** A request that is carried out meanwhile makes its task before the erasure of tasks begins. */
+  async #removeRequests(): Promise<void> {
+    const { requests, revision } = await this.#requests();
+    const isSpared = ({ task, byUndo }: TaggedRequest) =>
+      byUndo || (task !== undefined && this.#whySpared(task, Infinity) !== undefined);
+    const wanted = requests.filter(
+      (request) => request.entry.createRevision <= revision && !isSpared(request),
+    );
+    const ids = new Set<string>();
+    const remove = async ({ entry, id, task }: TaggedRequest) => {
+      this.#options.signal?.throwIfAborted();
+      if ((await deleteRequest(this.#store, entry)) && !task) ids.add(id);
+    };
+    // Without its task, a signal would be refused, and kept as a failed task that lacks the tag.
+    await inLanes(
+      wanted.filter(({ isChange }) => isChange),
+      remove,
+      PAGE,
+    );
+    await inLanes(
+      wanted.filter(({ isChange }) => !isChange),
+      remove,
+      PAGE,
+    );
+    this.#report.removed += ids.size;
+  }
+
+  /** The tag's waiting requests, and a revision at which those from before the call had keys. */
+  async #requests(): Promise<{ requests: TaggedRequest[]; revision: Revision }> {
+    const { tag, signal } = this.#options;
+    const store = this.#store;
+    if (!store.inbox) return { requests: [], revision: 0 };
+    await store.inbox.requests?.takeIn();
+    const revision = await currentRevision(store);
+    const waiting = await requestsWithTag(store, tag, signal);
+    return { requests: [...waiting, ...(await refusedWithTag(store, tag))], revision };
   }
 
   /** Cancels and removes. Returns whether some task has yet to end. */
@@ -173,6 +214,8 @@ class Erasure {
   /** Reports what has the tag now. */
   async #survey(): Promise<void> {
     const { dryRun, tag } = this.#options;
+    // Requests are read first, so that none turns into a task unseen.
+    const requested = new Map((await this.#requests()).requests.map((each) => [each.id, each]));
     for await (const { entries } of pagesOf(new PageReader(this.#store), findingRange())) {
       const found = await findingsIn(this.#store, entries, ({ tags }) => tags?.includes(tag));
       for (const { id, task } of found) if (!task) this.#leave("task", id, "finding");
@@ -187,11 +230,16 @@ class Erasure {
         for (const id of unreadable) this.#leave("task", id, "unreadable");
         const calls = await this.#calls();
         for (const task of tasks) {
+          requested.delete(task.id);
           const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
           if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
           else this.#leave("task", task.id, why ?? "running");
         }
       }
+    }
+    for (const { id, byUndo } of requested.values()) {
+      if (dryRun && !byUndo) this.#report.removed += 1;
+      else this.#leave("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");
     }
   }
 
@@ -201,10 +249,13 @@ class Erasure {
   }
 
   /** Why a task must not even be cancelled. */
-  #whySpared({ id, spec, state, createRevision }: StoredTask): LeftReason | undefined {
+  #whySpared(
+    { id, spec, state, createRevision }: StoredTask,
+    begin = this.#begin,
+  ): LeftReason | undefined {
     if (spec.parent) return "other-workflow";
     if (id === this.#caller) return "caller";
-    const isNew = createRevision > this.#begin;
+    const isNew = createRevision > begin;
     const isDone = state?.state === "succeeded" || state?.state === "cancelled";
     if (spec.byUndo && (isNew || !isDone)) return "enqueued-by-undo";
     return isNew ? "new-arrival" : undefined;

@@ -25,7 +25,7 @@ export type LeftReason =
   | "other-workflow"
   | "unreadable";
 
-/** A task or schedule that still has the tag. */
+/** A task or schedule that still has the tag. A waiting request counts as its task. */
 export interface LeftItem {
   readonly kind: "task" | "schedule";
   /** The id of the task, or the name of the schedule. */
@@ -37,7 +37,7 @@ export interface LeftItem {
 
 /** The result of `app.erase`. */
 export interface EraseReport {
-  /** Whether no task or schedule has the tag any more. In a dry run: whether none has it now. */
+  /** Whether no task, request or schedule has the tag any more. In a dry run: whether none has it now. */
   readonly complete: boolean;
   /** Number of top-level tasks that this call has removed, or that a dry run would. */
   readonly removed: number;

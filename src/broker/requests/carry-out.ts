@@ -14,12 +14,14 @@ import { InvalidCommitError, StoreError } from "../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { parseRequestKey, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
+import { PRESUMES_TAGS } from "../../task/same-name.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import { requireStartable } from "../enqueue/signal-or-start.ts";
 import type { SpecFacts } from "../enqueue/spec.ts";
 import { cancelTask } from "../moves/cancel.ts";
 import { type SentSignal, sendSignal, signalOf } from "../moves/signal.ts";
 import { ConsumingStore } from "./consuming-store.ts";
+import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
 
@@ -35,6 +37,9 @@ export interface RequestDeps extends Runtime {
   requireAble?(): Promise<void>;
   readonly payloadBytesMax: number;
   readonly nextSequence: IdSource;
+  /** Whether this app's definition of a type has tags; `undefined` if it has no definition. */
+  hasTags?(name: string): boolean | undefined;
+  readonly noteProgress?: NoteProgress;
   /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
   noteSqlCall?(name: string, options: object): Promise<void>;
   /** Enqueues a checked task on a view of the store. */
@@ -132,6 +137,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
         if (mayPass(error)) throw error;
         await refuse(error);
       }
+      await deps.noteProgress?.(entry.key, at);
       if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
     };
     return { op, at, run, subjects: task?.claim ? [id, `${task.name}#${task.claim.key}`] : [id] };
@@ -157,7 +163,10 @@ async function perform(
     // The periods of a debounce and a throttle begin now; other times count from the call.
     const hasPeriod = task.claim !== undefined && task.claim.kind !== "unique";
     const createdAt = hasPeriod ? clock.now() : Math.min(request.at, clock.now());
-    const named = { ...task, options: { ...task.options, id: request.id } };
+    // Until the type is published, a process that lacks it must refuse what its workers might.
+    const presumes = deps.hasTags?.(task.name) ?? task.options.settings.byName !== undefined;
+    const settings = { ...task.options.settings, [PRESUMES_TAGS]: presumes };
+    const named = { ...task, options: { ...task.options, settings, id: request.id } };
     if (sent) requireStartable(task);
     const first = sent && { ...sent, starts: true as const };
     return (await deps.enqueue(store, named, { createdAt, sequence }, first)).id;

@@ -14,6 +14,7 @@ import { REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../../task/keys/request-keys
 import { encodeRecord } from "../../task/records/records.ts";
 import { carryOutRequests, type RequestDeps } from "./carry-out.ts";
 import { passLargeTransaction } from "./carry-out-ahead.ts";
+import { progressNotes } from "./progress.ts";
 
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
@@ -35,6 +36,7 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
 
 async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const { stored } = deps;
+  const inLine = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
   let busyUntil = 0;
   /** How many loops are carrying out requests, or taking them in. */
   let working = 0;
@@ -49,7 +51,7 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const carryOut = async () => {
     while (!signal.aborted) {
       busyUntil = deps.clock.monotonic() + BUSY_MS;
-      const revision = await work(() => carryOutRequests(deps, signal));
+      const revision = await work(() => carryOutRequests(inLine, signal));
       await untilRequest(stored, revision as Revision, signal);
     }
   };

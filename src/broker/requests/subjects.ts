@@ -17,7 +17,7 @@ import { joinedKey } from "../../task/keys/request-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { readRequest } from "./request-record.ts";
+import { readRequest, requestIn } from "./request-record.ts";
 
 /** The ids and the keys of claims that something concerns. */
 export interface Subjects {
@@ -45,7 +45,7 @@ export function subjectsOfRequest(entry: NewValue): Subjects {
     const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
     return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
   } catch {
-    const { id } = fieldsIn(entry.value);
+    const { id } = requestIn(entry.value);
     return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
   }
 }

@@ -8,6 +8,9 @@ export const REQUESTS_RANGE: KeyRange = prefixRange(REQUEST_PREFIX);
 /** Held by the process that carries out requests. */
 export const REQUEST_LEADER_KEY = "beat/requests";
 
+/** Where the work on old requests was last; see `broker/requests/progress.ts`. */
+export const REQUEST_PROGRESS_KEY = "beat/requests-progress";
+
 /** One key for each waiting request that would create the task with this id. */
 export function requestedRange(id: string): KeyRange {
   return prefixRange(`${REQUESTED_PREFIX}${id}#`);

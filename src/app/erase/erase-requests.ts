@@ -1,0 +1,79 @@
+/** Finds the calls of a tag that have committed, but have no task yet. */
+import { inLanes } from "../../base/async/lanes.ts";
+import { fieldsIn } from "../../base/values/json.ts";
+import { requestIn, tagsOfRequest } from "../../broker/requests/request-record.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { pagesOf } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { REFUSED_RANGE } from "../../task/keys/keyspace.ts";
+import { isId } from "../../task/keys/names.ts";
+import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
+import { joinedId } from "../../task/read/requested-task.ts";
+import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+
+const PAGE = 96;
+const NO_VALUE = new Uint8Array();
+
+/** A waiting request of the tag. */
+export interface TaggedRequest {
+  /** Its entry, without the value. */
+  readonly entry: Entry;
+  /** The id of its task, and that task if it exists and has the tag. */
+  readonly id: string;
+  readonly task: StoredTask | undefined;
+  /** It is a signal or a cancel. */
+  readonly isChange: boolean;
+  /** An undo has left it, or the request that will create its task. */
+  readonly byUndo: boolean;
+}
+
+/**
+ * The requests that are taken in and have the tag, in order. A signal or a cancel has the tags of
+ * its task, or of the request that will create that.
+ */
+export async function requestsWithTag(
+  store: Store,
+  tag: string,
+  signal: AbortSignal | undefined,
+): Promise<TaggedRequest[]> {
+  const found: TaggedRequest[] = [];
+  const coming = new Map<string, TaggedRequest>();
+  const read = async (entry: Entry) => {
+    const record = requestIn(entry.value);
+    const isChange = record.op === "signal" || record.op === "cancel";
+    const hasTag = tagsOfRequest(record)?.includes(tag) ?? false;
+    if (!isId(record.id) || !(hasTag || isChange)) return [];
+    const id = await joinedId(store, record.id);
+    const { task } = await readRecords(store, id);
+    return [{ entry, id, task, isChange, hasTag, byUndo: record.task?.byUndo === true }];
+  };
+  for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE })) {
+    signal?.throwIfAborted();
+    for (const { hasTag, ...each } of (await inLanes(page.entries, read, PAGE)).flat()) {
+      const { id, entry, isChange } = each;
+      const task = each.task?.spec.tags?.includes(tag) ? each.task : undefined;
+      const creator = isChange && !each.task ? coming.get(id) : undefined;
+      if (!hasTag && !task && !creator) continue;
+      const byUndo = creator?.byUndo ?? each.byUndo;
+      const request = { ...each, entry: { ...entry, value: NO_VALUE }, task, byUndo };
+      if (!isChange) coming.set(id, request);
+      found.push(request);
+    }
+  }
+  return found;
+}
+
+/** The deposits with the tag whose ids were taken. The Beat would make them failed tasks. */
+export async function refusedWithTag(store: Store, tag: string): Promise<TaggedRequest[]> {
+  const found: TaggedRequest[] = [];
+  for await (const { entries } of pagesOf(new PageReader(store), REFUSED_RANGE, { limit: PAGE })) {
+    for (const entry of entries) {
+      const { id, tags, byUndo } = fieldsIn(entry.value);
+      if (!isId(id) || !Array.isArray(tags) || !tags.includes(tag)) continue;
+      const { task } = await readRecords(store, id);
+      const own = task?.spec.tags?.includes(tag) ? task : undefined;
+      found.push({ entry, id, task: own, isChange: false, byUndo: byUndo === 1 });
+    }
+  }
+  return found;
+}

@@ -1,0 +1,40 @@
+/** Deletes waiting requests without carrying them out. That needs no codec. */
+import { inLanes } from "../../base/async/lanes.ts";
+import { REQUEST_PREFIX } from "../../store/inbox.ts";
+import { del, keyUnchanged } from "../../store/part.ts";
+import { prefixRange } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { parseRequestKey, requestedRange } from "../../task/keys/request-keys.ts";
+
+/** Also takes a refused deposit. Returns false if it was carried out first. */
+export async function deleteRequest(store: Store, { key, modRevision }: Entry): Promise<boolean> {
+  const keys = key.startsWith(REQUEST_PREFIX) ? [key, parseRequestKey(key).marker] : [key];
+  const writes = keys.map((each) => del(each));
+  const [result] = await store.commit([{ guards: [keyUnchanged(key, modRevision)], writes }]);
+  return result?.applied === true;
+}
+
+/**
+ * Deletes the requests that would create the task `id`, or the one that `request/{place}` names.
+ * Returns whether there was any.
+ */
+export async function removeRequests(store: Store, id: string): Promise<boolean> {
+  const requests = store.inbox?.requests;
+  if (!requests?.isUsed) return false;
+  if (!id.startsWith(REQUEST_PREFIX)) {
+    const found = await requests.search({ ids: [id], names: [], texts: [] });
+    if (found?.some(({ stored }) => !stored) ?? true) await requests.takeIn();
+  }
+  const markers = requestedRange(id);
+  const places = (await store.range(markers)).entries.map(
+    ({ key }) => REQUEST_PREFIX + key.slice(markers.start.length),
+  );
+  const deleted = await inLanes(
+    id.startsWith(REQUEST_PREFIX) ? [id, ...places] : places,
+    async (place) => {
+      const [request] = (await store.range(prefixRange(`${place}#`))).entries;
+      return request !== undefined && deleteRequest(store, request);
+    },
+  );
+  return deleted.includes(true);
+}

@@ -1,0 +1,37 @@
+import { counted } from "../base/text/counted.ts";
+import { ageText } from "../base/time/duration.ts";
+import { movingFrom, STUCK_MS } from "../broker/requests/progress.ts";
+import { requestIn } from "../broker/requests/request-record.ts";
+import { REQUEST_PREFIX } from "../store/inbox.ts";
+import { isId } from "../task/keys/names.ts";
+import { parseRequestKey, REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../task/keys/request-keys.ts";
+import { error, type Finding, type Scene } from "./finding.ts";
+
+/** Most requests that are examined, the oldest first. */
+const REQUESTS_MAX = 10;
+
+/** Requests from transactions that have made no progress for a minute. */
+export async function checkStuckRequests({ store, now }: Scene): Promise<Finding[]> {
+  const requests = store.inbox?.requests;
+  if (!requests || !(await requests.isWaiting())) return [];
+  const first = () => store.range(REQUESTS_RANGE, { limit: REQUESTS_MAX });
+  let [page, leader] = await Promise.all([first(), store.get(REQUEST_LEADER_KEY)]);
+  // A leader takes requests in itself. A store that cannot be written to is another finding.
+  if (!leader && !page.entries[0]) page = await requests.takeIn().then(first, () => page);
+  if (!page.entries[0]) return [];
+  const moving = await movingFrom(store, now);
+  const stuck = page.entries
+    .filter(({ key }) => moving === undefined || key < moving)
+    .map(({ key, value }) => ({ ...requestIn(value), key }))
+    .filter(({ at }) => now - Number(at) >= STUCK_MS);
+  if (!stuck[0]) return [];
+  const { key, op, id, at = now } = stuck[0];
+  const count = `${page.more ? "at least " : ""}${counted(stuck.length, "request")}`;
+  const message =
+    `${count} from committed transactions made no progress. The first, ${op} for task ` +
+    `${isId(id) ? id : "unknown"}, was made ${ageText(now - at)} ago`;
+  const cure = leader ? "Check the workers' logs, and the keys of their codec" : "Start a worker";
+  const name = REQUEST_PREFIX + parseRequestKey(key).place;
+  const advice = `${cure}. Or give up that request: etask tasks remove ${name}`;
+  return [{ ...error("request-stuck", message, advice), key: "requests", since: new Date(at) }];
+}
