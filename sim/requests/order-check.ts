@@ -57,7 +57,8 @@ function codeOf(answer: Answer): string | undefined {
 
 /** Whether a request has the id or the key of a call, or cancels the task that the call joins. */
 function precedes(journal: Journal, request: Call, call: Call, task: string): boolean {
-  if (request.key !== undefined && request.key === call.key) return request.name === call.name;
+  const hasKey = request.key !== undefined && !request.isInvalid && !call.isInvalid;
+  if (hasKey && request.key === call.key) return true;
   if (request.op === "cancel" && journal.taskOf(request.id) === task) return true;
   return call.id !== undefined && request.id === call.id;
 }

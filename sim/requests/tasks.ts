@@ -41,6 +41,8 @@ export interface Call extends Order {
   /** Also the id that it has returned. */
   id?: string | undefined;
   isRequest?: boolean;
+  /** It comes from SQL with an invalid option, so it concerns no claim. */
+  isInvalid?: boolean;
   /** Its request is gone from the store. */
   isConsumed?: boolean;
   /** Its caller was told that nothing was written. */

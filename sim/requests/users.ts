@@ -141,7 +141,8 @@ export class Users {
     const { op, name, number } = call;
     const payload = payloadOf(call);
     // SQL does not check the fields of `retry`.
-    const mistake = this.#chance.happens(0.05) && { retry: { attempts: "many" } };
+    call.isInvalid = this.#chance.happens(0.05) && name !== undefined;
+    const mistake = call.isInvalid && { retry: { attempts: "many" } };
     const options = name ? { ...optionsByName(call), ...mistake } : { reason: `${number}` };
     const hasSignal = op === "signal" || op === "signalOrStart";
     const sql = { ...(name && { input: payload }), ...(hasSignal && { value: payload }) };
