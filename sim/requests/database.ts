@@ -50,8 +50,6 @@ export interface Bounds {
   readonly large: number;
 }
 
-type Waiting = WaitingRequest & { readonly subject: string };
-
 /** The keys of so many requests fit one part. */
 const INTAKE_MAX = 16;
 const EMPTY = new Uint8Array();
@@ -101,7 +99,7 @@ export class Database {
   /** What a transaction sees at some keys. */
   read(tx: Transaction, keys: readonly string[]): NewValue[] {
     const deposits = [...this.#deposits, ...tx.deposits].sort(byRefusedKey);
-    const isRead = ({ subject }: Waiting) => keys.includes(taskKey(subject, "spec"));
+    const isRead = ({ value }: WaitingRequest) => keys.includes(taskKey(idIn(value), "spec"));
     return keys.flatMap((key) => {
       if (key === REQUEST_PREFIX) {
         return tx.requests.length > 0 || this.waiting().some(isRead) ? { key, value: EMPTY } : [];
@@ -112,33 +110,32 @@ export class Database {
   }
 
   /** The committed requests that are left: those with keys, and then the rows. */
-  waiting(): Waiting[] {
+  waiting(): WaitingRequest[] {
     const { entries } = this.#storage.range(REQUESTS_RANGE, {});
     const stored = entries.map(({ key, value, modRevision: revision }) => {
-      const [, , transaction = "", subject = ""] = key.split(/[.#]/);
+      const [, , transaction = ""] = key.split(/[.#]/);
       return {
         number: `${rowNumberIn(key)}`,
         transaction,
-        subject,
         value,
         stored: { key, revision },
       };
     });
-    const rows = this.#requests.map(({ number, xid, subject, value }) => {
-      return { number: `${number}`, transaction: `${xid}`, subject, value, stored: undefined };
+    const rows = this.#requests.map(({ number, xid, value }) => {
+      return { number: `${number}`, transaction: `${xid}`, value, stored: undefined };
     });
     return [...stored, ...rows];
   }
 
-  search({ ids, names, texts }: RequestFilter): Waiting[] | undefined {
+  search({ ids, names, texts }: RequestFilter): WaitingRequest[] | undefined {
     const found = this.waiting().filter(({ value }) => {
       const has = (text: string) => Buffer.from(value).includes(text);
-      return ids.includes(String(fieldsIn(value).id)) || (names.some(has) && texts.some(has));
+      return ids.includes(idIn(value)) || (names.some(has) && texts.some(has));
     });
     return found.length > this.#bounds.found ? undefined : found;
   }
 
-  behindLarge(skipped: readonly string[]): Waiting[] {
+  behindLarge(skipped: readonly string[]): WaitingRequest[] {
     const byNumber = this.waiting().sort((a, b) => Number(a.number) - Number(b.number));
     const all = [...groupBy(byNumber, ({ transaction }) => transaction)];
     const large = all.findIndex(([, { length }]) => length > this.#bounds.large);
@@ -202,6 +199,10 @@ export class Database {
 /** The number of the row from which the key of a request comes. */
 export function rowNumberIn(key: string): number {
   return Number(key.split(".")[1]);
+}
+
+function idIn(request: Uint8Array): string {
+  return String(fieldsIn(request).id);
 }
 
 function byRefusedKey(one: Deposit, other: Deposit): number {

@@ -94,6 +94,21 @@ test("a later transaction does not pass a committed request for its id", async (
   expect(await shop.app.tasks.handle("x").result(SOON)).toBe("first");
 });
 
+test.each(["a row", "an entry"])("nor does it pass a committed cancel that is %s", async (form) => {
+  await using shop = await open();
+  await shop.client.query("begin");
+  await shop.app.tasks.cancel("x", { tx: shop.client });
+  await shop.client.query("commit");
+  if (form === "an entry") await shop.app.store.inbox?.requests?.takeIn();
+  await shop.client.query("begin");
+  await shop.sync.delay("later", { id: "x", tx: shop.client });
+  await shop.client.query("commit");
+  // Carries out what waits for the id, before a worker could end the task.
+  await shop.sync.delay("last", { id: "x" });
+  await shop.app.createWorker().start();
+  expect(await shop.app.tasks.handle("x").result(SOON)).toBe("later");
+});
+
 test("behind a request that is stuck, a call fails and writes nothing, but a cancel goes ahead", async () => {
   let isDown = false;
   const codec: Codec = {

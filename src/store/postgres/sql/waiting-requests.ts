@@ -17,6 +17,9 @@ const LARGE = 500;
 
 const { start, end } = prefixRange(REQUEST_PREFIX);
 const IS_REQUEST = `key >= '${start}' and key < '${end}'`;
+const HEAD = "encode(substr(value, 1, 400), 'escape')";
+/** The id of the task that a request is for. */
+const ID = `split_part(split_part(${HEAD}, '"id":', 2), '"', 2)`;
 
 /** Whether the table has ever had a row: the two indexes never shrink to their first pages. */
 export function isUsedSql(s: string): string {
@@ -29,19 +32,23 @@ export function hasEntriesSql(s: string): string {
 }
 
 /**
- * Whether a request waits that would create one of the tasks whose specs are in a JSON list of
- * keys. A serializable transaction skips the table: two that read and write it would conflict.
+ * Whether a request waits for one of the tasks whose specs are in a JSON list of keys. A
+ * serializable transaction scans nothing: two that read and write the table would conflict.
  */
 export function isRequestedSql(s: string, keys: string): string {
-  const ids = `select substring(key from '^task/(.*)#spec$') as id
-    from json_array_elements_text(${keys}) key`;
+  const ids = `select substring(spec from '^task/(.*)#spec$') as id
+    from json_array_elements_text(${keys}) specs(spec)`;
   const marker = (end: string) => `convert_to('${REQUESTED_PREFIX}' || id || '${end}', 'UTF8')`;
   const isListed = `exists (select from ${s}.entries e
     where e.key >= ${marker("#")} and e.key < ${marker("$")} offset 0)`;
+  // A signal or a cancel has no subject, so its key ends with "#".
+  const isChanged = `exists (select from ${s}.entries where ${IS_REQUEST}
+    and case when substr(key, length(key)) = '#' then ${ID} in (${ids}) end)`;
   return `case when (${isUsedSql(s)}) is not true then false
     when exists (select from (${ids}) i where ${isListed}) then true
     when current_setting('transaction_isolation') = 'serializable' then false
-    else exists (select from ${s}.requests where subject in (${ids})) end`;
+    else ${isChanged} or exists (select from ${s}.requests
+      where coalesce(nullif(subject, ''), ${ID}) in (${ids})) end`;
 }
 
 function waitingSql(s: string): string {
@@ -65,14 +72,12 @@ function answerSql(s: string, found: string): string {
 
 /** The requests that match a `RequestFilter`, whose three lists are the parameters. */
 export function searchSql(s: string): string {
-  const head = "encode(substr(value, 1, 400), 'escape')";
-  const id = `split_part(split_part(${head}, '"id":', 2), '"', 2)`;
   const has = (list: string) =>
     `exists (select from unnest(${list}::bytea[]) text where position(text in value) > 0)`;
   return answerSql(
     s,
     `select * from (${waitingSql(s)}) w
-      where coalesce(nullif(subject, ''), ${id}) in (select encode(unnest($1::bytea[]), 'escape'))
+      where coalesce(nullif(subject, ''), ${ID}) in (select encode(unnest($1::bytea[]), 'escape'))
         or case when cardinality($2::bytea[]) = 0 then false when ${has("$2")} then ${has("$3")} end
       limit ${FOUND_MAX + 1}`,
   );
