@@ -7,9 +7,10 @@
  *
  * While it works through a backlog, it also looks for transactions that wait behind a large one.
  */
+import { onAbort } from "../../base/async/aborted.ts";
 import { pause, runLoop } from "../../base/async/loop.ts";
 import { standForElection } from "../../coordination/election.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Revision } from "../../store/store.ts";
 import { REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { carryOutRequests, type RequestDeps } from "./carry-out.ts";
@@ -19,6 +20,8 @@ import { progressNotes } from "./progress.ts";
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
 const BUSY_MS = 60_000;
+/** In case a watch has fallen silent, the requests are read again after this long. */
+const REREAD_MS = 60_000;
 /** Each look for such transactions scans all waiting requests. */
 const PASS_MS = 300;
 
@@ -28,8 +31,10 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
   const value = () => encodeRecord({ id: deps.random.hex(8) });
   const election = { key: REQUEST_LEADER_KEY, value, ttlMs: LEASE_MS };
   return runLoop("requests", deps, signal, async () => {
-    const { entries, revision } = await stored.range(REQUESTS_RANGE, { limit: 1 });
-    if (entries.length === 0) await untilRequest(stored, revision, signal);
+    while (!signal.aborted) {
+      const { entries, revision } = await stored.range(REQUESTS_RANGE, { limit: 1 });
+      if (entries.length > 0 || (await untilRequest(deps, revision, signal))) break;
+    }
     await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, ends));
   });
 }
@@ -37,7 +42,7 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
 async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const { stored } = deps;
   const inLine = { ...deps, noteProgress: progressNotes(stored, deps.clock) };
-  let busyUntil = 0;
+  let busyUntil = deps.clock.monotonic() + BUSY_MS;
   /** How many loops are carrying out requests, or taking them in. */
   let working = 0;
   const work = async <T>(act: () => Promise<T> | undefined) => {
@@ -50,9 +55,10 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   };
   const carryOut = async () => {
     while (!signal.aborted) {
-      busyUntil = deps.clock.monotonic() + BUSY_MS;
       const revision = await work(() => carryOutRequests(inLine, signal));
-      await untilRequest(stored, revision as Revision, signal);
+      if (await untilRequest(deps, revision as Revision, signal)) {
+        busyUntil = deps.clock.monotonic() + BUSY_MS;
+      }
     }
   };
   const pass = async () => {
@@ -72,8 +78,19 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
 }
 
-async function untilRequest(store: Store, after: Revision, signal: AbortSignal): Promise<void> {
-  for await (const { events } of store.watch(REQUESTS_RANGE, { after, signal })) {
-    if (events.some(({ type }) => type === "put")) return;
+/** Returns false if no request has come within {@link REREAD_MS}. */
+async function untilRequest(deps: RequestDeps, after: Revision, ends: AbortSignal) {
+  const round = new AbortController();
+  const cancel = deps.clock.after(REREAD_MS, () => round.abort());
+  const forget = onAbort(ends, () => round.abort());
+  try {
+    const { signal } = round;
+    for await (const { events } of deps.stored.watch(REQUESTS_RANGE, { after, signal })) {
+      if (events.some(({ type }) => type === "put")) return true;
+    }
+    return false;
+  } finally {
+    cancel();
+    forget();
   }
 }
