@@ -204,8 +204,8 @@ export class App implements AsyncDisposable {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) before anything is changed.
    */
   erase(options: EraseOptions): Promise<EraseReport> {
-    const { clock } = this.services;
-    return erase(this.store, { clock, beat: this.#plan.beat }, options);
+    const { clock, writes } = this.services;
+    return erase(writes.through(this.store), { clock, beat: this.#plan.beat }, options);
   }
 
   /** This app's workers in this process that have not stopped. */

@@ -40,7 +40,7 @@ import {
   retryMany,
 } from "../broker/retry/retry-many.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
-import { whyOf } from "../broker/why/why.ts";
+import { findWhy } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type {
   CancelOptions,
@@ -57,7 +57,6 @@ import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
-import { TaskNotFoundError } from "../task/failure.ts";
 import type { IfRevision } from "../task/if-revision.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
 import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/log.ts";
@@ -80,8 +79,8 @@ import {
 import { pagingOf, queryTasks } from "../task/query/query.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { findTask, findTaskAt } from "../task/read/find-task.ts";
 import type { Page } from "../task/read/page.ts";
-import { requestedIdSoon, withRequested } from "../task/read/requested-task.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
@@ -222,15 +221,7 @@ export class Tasks {
   /** One task with all details, or `undefined` if it does not exist. */
   async get(id: string, options: AtOption = {}): Promise<TaskView | undefined> {
     requireKnownKeys("get", options, ["at"]);
-    const store = storeAsOf(this.#services.store, this.#services.clock, options.at);
-    let task = await readTask(store, requireId(id));
-    if (!task && store.inbox?.requests && options.at === undefined) {
-      const found = await requestedIdSoon(store, this.#services.clock, id).catch((error) => {
-        if (error instanceof TaskNotFoundError) return id;
-        throw error;
-      });
-      task = await readTask(store, found);
-    }
+    const { value: task } = await findTaskAt(this.#services, id, readTask, options);
     return task && !isBeingRemoved(task) ? viewOf(task) : undefined;
   }
 
@@ -241,18 +232,13 @@ export class Tasks {
    */
   async why(id: string, ...extra: []): Promise<TaskWhy> {
     requireNoOptions("why", extra);
-    return withRequested(this.#services, requireId(id), (found) =>
-      whyOf(this.#services.store, this.#services.clock, found),
-    );
+    return findWhy(this.#services, id);
   }
 
   /** A task with all of its steps and their steps, or `undefined` if it does not exist. */
   async tree(id: string, options: AtOption = {}): Promise<WholeTree | undefined> {
     requireKnownKeys("tree", options, ["at"]);
-    return readTree(
-      storeAsOf(this.#services.store, this.#services.clock, options.at),
-      requireId(id),
-    );
+    return (await findTaskAt(this.#services, id, readTree, options)).value;
   }
 
   /**
@@ -291,8 +277,9 @@ export class Tasks {
   }
 
   /** The log of a task, as far as it is kept. */
-  log(id: string, options?: LogOptions): Promise<LogPage> {
-    return readLog(this.#services.store, requireId(id), options);
+  async log(id: string, options?: LogOptions): Promise<LogPage> {
+    const read = (store: Store, found: string) => readLog(store, found, options);
+    return (await findTask(this.#services, id, read)).value;
   }
 
   /** Yields the log of a task, then new lines until the task has ended. */
@@ -300,10 +287,7 @@ export class Tasks {
     requireKnownKeys("followLog", options, ["after", "signal"]);
     const after = requireInteger("after", options.after ?? -1, -1, Number.MAX_SAFE_INTEGER);
     const { signal } = options;
-    const lines = followLog(this.#services.store, this.#services.parts.waiters, requireId(id), {
-      after,
-      signal,
-    });
+    const lines = followLog(this.#services.parts, id, { after, signal });
     yield* awaited(lines, signal);
   }
 
@@ -319,7 +303,8 @@ export class Tasks {
   /** The names of the streams that a task has written, sorted. @throws TaskNotFoundError */
   async streams(id: string, ...extra: []): Promise<string[]> {
     requireNoOptions("streams", extra);
-    return readStreamNames(this.#services.parts.streams.store, requireId(id));
+    const { parts, clock } = this.#services;
+    return readStreamNames({ store: parts.streams.store, clock }, id);
   }
 
   /** Failed tasks with their reasons, by queue and with the oldest failure first. */

@@ -1,5 +1,6 @@
 import { Attendance, type OwnWorker } from "../backend/attendance.ts";
 import { BackendHandle, type HandleFacts, type HandleParts } from "../backend/backend-handle.ts";
+import { OwnWrites } from "../backend/own-writes.ts";
 import { StreamWatch } from "../backend/stream-watch.ts";
 import { Waiters } from "../backend/waiters.ts";
 import type { Runtime } from "../base/async/loop.ts";
@@ -47,9 +48,13 @@ export class TaskServices {
   readonly consumer: Consumer;
   readonly byName: CallsByName;
   readonly parts: HandleParts;
+  /** What was written through `store` and `writer`. Reads of tasks are never older. */
+  readonly writes: OwnWrites = new OwnWrites();
 
-  constructor(store: Store, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
-    const { registry = new Registry([]), middleware, begin, writer = store } = options;
+  constructor(given: Store, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
+    const { registry = new Registry([]), middleware, begin } = options;
+    const store = this.writes.through(given);
+    const writer = this.writes.through(options.writer ?? given);
     this.store = store;
     this.writer = writer;
     this.clock = runtime.clock;
@@ -69,9 +74,10 @@ export class TaskServices {
     this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry, order);
     this.consumer = new Consumer(writer, runtime, bytesMax);
     const { control = this.editor, workers = () => [] } = options;
-    const { coder = new Coder(undefined, runtime.clock), stored = store } = options.codec ?? {};
+    const { coder = new Coder(undefined, runtime.clock) } = options.codec ?? {};
+    const stored = this.writes.through(options.codec?.stored ?? given);
+    const waiters = new Waiters(stored, runtime, this.writes);
     this.byName = new CallsByName(stored, runtime.clock, coder.encodes);
-    const waiters = new Waiters(stored, runtime);
     const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);
     const streams = new StreamWatch(stored, runtime);
     this.parts = {

@@ -29,7 +29,7 @@ import {
 } from "../task/failure.ts";
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
-import { requestedId, requestedIdSoon } from "../task/read/requested-task.ts";
+import { type Found, findTask, isOpen, notFound, type Patience } from "../task/read/find-task.ts";
 import {
   isBeingRemoved,
   joinTask,
@@ -154,8 +154,8 @@ export class BackendHandle implements TaskHandle {
     const backend = this.#backend();
     backend.attendance.begin();
     try {
-      if (backend.store.inbox) await this.#arrived(backend.store, signal);
-      const ended = await backend.waiters.wait(this.id, this.#openAt, signal);
+      const seenAt = backend.store.inbox ? await this.#arrived(backend, signal) : 0;
+      const ended = await backend.waiters.wait(this.id, this.#openAt, signal, seenAt);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
     } catch (error) {
@@ -166,8 +166,7 @@ export class BackendHandle implements TaskHandle {
 
   async state(...extra: []): Promise<TaskView> {
     requireNoOptions("state", extra);
-    const read = ({ store }: HandleParts) => readTask(store, this.id);
-    const task = await this.#use(read, (undecided) => undecided);
+    const task = await this.#read(readTask, (undecided) => undecided);
     if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(this.id);
     return viewOf(task);
   }
@@ -188,7 +187,7 @@ export class BackendHandle implements TaskHandle {
     watched.push(id);
     attendance.begin();
     try {
-      if (store.inbox) await handle.#arrived(store, signal);
+      if (store.inbox) await handle.#arrived(backend, signal);
       for await (const task of awaited(watchTask(store, handle.id, signal), signal)) {
         yield task;
         if (task.state && isFinal(task.state.state)) return;
@@ -203,8 +202,8 @@ export class BackendHandle implements TaskHandle {
   }
 
   log(options?: LogOptions): Promise<LogPage> {
-    const read = ({ store }: HandleParts) => readLog(store, this.id, options);
-    return this.#use(read, () => read(this.#backend()));
+    const read = (store: Store, id: string) => readLog(store, id, options);
+    return this.#read(read, () => read(this.#backend().store, this.id));
   }
 
   stream(stream: TaskStream | string, options: StreamOptions = {}): StreamReader<never> {
@@ -217,7 +216,7 @@ export class BackendHandle implements TaskHandle {
     backend.attendance.begin();
     let events: StreamEvents | undefined;
     try {
-      if (backend.store.inbox) await this.#arrived(backend.store, options.signal);
+      if (backend.store.inbox) await this.#arrived(backend, options.signal);
       events = streamEvents(backend, this.id, name, options);
       for (let next = await events.next(); ; next = await events.next()) {
         if (next.done) return next.value;
@@ -302,83 +301,111 @@ export class BackendHandle implements TaskHandle {
     return Object.assign(next, { warnings });
   }
 
-  /** `meanwhile` answers while the task's transaction is open. To wait could be a deadlock. */
-  async #use<T>(
+  /** Reads the task. `meanwhile` answers while its transaction is open. */
+  #read<T>(read: Read<T>, meanwhile: (undecided: StoredTask) => T | Promise<T>): Promise<T> {
+    return this.#onceDecided(meanwhile, async (backend) => {
+      const found = await this.#find(backend, read, "briefly");
+      // What has ended is the run before the one that this handle stands for.
+      const isAhead = found.isRequested && (!found.value || this.#fromRequest === "yes");
+      if (isAhead && !(await isOpen(backend.store, found.id))) throw notFound(found);
+      await this.#requireOwn(backend.store, found.isRequested, undefined);
+      return found.value;
+    });
+  }
+
+  /** Changes the task. That needs no wait, because the call carries out earlier requests itself. */
+  #use<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
+    return this.#onceDecided(undefined, async (backend) => {
+      if (!backend.store.inbox) return use(backend);
+      const isNew = this.#fromRequest === "yes";
+      const found = isNew ? await this.#find(backend, stateRevision, "never") : undefined;
+      await this.#requireOwn(backend.store, found?.isRequested === true, undefined);
+      return use(backend);
+    });
+  }
+
+  /** Never waits for the task's transaction, because that could be a deadlock. */
+  async #onceDecided<T>(
+    meanwhile: ((undecided: StoredTask) => T | Promise<T>) | undefined,
     use: (backend: HandleParts) => Promise<T>,
-    meanwhile?: (undecided: StoredTask) => T | Promise<T>,
   ): Promise<T> {
     const backend = this.#backend();
+    const { store } = backend;
     try {
-      if (backend.store.inbox) {
-        const undecided = await undecidedTask(backend.store, this.id);
+      if (store.inbox) {
+        const undecided = await undecidedTask(store, this.id);
         if (undecided && meanwhile) return await meanwhile(undecided);
-        if (undecided) throw new TaskNotFoundError(this.id, STILL_OPEN);
-        await this.#findSoon(backend);
-        await this.#arrived(backend.store, undefined);
+        const request =
+          this.#fromRequest === "yes" && store.inbox.pending(REQUEST_PREFIX + this.id);
+        if (undecided || (request && (await request.isOpen()))) {
+          throw new TaskNotFoundError(this.id, STILL_OPEN);
+        }
       }
       return await use(backend);
     } catch (error) {
       if (!this.#hasMoved(backend, error)) throw error;
-      return this.#use(use, meanwhile);
+      return this.#onceDecided(meanwhile, use);
     }
   }
 
-  /** Waits for the end of the task's transaction, if it has one, and checks what came of it. */
-  async #arrived(store: Store, signal: AbortSignal | undefined): Promise<void> {
+  /**
+   * Waits for the end of the task's transaction and for its requests, and checks what came of them.
+   * Returns the revision of its state, if that was read.
+   */
+  async #arrived(backend: HandleParts, signal: AbortSignal | undefined): Promise<Revision> {
+    const { store, clock } = backend;
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
-    const { clock } = this.#backend();
     const signals = signal ? [signal] : [];
-    while (this.#fromRequest !== "no") {
-      const found = this.#find(store, () => requestedId(store, clock, this.id, signal));
+    const requests = store.inbox?.requests;
+    let found: Found<Revision> | undefined;
+    while (!found && requests && (requests.isUsed || this.#fromRequest !== "no")) {
+      const finding = this.#find(backend, stateRevision, signal ?? new AbortController().signal);
       holdProcess();
-      await within(found, { signals })
+      found = await within(finding, { signals })
         .catch((error: unknown) => {
           if (!isUnavailable(error)) throw error;
-          return within(new Promise(() => {}), { ms: OUTAGE_PAUSE_MS, clock, signals });
+          return within(new Promise<never>(() => {}), { ms: OUTAGE_PAUSE_MS, clock, signals });
         })
         .finally(releaseProcess);
       signal?.throwIfAborted();
     }
-    const { id } = this;
-    const call = this.#deposited;
-    if (call === undefined) return;
-    // An outage is for the caller to report, or to wait out.
-    const read = store.get(taskKey(id, "spec")).catch(() => null);
-    const there = await within(read, { signals });
-    signal?.throwIfAborted();
-    if (there === undefined) throw new TaskNotFoundError(id, ROLLED_BACK);
-    if (there === null) return;
-    await requireSameName(store, call, there);
-    this.#deposited = undefined;
-  }
-
-  async #findSoon({ store, clock }: HandleParts): Promise<void> {
-    if (this.#fromRequest === "no") return;
-    if (
-      this.#fromRequest === "yes" &&
-      (await store.inbox?.pending(REQUEST_PREFIX + this.id)?.isOpen())
-    ) {
-      throw new TaskNotFoundError(this.id, STILL_OPEN);
-    }
-    await this.#find(store, () => requestedIdSoon(store, clock, this.id));
+    await this.#requireOwn(store, false, signal);
+    return found?.value ?? 0;
   }
 
   /** Takes the id of the task to which a request has led. */
-  async #find(store: Store, requested: () => Promise<string>): Promise<void> {
-    const isUnknown = async () =>
-      this.#fromRequest === "yes" || !(await store.get(taskKey(this.id, "spec")));
-    if (store.inbox?.requests && (await isUnknown())) {
-      const id = await requested();
-      if (id !== this.id) this.#deposited = undefined;
-      this.id = id;
-    }
-    this.#fromRequest = "no";
+  async #find<T>(backend: HandleParts, read: Read<T>, patience: Patience): Promise<Found<T>> {
+    const found = await findTask(backend, this.id, read, patience);
+    if (found.id !== this.id) this.#deposited = undefined;
+    this.id = found.id;
+    if (!found.isRequested) this.#fromRequest = "no";
+    return found;
+  }
+
+  /** Checks that a task from a transaction exists, or is still to come, and is not another one. */
+  async #requireOwn(store: Store, isRequested: boolean, signal: AbortSignal | undefined) {
+    const call = this.#deposited;
+    if (call === undefined) return;
+    // An outage is for the caller to report, or to wait out.
+    const read = store.get(taskKey(this.id, "spec")).catch(() => null);
+    const there = await within(read, { signals: signal ? [signal] : [] });
+    signal?.throwIfAborted();
+    if (there === undefined && !isRequested) throw new TaskNotFoundError(this.id, ROLLED_BACK);
+    if (!there) return;
+    await requireSameName(store, call, there);
+    if (!isRequested) this.#deposited = undefined;
   }
 
   /** Whether a call failed only because its app closed, and another app can repeat it. */
   #hasMoved(from: HandleParts, error: unknown): boolean {
     return error instanceof StoreClosedError && error.applied === "no" && from !== this.#backend();
   }
+}
+
+type Read<T> = (store: Store, id: string) => Promise<T>;
+
+async function stateRevision(store: Store, id: string): Promise<Revision> {
+  return (await store.get(taskKey(id, "state")))?.modRevision ?? 0;
 }
 
 /** Decodes only now, because the watch of the waiters sees the ends of all tasks. */

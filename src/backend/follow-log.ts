@@ -1,8 +1,9 @@
 import { onAbort } from "../base/async/aborted.ts";
-import type { Store } from "../store/store.ts";
+import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { logRange } from "../task/keys/log-keys.ts";
 import { type LogLine, type LogPage, readLog } from "../task/log.ts";
+import { type FindDeps, findTask } from "../task/read/find-task.ts";
 import type { Waiters } from "./waiters.ts";
 
 /**
@@ -11,11 +12,18 @@ import type { Waiters } from "./waiters.ts";
  * the numbers.
  */
 export async function* followLog(
-  store: Store,
-  waiters: Waiters,
-  id: string,
+  deps: FindDeps & { readonly waiters: Waiters },
+  given: string,
   { after, signal }: { readonly after: number; readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<LogLine, void> {
+  const { store, waiters } = deps;
+  const patience = signal ?? new AbortController().signal;
+  const found = await findTask(deps, given, logRevision, patience).catch((error: unknown) => {
+    if (error !== signal?.reason) throw error;
+  });
+  if (!found) return;
+  const { id } = found;
+  let from: Revision | undefined = found.value;
   let last = after;
   const rest = function* ({ lines }: LogPage): Generator<LogLine, void> {
     for (const line of lines) {
@@ -26,12 +34,13 @@ export async function* followLog(
   const ended = new AbortController();
   const over = new AbortController();
   const forget = signal && onAbort(signal, () => over.abort());
-  const end = waiters.wait(id, undefined, over.signal).finally(() => ended.abort());
+  const end = waiters.wait(id, undefined, over.signal, from).finally(() => ended.abort());
   // A failed wait also ends the loop, and its error is handled below.
   end.catch(() => {});
   try {
     while (!ended.signal.aborted) {
-      const changes = changesOf(store, id, ended.signal);
+      const changes = changesOf(store, id, from ?? (await logRevision(store, id)), ended.signal);
+      from = undefined;
       for await (const _change of changes) yield* rest(await readLog(store, id, { after: last }));
     }
     if (!signal?.aborted) await end;
@@ -42,15 +51,22 @@ export async function* followLog(
   }
 }
 
+async function logRevision(store: Store, id: string): Promise<Revision> {
+  return (await store.range(logRange(id), { limit: 1 })).revision;
+}
+
 /**
  * Yields immediately, then whenever the log has changed, until `signal` aborts or history is lost.
  */
-async function* changesOf(store: Store, id: string, signal: AbortSignal): AsyncGenerator<void> {
-  const range = logRange(id);
-  const { revision } = await store.range(range, { limit: 1 });
+async function* changesOf(
+  store: Store,
+  id: string,
+  after: Revision,
+  signal: AbortSignal,
+): AsyncGenerator<void> {
   yield;
   try {
-    for await (const _batch of store.watch(range, { after: revision, signal })) yield;
+    for await (const _batch of store.watch(logRange(id), { after, signal })) yield;
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
   }

@@ -22,6 +22,7 @@ import {
 } from "../task/define/stream.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { streamEntriesRange, streamOffset, streamsPrefix } from "../task/keys/stream-keys.ts";
+import { type FindDeps, type Found, findTask, notFound } from "../task/read/find-task.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
@@ -58,7 +59,7 @@ export function streamReader<Value>(
   id: string,
   stream: unknown,
   options: StreamOptions = {},
-  opened?: (task: StoredTask) => void,
+  opened?: (found: Found<StoredTask>) => void,
 ): StreamReader<Value> {
   return readerOfEvents(stream, options, (name) => streamEvents(deps, id, name, options, opened));
 }
@@ -96,17 +97,20 @@ export async function* streamEvents(
   id: string,
   name: string,
   { after, signal, follow = true }: StreamOptions,
-  opened?: (task: StoredTask) => void,
+  opened?: (found: Found<StoredTask>) => void,
 ): StreamEvents {
   const over = new AbortController();
   const forget = signal && onAbort(signal, () => over.abort());
   try {
-    const task = await patiently(deps, over.signal, () => readTask(deps.streams.store, id));
+    const from = { store: deps.streams.store, clock: deps.streams.runtime.clock };
+    const find = () => findTask(from, id, readTask, over.signal);
+    const found = await patiently(deps, over.signal, find);
+    const task = found.value;
     if (!task) throw new TaskNotFoundError(id);
     const cursor = new StreamCursor(task, name, after);
     const reading = new StreamReading(deps, task, name, cursor, over.signal);
     await reading.begin();
-    opened?.(task);
+    opened?.({ ...found, value: task });
     return yield* reading.events(follow);
   } finally {
     forget?.();
@@ -115,10 +119,13 @@ export async function* streamEvents(
 }
 
 /** The names of the streams that a task has written. @throws TaskNotFoundError */
-export async function readStreamNames(store: Store, id: string): Promise<string[]> {
-  const task = await readTask(store, id);
-  if (!task) throw new TaskNotFoundError(id);
-  const head = await readStreamHead(store, streamsPrefix(id, task.createRevision));
+export async function readStreamNames(deps: FindDeps, id: string): Promise<string[]> {
+  const found = await findTask(deps, id, readTask);
+  if (!found.value) throw notFound(found);
+  const head = await readStreamHead(
+    deps.store,
+    streamsPrefix(found.id, found.value.createRevision),
+  );
   return Object.keys(head?.floors ?? {}).sort();
 }
 

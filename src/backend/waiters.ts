@@ -11,8 +11,9 @@
  * The range of a running watch cannot be changed, so it covers all tasks, and events are dispatched
  * by id. A task may be retried by hand after its end while the watch lags behind, so an end that is
  * older than what a waiter knows is ignored. For the same reason, an end from before the watch was
- * opened is not delivered; instead the task is read. The watch starts with the first waiter and
- * ends once there has been none for a while. Only the waiters keep the process alive.
+ * opened is not delivered; instead the task is read. So it is for an end from before the app's own
+ * last change of the task. The watch starts with the first waiter and ends once there has been
+ * none for a while. Only the waiters keep the process alive.
  *
  * If history is lost, the watch starts again from now, and the tasks of all waiters are read until
  * that succeeds. While the store is away, the watch reconnects and reads are repeated; waiters keep
@@ -42,6 +43,7 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import type { OwnWrites } from "./own-writes.ts";
 import { RecentStates } from "./recent-states.ts";
 
 const KEEP_IDLE_MS = 10_000;
@@ -58,6 +60,8 @@ export type LastState = StateRecord | undefined;
 interface Waiter extends Deferred<LastState> {
   /** A revision at which the task had not ended, as far as is known. */
   openAt: Revision;
+  /** An earlier end may have been replaced before the wait began. */
+  readonly since: Revision;
   /** Whether the wait was given up. */
   left: boolean;
   /** Aborts the read that serves only this waiter. */
@@ -79,6 +83,7 @@ interface SharedWatch {
 export class Waiters {
   readonly #store: Store;
   readonly #runtime: Runtime;
+  readonly #writes: OwnWrites | undefined;
   readonly #waiting = new Map<string, Set<Waiter>>();
   readonly #closing = new AbortController();
   readonly #loops = new Set<Promise<void>>();
@@ -86,7 +91,8 @@ export class Waiters {
   #starting: Promise<void> | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
 
-  constructor(store: Store, runtime: Runtime) {
+  constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
+    this.#writes = writes;
     this.#store = store;
     this.#runtime = runtime;
   }
@@ -105,12 +111,24 @@ export class Waiters {
 
   /**
    * Waits until the task has ended or was removed. `openAt`, if given, is a revision at which it is
-   * known to exist and not to have ended. Rejects with the signal's reason when it aborts.
+   * known to exist and not to have ended. An end from before `seenAt` counts only if it still
+   * holds. Rejects with the signal's reason when it aborts.
    */
-  async wait(id: string, openAt: Revision | undefined, signal?: AbortSignal): Promise<LastState> {
+  async wait(
+    id: string,
+    openAt: Revision | undefined,
+    signal?: AbortSignal,
+    seenAt: Revision = 0,
+  ): Promise<LastState> {
     signal?.throwIfAborted();
     if (this.#closing.signal.aborted) throw new StoreClosedError();
-    const waiter: Waiter = { ...createDeferred<LastState>(), openAt: openAt ?? 0, left: false };
+    const since = Math.max(seenAt, this.#writes?.changedAt(id) ?? 0);
+    const waiter: Waiter = {
+      ...createDeferred<LastState>(),
+      openAt: openAt ?? 0,
+      since,
+      left: false,
+    };
     const forget = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
     this.#enter(id, waiter);
@@ -261,8 +279,10 @@ export class Waiters {
       if (!key || !waiters) continue;
       const state = event.type === "put" && key.part === "state" ? finalIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
-      if (event.modRevision <= watch.openedAt) unsure.set(key.id, waiters);
-      else deliver(waiters, state, event.modRevision);
+      const at = event.modRevision;
+      const sure = at > watch.openedAt ? [...waiters].filter(({ since }) => since <= at) : [];
+      deliver(sure, state, at);
+      if (sure.length < waiters.size) unsure.set(key.id, waiters);
     }
     return unsure;
   }
@@ -285,7 +305,7 @@ function isNotified({ recent, openedAt }: SharedWatch, id: string, waiter: Waite
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;
-  if (last.revision <= openedAt) return false;
+  if (last.revision <= openedAt || last.revision < waiter.since) return false;
   const state = last.state && finalIn(last.state);
   if (state || !last.state) waiter.resolve(state);
   return true;

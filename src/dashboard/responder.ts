@@ -15,8 +15,8 @@ import { systemClock as clock } from "../base/time/clock.ts";
 import { VERSION } from "../base/version.ts";
 import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
-import { requireId } from "../task/keys/names.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { findTask, notFound } from "../task/read/find-task.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
@@ -113,14 +113,14 @@ export class Responder {
   async #stream(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     requireRight(visitor, "payloads");
     const query = new URL(request.url).searchParams;
-    const id = requireId(query.get("id") ?? "");
-    const task = await readTask(this.#app.services.store, id);
-    if (!task) throw new TaskNotFoundError(id);
+    const found = await findTask(this.#app.services, query.get("id") ?? "", readTask);
+    const { id, value: task } = found;
+    if (!task) throw notFound(found);
     const frames = streamFrames(this.#app, {
       id,
       name: query.get("name") ?? "",
       after: cursorIn(request),
-      admit: ({ createRevision }) => {
+      admit: ({ value: { createRevision } }) => {
         if (createRevision !== task.createRevision) throw new TaskNotFoundError(id);
       },
       admitChunk: requireUnredacted(this.#viewer.redactionFor(visitor), viewOf(task)),

@@ -8,6 +8,7 @@ import { systemClock } from "../base/time/clock.ts";
 import type { NotFollowed } from "../client/feed-answers.ts";
 import type { StreamFrame } from "../client/followed-stream.ts";
 import { whileAvailable } from "../diagnosis/availability.ts";
+import type { Found } from "../task/read/find-task.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { LiveSource, SentEvent } from "./live.ts";
 
@@ -17,7 +18,7 @@ export interface AskedStream {
   readonly name: string;
   readonly after: string | null;
   /** Throws unless the sender may read this task. No later task with its id is read. */
-  readonly admit: (task: StoredTask) => void;
+  readonly admit: (found: Found<StoredTask>) => void;
   /** Throws unless the sender may read this chunk. */
   readonly admitChunk?: (value: unknown) => void;
 }
@@ -27,9 +28,9 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
   return async function* (signal) {
     const opened = createDeferred<StoredTask>();
     const options = { signal, ...(asked.after && { after: asked.after }) };
-    const reader = streamReader(app.services.parts, asked.id, asked.name, options, (task) => {
-      asked.admit(task);
-      opened.resolve(task);
+    const reader = streamReader(app.services.parts, asked.id, asked.name, options, (found) => {
+      asked.admit(found);
+      opened.resolve(found.value);
     });
     const events = reader[Symbol.asyncIterator]();
     // A client that has gone does not resume this generator.

@@ -67,6 +67,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "progress",
     "read/as-of",
     "read/current-revision",
+    "read/find-task",
     "read/live-agents",
     "read/read-statistics",
     "read/search-acceptances",

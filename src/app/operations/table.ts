@@ -14,7 +14,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
-import { whyOf } from "../../broker/why/why.ts";
+import { findWhy } from "../../broker/why/why.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
 import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
@@ -23,10 +23,12 @@ import { type ActionLog, readActions } from "../../task/actions.ts";
 import type { AskOptions, TaskHandle } from "../../task/define/handle.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId, requireQueue, requireTaskName } from "../../task/keys/names.ts";
+import { readLog } from "../../task/log.ts";
 import { redactedLetter } from "../../task/query/dead-letter.ts";
 import type { TaskFilter } from "../../task/query/filter.ts";
+import { type FindDeps, findTask, notFound } from "../../task/read/find-task.ts";
 import type { Page } from "../../task/read/page.ts";
-import { readTask } from "../../task/read/task-reader.ts";
+import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import {
   readTaskStats,
@@ -151,7 +153,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: PAST,
     returns: "The task, with its state, result and error.",
-    run: async ({ tasks }, { id, ...options }) => (await tasks.get(id, options)) ?? noTask(id),
+    run: async (app, { id, ...options }) => (await app.tasks.get(id, options)) ?? missing(app, id),
     redact: (task: TaskView, redact) => redact(task),
   }),
   "tasks.wait": operation({
@@ -191,7 +193,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     returns: "{ reasons }, each with a code, a text and a remedy.",
     run: async ({ services: { store } }, { id }, { clock, redact }) => {
-      const why = await whyOf(store, clock, requireId(id), redact);
+      const why = await findWhy({ store, clock }, id, redact);
       return why.reasons[0].code === "unknown" ? noTask(id) : why;
     },
   }),
@@ -201,7 +203,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: PAST,
     returns: "{ task, steps, unread, revision }",
-    run: async ({ tasks }, { id, ...options }) => (await tasks.tree(id, options)) ?? noTask(id),
+    run: async (app, { id, ...options }) => (await app.tasks.tree(id, options)) ?? missing(app, id),
     redact: redactedTree,
   }),
   "tasks.actions": operation({
@@ -209,8 +211,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     right: "read",
     args: TASK,
     returns: "{ actions, dropped }",
-    run: async ({ services: { store } }, { id }, { redact }) =>
-      readActions(store, (await readTask(store, requireId(id))) ?? noTask(id), redact),
+    run: async ({ services }, { id }, { redact }) =>
+      readActions(services.store, await requireTask(services, id), redact),
   }),
   "tasks.log": operation({
     help: "Shows a task's log.",
@@ -218,8 +220,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     options: { after: field("integer", "start after this line number", { label: "line" }) },
     returns: "{ lines, dropped }",
-    run: async ({ tasks }, { id, ...options }) =>
-      (await tasks.get(id)) ? tasks.log(id, options) : noTask(id),
+    run: async ({ services }, { id, ...options }) =>
+      readLog(services.store, (await requireTask(services, id)).id, options),
   }),
   "tasks.failed": operation({
     help: "Lists failed tasks (dead letters) with their reasons, by queue, oldest first.",
@@ -799,6 +801,17 @@ function followed({ clock: _clock, redact: _redact, ...rest }: CallContext) {
 
 function pollMs({ timeout = "30s" }: PollOptions): number {
   return durationMs("timeout", timeout, 1, 300_000);
+}
+
+/** Says so if the task's request still waits. */
+async function missing({ services }: App, id: string): Promise<never> {
+  throw notFound(await findTask(services, id, async () => undefined, "never"));
+}
+
+async function requireTask(deps: FindDeps, id: string): Promise<StoredTask> {
+  const found = await findTask(deps, id, readTask);
+  if (!found.value || isBeingRemoved(found.value)) throw notFound(found);
+  return found.value;
 }
 
 function noTask(id: string): never {

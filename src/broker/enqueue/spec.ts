@@ -30,6 +30,7 @@ export interface SpecFacts {
    */
   readonly sequence: string;
   readonly createdAt: number;
+  readonly requestedAt?: number;
 }
 
 /**
@@ -119,6 +120,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
   if (input !== undefined) spec.input = input;
   spec.createdAt = facts.createdAt;
   if (options.id !== undefined) spec.sequence = facts.sequence;
+  if (facts.requestedAt !== undefined) spec.requestedAt = facts.requestedAt;
   if (dueAt !== undefined) spec.dueAt = dueAt;
   if (expiresAt !== undefined) spec.expiresAt = expiresAt;
   if (deadlineAt !== undefined) spec.deadlineAt = deadlineAt;

@@ -5,6 +5,7 @@ import type { TaskState } from "../../task/records/state.ts";
 /** The reasons for the state of a task, as stable names for programs. */
 export type WhyCode =
   // It waits.
+  | "requested"
   | "parent-ended"
   | "paused"
   | "no-worker"

@@ -10,10 +10,13 @@ import { firstFew } from "../../base/text/first-few.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
+import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
+import { type FindDeps, findTask, type Patience } from "../../task/read/find-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { readPassed } from "../../task/step-record.ts";
 import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -31,6 +34,28 @@ import { whyWaiting } from "./why-waiting.ts";
 const BELOW_MAX = 5;
 /** Most rounds of reads; after that, the answer may be out of date. */
 const READS_MAX = 5;
+
+/** Like {@link whyOf}, for an id that a user has given. Also says if a request for it waits. */
+export async function findWhy(
+  deps: FindDeps,
+  given: string,
+  see?: See,
+  patience?: Patience,
+): Promise<TaskWhy> {
+  const read = (store: Store, id: string) => whyOf(store, deps.clock, id, see);
+  const { value: why, isRequested } = await findTask(deps, given, read, patience);
+  if (!isRequested) return why;
+  const isServed = (await deps.store.get(REQUEST_LEADER_KEY)) !== undefined;
+  const text = isServed
+    ? "A request for it has committed, and waits for a worker to carry it out"
+    : "A request for it has committed, and waits: no worker is running to carry it out";
+  const request = because("requested", text, isServed ? "etask doctor" : "etask worker --app FILE");
+  if (why.state === undefined) return { ...why, reasons: [request] };
+  return {
+    ...why,
+    reasons: isFinal(why.state) ? [request, ...why.reasons] : [...why.reasons, request],
+  };
+}
 
 /** Explains the state of a task. The texts contain no more of the task than `see` leaves. */
 export async function whyOf(

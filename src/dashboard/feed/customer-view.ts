@@ -25,6 +25,12 @@ const TEXTS: Readonly<Record<TaskStatus, string>> = {
   expired: "Expired",
 };
 
+/** A task that a committed request is still to create or restart. */
+export const REQUESTED: FollowedTask = {
+  ...{ state: "pending", status: "queued", statusText: TEXTS.queued, dueAt: undefined },
+  ...{ ended: false, percent: 0, detail: undefined, result: undefined },
+};
+
 /** A followed task. */
 export function followedTask(stored: StoredTask, grant: Grant): FollowedTask {
   const task = viewOf(stored);

@@ -1,22 +1,26 @@
 /** Follows or cancels one task for the holder of a token. */
 
 import type { App } from "../../app/app.ts";
-import { undecidedTask } from "../../backend/deposited.ts";
+import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
 import { shown } from "../../base/values/options.ts";
 import type { CancelledTask, FollowedTask } from "../../client/feed-answers.ts";
 import type { StreamFrame } from "../../client/followed-stream.ts";
+import { REQUEST_PREFIX } from "../../store/inbox.ts";
+import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId } from "../../task/keys/names.ts";
+import { type Found, findTask } from "../../task/read/find-task.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { LiveSource } from "../live.ts";
 import { streamFrames } from "../stream-frames.ts";
-import { followedTask } from "./customer-view.ts";
+import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
 import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 
 /**
- * Returns the source of a task's states, which ends with the task.
+ * Returns the source of a task's states, which ends with the task. While a request waits to create
+ * or restart the task, it counts as queued.
  *
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
@@ -26,11 +30,27 @@ export async function openTaskStates(
   given: string | null,
 ): Promise<(signal: AbortSignal) => AsyncIterable<FollowedTask>> {
   const id = idOf(grant, given);
-  const first = (await undecidedTask(app.store, id)) ?? (await readTask(app.store, id));
-  const exact = first && grantFor(grant, first);
-  if (!exact) throw new TaskNotFoundError(id);
+  const read = async (store: Store, found: string) =>
+    (await undecidedTask(store, found)) ?? readTask(store, found);
+  const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
+  const first = await findTask(app.services, id, read, "never");
+  const waits = first.isRequested || isUndecided;
+  if (first.value || !waits) requireCovered(grant, id, first);
   return async function* (signal) {
-    for await (const task of app.services.records(id, signal)) {
+    let found = first;
+    if (waits) {
+      const before = first.value && followedTask(first.value, grant);
+      if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
+      try {
+        await untilDecided(app.store, id, signal, true);
+        found = await findTask(app.services, id, read, signal);
+      } catch (error) {
+        if (signal.aborted) return;
+        throw error;
+      }
+    }
+    const exact = requireCovered(grant, id, found);
+    for await (const task of app.services.records(found.id, signal)) {
       if (!covers(exact, viewOf(task))) throw new TaskNotFoundError(id);
       yield followedTask(task, grant);
     }
@@ -51,16 +71,14 @@ export function coveredStream(
     );
   }
   const [id, after] = [idOf(grant, query.get("id")), query.get("after")];
-  const admit = (task: StoredTask | undefined) => {
-    if (!task || !grantFor(grant, task)) throw new TaskNotFoundError(id);
-  };
+  const admit = (found: Found<StoredTask | undefined>) => requireCovered(grant, id, found);
   return async function* (signal) {
     try {
       yield* streamFrames(app, { id, name, after, admit })(signal);
     } catch (error) {
       const refusal = streamRefusalOf(error);
       // Otherwise a wrong cursor would reveal that somebody else's task exists.
-      if (feedRefusalOf(refusal)) admit(await readTask(app.store, id));
+      if (feedRefusalOf(refusal)) admit(await findTask(app.services, id, readTask, "never"));
       throw refusal;
     }
   };
@@ -75,26 +93,50 @@ export async function cancelCovered(
   if (!grant.cancel) {
     throw new FeedRefusal(403, "The token does not permit cancelling. It needs { cancel: true }.");
   }
-  const { outcome } = await app.services.editor.cancel(
-    idOf(grant, given),
-    { by: "task feed" },
-    (task) => grantFor(grant, task) !== undefined,
-  );
+  const id = idOf(grant, given);
+  let found = await findTask(app.services, id, async () => undefined, "never");
+  const cancel = () =>
+    app.services.editor.cancel(found.id, { by: "task feed" }, (value) => {
+      return grantFor(grant, { ...found, value }) !== undefined;
+    });
+  const { outcome } = await cancel().catch(async (error: unknown) => {
+    if (!(error instanceof TaskNotFoundError)) throw error;
+    // The cancel has carried out the request first, which may have joined another task.
+    found = await findTask(app.services, id, async () => undefined, "never");
+    if (found.id === id) throw error;
+    return cancel();
+  });
   return { outcome };
 }
 
 function idOf(grant: Grant, given: string | null): string {
   const id = given ?? grant.id;
-  if (id !== undefined) return requireId(id);
-  throw new FeedRefusal(400, "The token is for a tag, so pass the task's id, as in { id }.");
+  if (id === undefined) {
+    throw new FeedRefusal(400, "The token is for a tag, so pass the task's id, as in { id }.");
+  }
+  if (requireId(id) !== (grant.id ?? id)) throw new TaskNotFoundError(id);
+  return id;
+}
+
+function requireCovered(grant: Grant, id: string, found: Found<StoredTask | undefined>): Grant {
+  const exact = found.value && grantFor(grant, { ...found, value: found.value });
+  if (!exact) throw new TaskNotFoundError(id);
+  return exact;
 }
 
 /**
- * The grant, if it covers the task. A task whose id was generated is the first with that id, so it
- * is covered even if its producer's clock is ahead.
+ * A grant for exactly this task, if the given one covers it: its id must have meant the task when
+ * it was signed. A generated id has never meant another one, even if its producer's clock is ahead.
  */
-function grantFor(grant: Grant, task: StoredTask): Grant | undefined {
-  const { sequence, createdAt } = task.spec;
-  const exact = sequence === undefined ? { ...grant, at: createdAt } : grant;
-  return covers(exact, viewOf(task)) ? exact : undefined;
+function grantFor(
+  grant: Grant,
+  { id, value: task, requestedAt }: Found<StoredTask>,
+): Grant | undefined {
+  const { spec } = task;
+  if (task.id !== id) return undefined;
+  if (grant.id === undefined) return covers(grant, viewOf(task)) ? grant : undefined;
+  const own = spec.sequence === undefined ? 0 : spec.requestedAt;
+  const since = id === grant.id ? (own ?? spec.createdAt) : requestedAt;
+  if (since === undefined || since > (grant.at ?? since)) return undefined;
+  return { ...grant, id, at: spec.createdAt };
 }

@@ -3,8 +3,8 @@
 import { replayTask } from "../../backend/task-history.ts";
 import type { HistoryAnswer, HistoryRow } from "../../client/contract.ts";
 import type { TaskView } from "../../index.ts";
-import { requireId } from "../../task/keys/names.ts";
 import { NotFound } from "../refusal.ts";
+import { findAsked } from "./task.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 const ROWS_MAX = 200;
@@ -14,8 +14,8 @@ export const HISTORY: View = {
   right: "read",
   fresh: 2_000,
   read: async (deps) => {
-    const id = requireId(deps.query.get("id") ?? "");
-    const history = await replayTask(deps.store, deps.clock, id);
+    const found = await findAsked(deps, (store, id) => replayTask(store, deps.clock, id));
+    const { id, value: history } = found;
     if (!history) throw new NotFound(`There is no task ${id}.`);
     let last = summaryOf(history.before, deps);
     const rows: HistoryRow[] = [];

@@ -1,9 +1,10 @@
 import { readStepResult } from "../../backend/task-tree.ts";
-import { whyOf } from "../../broker/why/why.ts";
+import { findWhy } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
+import type { Store } from "../../index.ts";
 import { readActions } from "../../task/actions.ts";
-import { requireId } from "../../task/keys/names.ts";
 import { readLog } from "../../task/log.ts";
+import { type Found, findTask } from "../../task/read/find-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { requireUnredacted } from "../redaction.ts";
@@ -18,15 +19,23 @@ export const TASK: View = {
   right: "read",
   pace: 300,
   read: async (deps) => {
-    const id = requireId(deps.query.get("id") ?? "");
-    const stored = await readTask(deps.store, id);
-    const why = await whyOf(deps.store, deps.clock, id, deps.redact);
+    const { id, value: stored } = await findAsked(deps, readTask);
+    const why = await findWhy(deps, id, deps.redact, "never");
     if (!stored || isBeingRemoved(stored)) throw new NotFound(why.reasons[0].text);
     const answer = taskAnswer(stored, why, deps);
     const log = await readActions(deps.store, stored, deps.redact);
     return log.actions.length > 0 ? { ...answer, actionLog: log } : answer;
   },
 };
+
+/** Reads the task that the query's `id` means. */
+export function findAsked<T>(
+  deps: ViewDeps,
+  read: (store: Store, id: string) => Promise<T>,
+): Promise<Found<T>> {
+  const patience = deps.past.at === undefined ? "briefly" : "never";
+  return findTask(deps, deps.query.get("id") ?? "", read, patience);
+}
 
 function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer {
   // First, because `redact` may modify the input in place.
@@ -63,9 +72,9 @@ function bytesOf(value: unknown): number {
 /** `GET api/payload?id=&part=input|result`: the complete payload as a download. */
 export const PAYLOAD: View = {
   right: "payloads",
-  read: async ({ store, query, redact }) => {
-    const id = requireId(query.get("id") ?? "");
-    const stored = await readTask(store, id);
+  read: async (deps) => {
+    const { query, redact } = deps;
+    const { id, value: stored } = await findAsked(deps, readTask);
     if (!stored) throw new NotFound(`There is no task ${id}.`);
     const task = redact(viewOf(stored));
     return { value: query.get("part") === "result" ? task.result : task.input };
@@ -77,8 +86,7 @@ export const STEP_RESULT: View = {
   right: "payloads",
   read: async (deps) => {
     const { store, query } = deps;
-    const id = requireId(query.get("id") ?? "");
-    const stored = await readTask(store, id);
+    const { id, value: stored } = await findAsked(deps, readTask);
     if (!stored) throw new NotFound(`There is no task ${id}.`);
     const check = requireUnredacted(deps, viewOf(stored), "the results of its steps");
     const endedAt = Number(query.get("endedAt"));
@@ -99,10 +107,11 @@ export const LOG: View = {
   right: "payloads",
   pace: 500,
   after: (answer) => (answer as LogAnswer).lines.at(-1)?.line,
-  read: async ({ store, query }) => {
-    const after = query.get("after");
+  read: async (deps) => {
+    const after = deps.query.get("after");
     const options = after === null ? {} : { after: Number(after) };
-    const { lines, dropped } = await readLog(store, requireId(query.get("id") ?? ""), options);
+    const read = (store: Store, id: string) => readLog(store, id, options);
+    const { lines, dropped } = (await findAsked(deps, read)).value;
     return { lines: lines as unknown as LogAnswer["lines"], dropped } satisfies LogAnswer;
   },
 };

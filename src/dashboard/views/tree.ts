@@ -28,7 +28,7 @@ export const TASK_TREE: View = {
     if (!tree) throw new NotFound(`There is no task ${id}.`);
     const { whole, isAll } = nearest(tree);
     const then = storeAsOf(deps.app.services.store, deps.clock, tree.revision);
-    const why = await whyOf(then, deps.clock, id, deps.redact);
+    const why = await whyOf(then, deps.clock, tree.task.id, deps.redact);
     return {
       ...branchOf(tree, whole, deps),
       partial: tree.partial === true || !isAll,

@@ -1,55 +1,71 @@
-/** Finds the task for an id that a request in a transaction has returned. */
-import { limitWait } from "../../base/async/wait-limit.ts";
-import type { Clock } from "../../base/time/clock.ts";
+/** What has become of the requests for an id. Readers use `find-task.ts`. */
+import { shared } from "../../base/async/shared.ts";
+import type { StoreRequests } from "../../store/inbox.ts";
 import { fieldsIn } from "../../base/values/json.ts";
-import { untilGone } from "../../coordination/until-gone.ts";
 import type { Store } from "../../store/store.ts";
-import { TaskNotFoundError } from "../failure.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";
 import { joinedKey, requestedRange } from "../keys/request-keys.ts";
 
-const WAIT_MS = 5_000;
-const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
+/** A search reads all that waits, so the callers of one store share one at a time. */
+const SEARCHES = new WeakMap<StoreRequests, (id: string) => Promise<boolean>>();
+/** A request begins with its operation and its id. */
+const HEAD_BYTES = 400;
+
+/** A committed request that would create or restart the task. Its `key` goes when it is done. */
+export async function waitingRequest(
+  store: Store,
+  id: string,
+): Promise<{ readonly key?: string } | undefined> {
+  const requests = store.inbox?.requests;
+  if (!requests) return undefined;
+  const marker = (await store.range(requestedRange(id))).entries.at(-1);
+  if (marker) return { key: marker.key };
+  const search = SEARCHES.get(requests) ?? sharedSearch(requests);
+  SEARCHES.set(requests, search);
+  return (await search(id)) ? {} : undefined;
+}
+
+function sharedSearch(requests: StoreRequests): (id: string) => Promise<boolean> {
+  const asked = new Set<string>();
+  const search = shared(() => {
+    const ids = [...asked];
+    asked.clear();
+    return requestedAmong(requests, ids);
+  });
+  return async (id) => {
+    asked.add(id);
+    return (await search()).has(id);
+  };
+}
+
+async function requestedAmong(requests: StoreRequests, ids: string[]): Promise<Set<string>> {
+  const found = await requests.search({ ids, names: [], texts: [] });
+  if (!found && ids.length <= 1) return new Set(ids);
+  if (!found) {
+    const first = await requestedAmong(requests, ids.splice(0, ids.length >> 1));
+    return new Set([...first, ...(await requestedAmong(requests, ids))]);
+  }
+  const heads = found.map(({ value }) => Buffer.from(value.subarray(0, HEAD_BYTES)).toString());
+  const starting = heads.filter((head) => !/"op": ?"(signal|cancel)"/.test(head));
+  return new Set(starting.flatMap((head) => /"id": ?"([^"]+)"/.exec(head)?.[1] ?? []));
+}
+
+/** The task that a request has joined, and `requestedAt` as in a spec. */
+export async function joinOf(
+  store: Store,
+  given: string,
+): Promise<{ readonly id: string; readonly requestedAt: number | undefined } | undefined> {
+  const entry = await store.get(joinedKey(given));
+  const { id, requestedAt } = fieldsIn(entry?.value);
+  if (!entry || !isId(id)) return undefined;
+  const [own, joined] = await Promise.all([given, id].map((it) => store.get(taskKey(it, "spec"))));
+  // The record outlasts its task for a moment, and must not lead to the next one with that id.
+  if (own || (joined && joined.createRevision > entry.modRevision)) return undefined;
+  return { id, requestedAt: typeof requestedAt === "number" ? requestedAt : undefined };
+}
 
 /** The id of the task that a request has joined; otherwise `id` itself. */
 export async function joinedId(store: Store, id: string): Promise<string> {
-  const joined = fieldsIn((await store.get(joinedKey(id)))?.value).id;
-  return isId(joined) && !(await store.get(taskKey(id, "spec"))) ? joined : id;
-}
-
-/** The same, after the committed requests for `id`. Rejects with the signal's reason. */
-export async function requestedId(
-  store: Store,
-  clock: Clock,
-  id: string,
-  signal: AbortSignal = new AbortController().signal,
-): Promise<string> {
-  await store.inbox?.requests?.takeIn();
-  const last = (await store.range(requestedRange(id))).entries.at(-1);
-  if (last) await untilGone(store, clock, { key: last.key, pollMs: WAIT_MS }, signal);
-  if (last) signal.throwIfAborted();
-  return joinedId(store, id);
-}
-
-/** The same, for callers that expect no long wait. @throws TaskNotFoundError after 5 s. */
-export async function requestedIdSoon(store: Store, clock: Clock, id: string): Promise<string> {
-  using limit = limitWait({ clock, ms: WAIT_MS, signal: undefined, late: () => NOT_YET });
-  return await requestedId(store, clock, id, limit.signal).catch((error: unknown) => {
-    throw error === limit.signal.reason ? new TaskNotFoundError(id, NOT_YET) : error;
-  });
-}
-
-/** Calls `use` with the id. If there is no such task, calls it again with its request's task. */
-export async function withRequested<T>(
-  { store, clock }: { readonly store: Store; readonly clock: Clock },
-  id: string,
-  use: (id: string) => Promise<T>,
-): Promise<T> {
-  try {
-    return await use(id);
-  } catch (error) {
-    if (!(error instanceof TaskNotFoundError && store.inbox?.requests)) throw error;
-    return use(await requestedIdSoon(store, clock, id));
-  }
+  return (await joinOf(store, id))?.id ?? id;
 }

@@ -131,6 +131,8 @@ export const SPEC = {
   byUndo: "number?",
   /** Its request was refused: the parts of that call which it lacks, such as `at`. */
   dropped: "texts?",
+  /** From a request: since when its id can have meant this task. 0 if the id was generated. */
+  requestedAt: "number?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
   /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */

@@ -1,0 +1,79 @@
+/** What an app has written, so that it never shows its callers something older. */
+import type { Part } from "../store/part.ts";
+import { PassingStore } from "../store/passing-store.ts";
+import type { KeyRange } from "../store/range.ts";
+import type { PartResult, RangeOptions, RangePage, Revision, Store } from "../store/store.ts";
+import { parseTaskKey } from "../task/keys/keyspace.ts";
+
+const TASKS_MAX = 4_096;
+const READS_MAX = 3;
+
+/** Remembers the app's last write, and its last change of each of 4,096 tasks. */
+export class OwnWrites {
+  last: Revision = 0;
+  readonly #changed = new Map<string, Revision>();
+  #forgotten: Revision = 0;
+
+  /** No write of the app has replaced or removed the task's state after this revision. */
+  changedAt(id: string): Revision {
+    return this.#changed.get(id) ?? this.#forgotten;
+  }
+
+  /** A view whose commits are remembered, and whose ranges show all that is remembered. */
+  through(store: Store): Store {
+    return new AfterOwnWrites(store, this);
+  }
+
+  /** Notes a part that was applied. */
+  note({ guards }: Part, revision: Revision): void {
+    this.last = Math.max(this.last, revision);
+    for (const { is, key } of guards) {
+      const id = is === "unchanged" && key.endsWith("#state") && parseTaskKey(key)?.id;
+      if (!id) continue;
+      this.#changed.delete(id);
+      this.#changed.set(id, revision);
+    }
+    if (this.#changed.size <= TASKS_MAX) return;
+    for (const [id, oldest] of this.#changed) {
+      if (this.#changed.size <= TASKS_MAX / 2) break;
+      this.#changed.delete(id);
+      this.#forgotten = Math.max(this.#forgotten, oldest);
+    }
+  }
+
+  /** The store has gone back, as after a restore. */
+  forget(): void {
+    this.last = 0;
+    this.#forgotten = 0;
+    this.#changed.clear();
+  }
+}
+
+class AfterOwnWrites extends PassingStore {
+  readonly #writes: OwnWrites;
+
+  constructor(below: Store, writes: OwnWrites) {
+    super(below);
+    this.#writes = writes;
+  }
+
+  override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    return this.below.commit(parts).then((results) => {
+      for (const [index, { applied, revision }] of results.entries()) {
+        if (applied) this.#writes.note(parts[index] as Part, revision);
+      }
+      return results;
+    });
+  }
+
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    const since = options?.revision === undefined ? this.#writes.last : 0;
+    for (let reads = 1; ; reads += 1) {
+      const page = await this.below.range(range, options);
+      if (page.revision >= since) return page;
+      if (reads < READS_MAX) continue;
+      this.#writes.forget();
+      return page;
+    }
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * The one way from an id that a user gives to the task that it means. A committed request may still
+ * have to create or restart that task, or may have joined one with another id.
+ *
+ * Until a store has had a request, this adds nothing to the read, whose answer says if that is so.
+ */
+import { limitWait } from "../../base/async/wait-limit.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { untilGone } from "../../coordination/until-gone.ts";
+import type { Store } from "../../store/store.ts";
+import { TaskNotFoundError } from "../failure.ts";
+import { requireId } from "../keys/names.ts";
+import { isFinal } from "../records/state.ts";
+import { type AtOption, storeAsOf } from "./as-of.ts";
+import { joinOf, waitingRequest } from "./requested-task.ts";
+import { readTask } from "./task-reader.ts";
+
+const BRIEF_MS = 5_000;
+/** For a request that has no key yet. */
+const POLL_MS = { first: 10, max: 500 };
+const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
+
+/** Where to look. */
+export interface FindDeps {
+  readonly store: Store;
+  readonly clock: Clock;
+}
+
+/**
+ * How long to wait for a request. `briefly`: for 5 s, unless the id has a task that has not ended.
+ * With a signal: until the request is carried out, or the signal aborts, whose reason is thrown.
+ */
+export type Patience = "never" | "briefly" | AbortSignal;
+
+/** What an id has led to. */
+export interface Found<T> {
+  /** The id of the task. */
+  readonly id: string;
+  readonly value: T;
+  /** A request still waits, so `value` is from before it. */
+  readonly isRequested: boolean;
+  /** If the given id has joined this task: since when it can have meant it, if that is known. */
+  readonly requestedAt?: number | undefined;
+}
+
+/** Calls `read` with the id of the task that `given` means. It may be called twice. */
+export async function findTask<T>(
+  deps: FindDeps,
+  given: string,
+  read: (store: Store, id: string) => Promise<T>,
+  patience: Patience = "briefly",
+): Promise<Found<T>> {
+  const { store } = deps;
+  const requests = store.inbox?.requests;
+  requireId(given);
+  if (!requests?.isUsed) {
+    const value = await read(store, given);
+    if (!requests?.isUsed) return { id: given, value, isRequested: false };
+  }
+  const mayWait = await requests.isWaiting();
+  const stays = async (id: string) => mayWait && !(await requestsDone(deps, id, patience));
+  const isOwn = await stays(given);
+  const { id = given, requestedAt } = (await joinOf(store, given)) ?? {};
+  const isRequested = isOwn || (id !== given && (await stays(id)));
+  return { id, value: await read(store, id), isRequested, requestedAt };
+}
+
+/** The same at a moment. Nothing in the past is worth waiting for. */
+export function findTaskAt<T>(
+  { store, clock }: FindDeps,
+  given: string,
+  read: (store: Store, id: string) => Promise<T>,
+  { at }: AtOption,
+): Promise<Found<T>> {
+  const deps = { store: storeAsOf(store, clock, at), clock };
+  return findTask(deps, given, read, at === undefined ? "briefly" : "never");
+}
+
+/** The error for an id that has led to no task. */
+export function notFound({ id, isRequested }: Found<unknown>): TaskNotFoundError {
+  return new TaskNotFoundError(id, isRequested ? NOT_YET : undefined);
+}
+
+/** Whether all committed requests that would create or restart the task are carried out. */
+async function requestsDone(deps: FindDeps, id: string, patience: Patience): Promise<boolean> {
+  const { store, clock } = deps;
+  let request = await waitingRequest(store, id);
+  if (!request) return true;
+  const signal = typeof patience === "string" ? undefined : patience;
+  if (patience === "never" || (!signal && (await isOpen(store, id)))) return false;
+  using limit = limitWait({ clock, ms: signal ? undefined : BRIEF_MS, signal, late: () => "" });
+  for (let ms = POLL_MS.first; request; ms = Math.min(2 * ms, POLL_MS.max)) {
+    const { key } = request;
+    if (key) await untilGone(store, clock, { key, pollMs: BRIEF_MS }, limit.signal);
+    else await clock.sleep(ms, limit.signal).catch(() => {});
+    signal?.throwIfAborted();
+    if (limit.signal.aborted) return false;
+    request = await waitingRequest(store, id);
+  }
+  return true;
+}
+
+/** Whether a task exists, and has not ended. */
+export async function isOpen(store: Store, id: string): Promise<boolean> {
+  const task = await readTask(store, id);
+  return task !== undefined && !(task.state && isFinal(task.state.state));
+}
