@@ -41,7 +41,7 @@ async function startWorker(): Promise<() => Promise<unknown>> {
 
   const killFirst = await startWorker();
   const handle = await order.delay({ id: "order-1", total: 90 });
-  await until(handle.id, ({ waitsFor }) => waitsFor?.includes(approved.name) === true);
+  await until(handle.id, (task) => !!task.asleep && !!task.waitsFor?.includes(approved.name));
   console.log("order-1 sleeps until it is approved");
   await killFirst();
 

@@ -28,7 +28,10 @@ test("tree: each step says when it began and when it was over", async () => {
   const app = await world.app([order, wait]);
   await app.createWorker().start();
   const handle = await order.delay(undefined, { id: "o1" });
-  await world.until(async () => (await handle.state()).waitsFor === "approved");
+  await world.until(async () => {
+    const task = await handle.state();
+    return task.asleep === true && task.waitsFor === "approved";
+  });
   const before = await app.tasks.tree("o1");
   expect(before?.steps).toMatchObject([
     { name: "reserve", kind: "function", state: "done" },

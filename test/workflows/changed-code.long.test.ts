@@ -45,7 +45,10 @@ test.each(CHANGES)("changed code: a step that was %s and is %s is an error", asy
   };
   const before = await deploy(world, then(KINDS[was]));
   const { id } = await before.order.delay({});
-  await world.until(async () => (await before.app.tasks.get(id))?.waitsFor === "night");
+  await world.until(async () => {
+    const task = await before.app.tasks.get(id);
+    return task?.asleep === true && task.waitsFor === "night";
+  });
   await before.stop();
   const after = await deploy(world, then(KINDS[is]));
   const handle = after.app.tasks.handle(id);
@@ -137,7 +140,10 @@ test.each(VERSIONS)("changed code: %s", async (_what, v1, v2, passed) => {
   };
   const before = await deploy(world, then(v1));
   const { id } = await before.order.delay({});
-  await world.until(async () => (await before.app.tasks.get(id))?.waitsFor === "night");
+  await world.until(async () => {
+    const task = await before.app.tasks.get(id);
+    return task?.asleep === true && task.waitsFor === "night";
+  });
   await before.stop();
   const { app } = await deploy(world, then(v2));
   const end = await world.drive(app.tasks.handle(id).settle());

@@ -108,7 +108,10 @@ test("progress of steps: functions count while the task runs, pauses and signals
   expect(await handle.state()).toMatchObject({ state: "scheduled", waitsFor: "a while" });
   const asleep = await percentOf(handle);
   expect(asleep).toBeGreaterThan(66);
-  await world.until(async () => (await handle.state()).waitsFor === "go");
+  await world.until(async () => {
+    const task = await handle.state();
+    return task.asleep === true && task.waitsFor === "go";
+  });
   expect(await percentOf(handle)).toBeGreaterThan(asleep as number);
   await handle.signal(go, undefined);
   await world.drive(handle.result());
