@@ -47,7 +47,8 @@ export interface StoreRequests {
 
   /**
    * Whether the store is known to have had a request. Once it has had one, it refuses each part
-   * with a guard on the key `request/`, and this is true when such a commit returns.
+   * with a guard on the key `request/`, and this is true when such a commit returns. It is also
+   * true when a read of a task or its log returns.
    */
   readonly isUsed: boolean;
 

@@ -74,7 +74,7 @@ test("readers: without a worker, each says that the request waits", async () => 
   await using db = await open();
   const { app, chat, tx } = db;
   const { id } = await db.commit(() => chat.delay(null, { tx, unique: "a" }));
-  const dashboard = createDashboard(app, { authorize: () => true });
+  const dashboard = createDashboard(app, { authorize: () => "all" });
   const http = async (path: string) =>
     (await dashboard.fetch(new Request(`http://localhost/api/${path}?id=${id}`))).text();
   const [why, got, state, ...answers] = await Promise.all([

@@ -120,7 +120,8 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
   if (input !== undefined) spec.input = input;
   spec.createdAt = facts.createdAt;
   if (options.id !== undefined) spec.sequence = facts.sequence;
-  if (facts.requestedAt !== undefined) spec.requestedAt = facts.requestedAt;
+  const { requestedAt = facts.createdAt } = facts;
+  if (requestedAt < facts.createdAt) spec.requestedAt = requestedAt;
   if (dueAt !== undefined) spec.dueAt = dueAt;
   if (expiresAt !== undefined) spec.expiresAt = expiresAt;
   if (deadlineAt !== undefined) spec.deadlineAt = deadlineAt;

@@ -128,7 +128,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;
-    const store = new ConsumingStore(deps.store, entry, task && id);
+    const store = new ConsumingStore(deps.store, entry, task && { id, at: requestedAt(request) });
     const run = async () => {
       try {
         await store.finish(await perform({ ...deps, store }, request, facts.sequence));
@@ -169,12 +169,18 @@ async function perform(
     const named = { ...task, options: { ...task.options, settings, id: request.id } };
     if (sent) requireStartable(task);
     const first = sent && { ...sent, starts: true as const };
-    return (await deps.enqueue(store, named, { createdAt, sequence }, first)).id;
+    const facts = { createdAt, sequence, requestedAt: requestedAt(request) };
+    return (await deps.enqueue(store, named, facts, first)).id;
   }
   const id = await joinedId(store, request.id);
   if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent);
   else await cancelTask(store, deps, id, options, undefined, true);
   return id;
+}
+
+/** Since when the id can have meant the request's task; a generated id has never meant another. */
+function requestedAt({ task, at }: RequestRecord): number {
+  return task?.options.id === undefined ? 0 : at;
 }
 
 /** Whether the error says nothing about the request. `TASK_RUNNING`: its task kept changing. */

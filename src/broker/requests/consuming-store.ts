@@ -7,6 +7,12 @@ import { parseTaskKey } from "../../task/keys/keyspace.ts";
 import { joinedKey, parseRequestKey } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
+/** The id that an enqueue has returned to its caller, and `requestedAt` as in a spec. */
+interface JoinableCall {
+  readonly id: string;
+  readonly at: number;
+}
+
 /**
  * A view of the store on which an ordinary operation carries out a request exactly once.
  *
@@ -18,13 +24,13 @@ export class ConsumingStore extends PassingStore {
   /** Whether the request is gone. If another process was faster, `commit` throws. */
   isConsumed = false;
   readonly #request: Entry;
-  readonly #id: string | undefined;
+  readonly #call: JoinableCall | undefined;
 
-  /** `id` is what an enqueue has returned to its caller. It will lead to the task that it joins. */
-  constructor(below: Store, request: Entry, id?: string) {
+  /** The id of `call` will lead to the task that it joins. */
+  constructor(below: Store, request: Entry, call?: JoinableCall) {
     super(below);
     this.#request = request;
-    this.#id = id;
+    this.#call = call;
   }
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
@@ -54,9 +60,9 @@ export class ConsumingStore extends PassingStore {
   #writesFor(task: string | undefined): Write[] {
     const { marker, place } = parseRequestKey(this.#request.key);
     const writes = [del(this.#request.key), del(marker)];
-    if (this.#id === undefined || task === undefined || task === this.#id) return writes;
-    const key = joinedKey(this.#id);
+    if (!this.#call || task === undefined || task === this.#call.id) return writes;
+    const key = joinedKey(this.#call.id);
     const cleanup = cleanupWrite(task, `joined.${place}`, { keys: [key] });
-    return [...writes, put(key, encodeRecord({ id: task })), cleanup];
+    return [...writes, put(key, encodeRecord({ id: task, requestedAt: this.#call.at })), cleanup];
   }
 }

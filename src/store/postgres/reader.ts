@@ -4,12 +4,14 @@ import { type KeyRange, prefixRange } from "../range.ts";
 import type { RangePage, Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
+import { showsUseSql } from "./sql/waiting-requests.ts";
 import { boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Most pages in one statement. */
 const TOGETHER_MAX = 64;
 /** Most intakes of one read, in case deposits keep coming: of all, and then of its own range. */
 const INTAKES_MAX = { all: 40, own: 500 };
+const OF_TASK = /^(task|log)\//;
 
 /** A page to read. */
 export interface Wanted {
@@ -81,7 +83,11 @@ export class PageSource {
 
   async #send(waiting: readonly Waiting[], alone?: Wanted): Promise<void> {
     const ranges = waiting.map(({ wanted }) => wanted.range);
-    const text = `select * from ${this.#database.s}.pages($1, $2, $3, $4, $5, $6)`;
+    const { s, hasRequests, hasHadRequests } = this.#database;
+    // A reader of a task must know whether to look for requests, and learns it here for free.
+    const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => OF_TASK.test(start));
+    const used = asks ? `(select (${showsUseSql(s)}) is true)` : "false";
+    const text = `select *, ${used} from ${s}.pages($1, $2, $3, $4, $5, $6)`;
     try {
       const rows = await this.#database.read({
         text,
@@ -92,10 +98,11 @@ export class PageSource {
           ints(waiting.map(({ wanted }) => wanted.limit)),
           ...[boundsOf(ranges), alone?.revision ?? null, alone?.count ?? false],
         ],
-        columns: ["integer", "boolean", "boolean", "integer?", "hex?"],
+        columns: ["integer", "boolean", "boolean", "integer?", "hex?", "boolean"],
         rowCount: waiting.length,
         isSlow: alone !== undefined,
       });
+      if (rows[0]?.[5] === "t") this.#database.hasHadRequests = true;
       for (const [index, { answer }] of waiting.entries()) answer.resolve(rows[index] as Row);
     } catch (error) {
       for (const { answer } of waiting) answer.reject(error);

@@ -1,7 +1,7 @@
 /** What has become of the requests for an id. Readers use `find-task.ts`. */
 import { shared } from "../../base/async/shared.ts";
-import type { StoreRequests } from "../../store/inbox.ts";
 import { fieldsIn } from "../../base/values/json.ts";
+import type { StoreRequests } from "../../store/inbox.ts";
 import type { Store } from "../../store/store.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";

@@ -26,9 +26,17 @@ export function isUsedSql(s: string): string {
   return `pg_indexes_size(to_regclass('${s}.requests')) > 2 * current_setting('block_size')::int`;
 }
 
-/** Whether requests are taken in, and not carried out. */
+/** The same, also if the table was rebuilt, as by a restore, and only entries tell of requests. */
+export function showsUseSql(s: string): string {
+  return `${isUsedSql(s)} or exists (select from ${s}.entries where ${IS_REQUEST})
+    or exists (select from ${s}.entries where key >= 'joined/' and key < 'joined0')`;
+}
+
+/** Whether requests are taken in, and reads do not show yet that they were carried out. */
 export function hasEntriesSql(s: string): string {
-  return `exists (select from ${s}.entries where ${IS_REQUEST})`;
+  return `(exists (select from ${s}.entries where ${IS_REQUEST})
+    or exists (select from ${s}.log l, unnest(l.replaced) o where ${IS_REQUEST}
+      and l.revision > ${s}.durable_revision() and l.revision <= (select max(revision) from ${s}.log)))`;
 }
 
 /**
