@@ -79,7 +79,7 @@ import {
 import { pagingOf, queryTasks } from "../task/query/query.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import { findTask, findTaskAt } from "../task/read/find-task.ts";
+import { locateTask, locateTaskAt } from "../task/read/locate-task.ts";
 import type { Page } from "../task/read/page.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
@@ -221,7 +221,7 @@ export class Tasks {
   /** One task with all details, or `undefined` if it does not exist. */
   async get(id: string, options: AtOption = {}): Promise<TaskView | undefined> {
     requireKnownKeys("get", options, ["at"]);
-    const { value: task } = await findTaskAt(this.#services, id, readTask, options);
+    const { value: task } = await locateTaskAt(this.#services, id, readTask, options);
     return task && !isBeingRemoved(task) ? viewOf(task) : undefined;
   }
 
@@ -238,7 +238,7 @@ export class Tasks {
   /** A task with all of its steps and their steps, or `undefined` if it does not exist. */
   async tree(id: string, options: AtOption = {}): Promise<WholeTree | undefined> {
     requireKnownKeys("tree", options, ["at"]);
-    return (await findTaskAt(this.#services, id, readTree, options)).value;
+    return (await locateTaskAt(this.#services, id, readTree, options)).value;
   }
 
   /**
@@ -279,7 +279,7 @@ export class Tasks {
   /** The log of a task, as far as it is kept. */
   async log(id: string, options?: LogOptions): Promise<LogPage> {
     const read = (store: Store, found: string) => readLog(store, found, options);
-    return (await findTask(this.#services, id, read)).value;
+    return (await locateTask(this.#services, id, read)).value;
   }
 
   /** Yields the log of a task, then new lines until the task has ended. */

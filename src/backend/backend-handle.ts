@@ -29,7 +29,13 @@ import {
 } from "../task/failure.ts";
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
-import { type Found, findTask, isOpen, notFound, type Patience } from "../task/read/find-task.ts";
+import {
+  isOpen,
+  type Located,
+  locateTask,
+  notFound,
+  type Patience,
+} from "../task/read/locate-task.ts";
 import {
   isBeingRemoved,
   joinTask,
@@ -357,7 +363,7 @@ export class BackendHandle implements TaskHandle {
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
     const signals = signal ? [signal] : [];
     const requests = store.inbox?.requests;
-    let found: Found<Revision> | undefined;
+    let found: Located<Revision> | undefined;
     while (!found && requests && (requests.isUsed || this.#fromRequest !== "no")) {
       const finding = this.#find(backend, stateRevision, signal ?? new AbortController().signal);
       holdProcess();
@@ -374,8 +380,8 @@ export class BackendHandle implements TaskHandle {
   }
 
   /** Takes the id of the task to which a request has led. */
-  async #find<T>(backend: HandleParts, read: Read<T>, patience: Patience): Promise<Found<T>> {
-    const found = await findTask(backend, this.id, read, patience);
+  async #find<T>(backend: HandleParts, read: Read<T>, patience: Patience): Promise<Located<T>> {
+    const found = await locateTask(backend, this.id, read, patience);
     if (found.id !== this.id) this.#deposited = undefined;
     this.id = found.id;
     if (!found.isRequested) this.#fromRequest = "no";

@@ -3,7 +3,7 @@ import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { logRange } from "../task/keys/log-keys.ts";
 import { type LogLine, type LogPage, readLog } from "../task/log.ts";
-import { type FindDeps, findTask } from "../task/read/find-task.ts";
+import { type LocateDeps, locateTask } from "../task/read/locate-task.ts";
 import type { Waiters } from "./waiters.ts";
 
 /**
@@ -12,13 +12,13 @@ import type { Waiters } from "./waiters.ts";
  * the numbers.
  */
 export async function* followLog(
-  deps: FindDeps & { readonly waiters: Waiters },
+  deps: LocateDeps & { readonly waiters: Waiters },
   given: string,
   { after, signal }: { readonly after: number; readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<LogLine, void> {
   const { store, waiters } = deps;
   const patience = signal ?? new AbortController().signal;
-  const found = await findTask(deps, given, logRevision, patience).catch((error: unknown) => {
+  const found = await locateTask(deps, given, logRevision, patience).catch((error: unknown) => {
     if (error !== signal?.reason) throw error;
   });
   if (!found) return;

@@ -22,7 +22,7 @@ import {
 } from "../task/define/stream.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { streamEntriesRange, streamOffset, streamsPrefix } from "../task/keys/stream-keys.ts";
-import { type FindDeps, type Found, findTask, notFound } from "../task/read/find-task.ts";
+import { type LocateDeps, type Located, locateTask, notFound } from "../task/read/locate-task.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
@@ -59,7 +59,7 @@ export function streamReader<Value>(
   id: string,
   stream: unknown,
   options: StreamOptions = {},
-  opened?: (found: Found<StoredTask>) => void,
+  opened?: (found: Located<StoredTask>) => void,
 ): StreamReader<Value> {
   return readerOfEvents(stream, options, (name) => streamEvents(deps, id, name, options, opened));
 }
@@ -97,13 +97,13 @@ export async function* streamEvents(
   id: string,
   name: string,
   { after, signal, follow = true }: StreamOptions,
-  opened?: (found: Found<StoredTask>) => void,
+  opened?: (found: Located<StoredTask>) => void,
 ): StreamEvents {
   const over = new AbortController();
   const forget = signal && onAbort(signal, () => over.abort());
   try {
     const from = { store: deps.streams.store, clock: deps.streams.runtime.clock };
-    const find = () => findTask(from, id, readTask, over.signal);
+    const find = () => locateTask(from, id, readTask, over.signal);
     const found = await patiently(deps, over.signal, find);
     const task = found.value;
     if (!task) throw new TaskNotFoundError(id);
@@ -119,8 +119,8 @@ export async function* streamEvents(
 }
 
 /** The names of the streams that a task has written. @throws TaskNotFoundError */
-export async function readStreamNames(deps: FindDeps, id: string): Promise<string[]> {
-  const found = await findTask(deps, id, readTask);
+export async function readStreamNames(deps: LocateDeps, id: string): Promise<string[]> {
+  const found = await locateTask(deps, id, readTask);
   if (!found.value) throw notFound(found);
   const head = await readStreamHead(
     deps.store,

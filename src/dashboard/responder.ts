@@ -16,7 +16,7 @@ import { VERSION } from "../base/version.ts";
 import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import { findTask, notFound } from "../task/read/find-task.ts";
+import { locateTask, notFound } from "../task/read/locate-task.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { type Authorize, requireRight, type Visitor, visitorOf } from "./access.ts";
@@ -113,7 +113,7 @@ export class Responder {
   async #stream(request: Request, visitor: Visitor, isWatched: boolean): Promise<Response> {
     requireRight(visitor, "payloads");
     const query = new URL(request.url).searchParams;
-    const found = await findTask(this.#app.services, query.get("id") ?? "", readTask);
+    const found = await locateTask(this.#app.services, query.get("id") ?? "", readTask);
     const { id, value: task } = found;
     if (!task) throw notFound(found);
     const frames = streamFrames(this.#app, {

@@ -8,7 +8,7 @@ import { systemClock } from "../base/time/clock.ts";
 import type { NotFollowed } from "../client/feed-answers.ts";
 import type { StreamFrame } from "../client/followed-stream.ts";
 import { whileAvailable } from "../diagnosis/availability.ts";
-import type { Found } from "../task/read/find-task.ts";
+import type { Located } from "../task/read/locate-task.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { LiveSource, SentEvent } from "./live.ts";
 
@@ -18,7 +18,7 @@ export interface AskedStream {
   readonly name: string;
   readonly after: string | null;
   /** Throws unless the sender may read this task. No later task with its id is read. */
-  readonly admit: (found: Found<StoredTask>) => void;
+  readonly admit: (found: Located<StoredTask>) => void;
   /** Throws unless the sender may read this chunk. */
   readonly admitChunk?: (value: unknown) => void;
 }

@@ -75,8 +75,16 @@ test("readers: without a worker, each says that the request waits", async () => 
   const { app, chat, tx } = db;
   const { id } = await db.commit(() => chat.delay(null, { tx, unique: "a" }));
   const dashboard = createDashboard(app, { authorize: () => "all" });
-  const http = async (path: string) =>
-    (await dashboard.fetch(new Request(`http://localhost/api/${path}?id=${id}`))).text();
+  const post = {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ id }),
+  };
+  const http = async (name: string) => {
+    const url = `http://localhost/api/${name}`;
+    const request = name.includes(".") ? new Request(url, post) : new Request(`${url}?id=${id}`);
+    return (await dashboard.fetch(request)).text();
+  };
   const [why, got, state, ...answers] = await Promise.all([
     app.tasks.why(id),
     app.tasks.get(id),

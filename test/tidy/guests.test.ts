@@ -67,7 +67,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "progress",
     "read/as-of",
     "read/current-revision",
-    "read/find-task",
+    "read/locate-task",
     "read/live-agents",
     "read/read-statistics",
     "read/search-acceptances",

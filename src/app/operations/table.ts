@@ -26,7 +26,7 @@ import { requireId, requireQueue, requireTaskName } from "../../task/keys/names.
 import { readLog } from "../../task/log.ts";
 import { redactedLetter } from "../../task/query/dead-letter.ts";
 import type { TaskFilter } from "../../task/query/filter.ts";
-import { type FindDeps, findTask, notFound } from "../../task/read/find-task.ts";
+import { type LocateDeps, locateTask, notFound } from "../../task/read/locate-task.ts";
 import type { Page } from "../../task/read/page.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
@@ -805,11 +805,11 @@ function pollMs({ timeout = "30s" }: PollOptions): number {
 
 /** Says so if the task's request still waits. */
 async function missing({ services }: App, id: string): Promise<never> {
-  throw notFound(await findTask(services, id, async () => undefined, "never"));
+  throw notFound(await locateTask(services, id, async () => undefined, "never"));
 }
 
-async function requireTask(deps: FindDeps, id: string): Promise<StoredTask> {
-  const found = await findTask(deps, id, readTask);
+async function requireTask(deps: LocateDeps, id: string): Promise<StoredTask> {
+  const found = await locateTask(deps, id, readTask);
   if (!found.value || isBeingRemoved(found.value)) throw notFound(found);
   return found.value;
 }

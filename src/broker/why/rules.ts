@@ -79,6 +79,8 @@ export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late",
 
 /** `undefined`: it is intended, passes by itself, or is reported under another reason. */
 export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
+  // A request that makes no progress has a finding of its own.
+  requested: undefined,
   "no-worker": {
     ...MISSING,
     check: "queues",

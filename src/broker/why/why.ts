@@ -12,7 +12,7 @@ import type { Store } from "../../store/store.ts";
 import { stoppedBy } from "../../task/above.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
-import { type FindDeps, findTask, type Patience } from "../../task/read/find-task.ts";
+import { type LocateDeps, locateTask, type Patience } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -37,13 +37,13 @@ const READS_MAX = 5;
 
 /** Like {@link whyOf}, for an id that a user has given. Also says if a request for it waits. */
 export async function findWhy(
-  deps: FindDeps,
+  deps: LocateDeps,
   given: string,
   see?: See,
   patience?: Patience,
 ): Promise<TaskWhy> {
   const read = (store: Store, id: string) => whyOf(store, deps.clock, id, see);
-  const { value: why, isRequested } = await findTask(deps, given, read, patience);
+  const { value: why, isRequested } = await locateTask(deps, given, read, patience);
   if (!isRequested) return why;
   const isServed = (await deps.store.get(REQUEST_LEADER_KEY)) !== undefined;
   const text = isServed

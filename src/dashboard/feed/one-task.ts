@@ -9,7 +9,7 @@ import { REQUEST_PREFIX } from "../../store/inbox.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { requireId } from "../../task/keys/names.ts";
-import { type Found, findTask } from "../../task/read/find-task.ts";
+import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { LiveSource } from "../live.ts";
@@ -33,7 +33,7 @@ export async function openTaskStates(
   const read = async (store: Store, found: string) =>
     (await undecidedTask(store, found)) ?? readTask(store, found);
   const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
-  const first = await findTask(app.services, id, read, "never");
+  const first = await locateTask(app.services, id, read, "never");
   const waits = first.isRequested || isUndecided;
   if (first.value || !waits) requireCovered(grant, id, first);
   return async function* (signal) {
@@ -43,7 +43,7 @@ export async function openTaskStates(
       if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
       try {
         await untilDecided(app.store, id, signal, true);
-        found = await findTask(app.services, id, read, signal);
+        found = await locateTask(app.services, id, read, signal);
       } catch (error) {
         if (signal.aborted) return;
         throw error;
@@ -71,14 +71,14 @@ export function coveredStream(
     );
   }
   const [id, after] = [idOf(grant, query.get("id")), query.get("after")];
-  const admit = (found: Found<StoredTask | undefined>) => requireCovered(grant, id, found);
+  const admit = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
   return async function* (signal) {
     try {
       yield* streamFrames(app, { id, name, after, admit })(signal);
     } catch (error) {
       const refusal = streamRefusalOf(error);
       // Otherwise a wrong cursor would reveal that somebody else's task exists.
-      if (feedRefusalOf(refusal)) admit(await findTask(app.services, id, readTask, "never"));
+      if (feedRefusalOf(refusal)) admit(await locateTask(app.services, id, readTask, "never"));
       throw refusal;
     }
   };
@@ -94,7 +94,7 @@ export async function cancelCovered(
     throw new FeedRefusal(403, "The token does not permit cancelling. It needs { cancel: true }.");
   }
   const id = idOf(grant, given);
-  let found = await findTask(app.services, id, async () => undefined, "never");
+  let found = await locateTask(app.services, id, async () => undefined, "never");
   const cancel = () =>
     app.services.editor.cancel(found.id, { by: "task feed" }, (value) => {
       return grantFor(grant, { ...found, value }) !== undefined;
@@ -102,7 +102,7 @@ export async function cancelCovered(
   const { outcome } = await cancel().catch(async (error: unknown) => {
     if (!(error instanceof TaskNotFoundError)) throw error;
     // The cancel has carried out the request first, which may have joined another task.
-    found = await findTask(app.services, id, async () => undefined, "never");
+    found = await locateTask(app.services, id, async () => undefined, "never");
     if (found.id === id) throw error;
     return cancel();
   });
@@ -118,7 +118,7 @@ function idOf(grant: Grant, given: string | null): string {
   return id;
 }
 
-function requireCovered(grant: Grant, id: string, found: Found<StoredTask | undefined>): Grant {
+function requireCovered(grant: Grant, id: string, found: Located<StoredTask | undefined>): Grant {
   const exact = found.value && grantFor(grant, { ...found, value: found.value });
   if (!exact) throw new TaskNotFoundError(id);
   return exact;
@@ -130,7 +130,7 @@ function requireCovered(grant: Grant, id: string, found: Found<StoredTask | unde
  */
 function grantFor(
   grant: Grant,
-  { id, value: task, requestedAt }: Found<StoredTask>,
+  { id, value: task, requestedAt }: Located<StoredTask>,
 ): Grant | undefined {
   const { spec } = task;
   if (task.id !== id) return undefined;

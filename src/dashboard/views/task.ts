@@ -4,7 +4,7 @@ import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
 import type { Store } from "../../index.ts";
 import { readActions } from "../../task/actions.ts";
 import { readLog } from "../../task/log.ts";
-import { type Found, findTask } from "../../task/read/find-task.ts";
+import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { requireUnredacted } from "../redaction.ts";
@@ -32,9 +32,9 @@ export const TASK: View = {
 export function findAsked<T>(
   deps: ViewDeps,
   read: (store: Store, id: string) => Promise<T>,
-): Promise<Found<T>> {
+): Promise<Located<T>> {
   const patience = deps.past.at === undefined ? "briefly" : "never";
-  return findTask(deps, deps.query.get("id") ?? "", read, patience);
+  return locateTask(deps, deps.query.get("id") ?? "", read, patience);
 }
 
 function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer {

@@ -1,4 +1,4 @@
-/** What has become of the requests for an id. Readers use `find-task.ts`. */
+/** What has become of the requests for an id. Readers use `locate-task.ts`. */
 import { shared } from "../../base/async/shared.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import type { StoreRequests } from "../../store/inbox.ts";

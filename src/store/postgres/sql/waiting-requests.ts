@@ -36,7 +36,8 @@ export function showsUseSql(s: string): string {
 export function hasEntriesSql(s: string): string {
   return `(exists (select from ${s}.entries where ${IS_REQUEST})
     or exists (select from ${s}.log l, unnest(l.replaced) o where ${IS_REQUEST}
-      and l.revision > ${s}.durable_revision() and l.revision <= (select max(revision) from ${s}.log)))`;
+      and l.revision > ${s}.durable_revision()
+      and l.revision <= (select max(revision) from ${s}.log)))`;
 }
 
 /**

@@ -21,7 +21,7 @@ const POLL_MS = { first: 10, max: 500 };
 const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
 
 /** Where to look. */
-export interface FindDeps {
+export interface LocateDeps {
   readonly store: Store;
   readonly clock: Clock;
 }
@@ -33,7 +33,7 @@ export interface FindDeps {
 export type Patience = "never" | "briefly" | AbortSignal;
 
 /** What an id has led to. */
-export interface Found<T> {
+export interface Located<T> {
   /** The id of the task. */
   readonly id: string;
   readonly value: T;
@@ -44,12 +44,12 @@ export interface Found<T> {
 }
 
 /** Calls `read` with the id of the task that `given` means. It may be called twice. */
-export async function findTask<T>(
-  deps: FindDeps,
+export async function locateTask<T>(
+  deps: LocateDeps,
   given: string,
   read: (store: Store, id: string) => Promise<T>,
   patience: Patience = "briefly",
-): Promise<Found<T>> {
+): Promise<Located<T>> {
   const { store } = deps;
   const requests = store.inbox?.requests;
   requireId(given);
@@ -66,23 +66,23 @@ export async function findTask<T>(
 }
 
 /** The same at a moment. Nothing in the past is worth waiting for. */
-export function findTaskAt<T>(
-  { store, clock }: FindDeps,
+export function locateTaskAt<T>(
+  { store, clock }: LocateDeps,
   given: string,
   read: (store: Store, id: string) => Promise<T>,
   { at }: AtOption,
-): Promise<Found<T>> {
+): Promise<Located<T>> {
   const deps = { store: storeAsOf(store, clock, at), clock };
-  return findTask(deps, given, read, at === undefined ? "briefly" : "never");
+  return locateTask(deps, given, read, at === undefined ? "briefly" : "never");
 }
 
 /** The error for an id that has led to no task. */
-export function notFound({ id, isRequested }: Found<unknown>): TaskNotFoundError {
+export function notFound({ id, isRequested }: Located<unknown>): TaskNotFoundError {
   return new TaskNotFoundError(id, isRequested ? NOT_YET : undefined);
 }
 
 /** Whether all committed requests that would create or restart the task are carried out. */
-async function requestsDone(deps: FindDeps, id: string, patience: Patience): Promise<boolean> {
+async function requestsDone(deps: LocateDeps, id: string, patience: Patience): Promise<boolean> {
   const { store, clock } = deps;
   let request = await waitingRequest(store, id);
   if (!request) return true;
