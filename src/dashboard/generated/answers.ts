@@ -515,6 +515,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "queue-limit",
           "removed",
           "replay-failed",
+          "requested",
           "retry-later",
           "running",
           "signals-unread",
