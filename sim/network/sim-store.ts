@@ -82,6 +82,7 @@ export class SimStore implements Store {
     const what = `read ${key}`;
     const act = () => {
       this.#network.database?.reveal(keyRange(key));
+      this.inbox?.reads(key);
       const at = this.#staleRevision(what, keyRange(key));
       return at === undefined
         ? storage.get(key)
@@ -98,6 +99,7 @@ export class SimStore implements Store {
     const what = `read ${range.start}`;
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);
+      this.inbox?.reads(range.start);
       const at = options.revision === undefined ? this.#staleRevision(what, range) : undefined;
       return storage.range(range, at === undefined ? options : { ...options, revision: at });
     };

@@ -66,6 +66,11 @@ export class SimInbox implements StoreInbox {
     return Math.max(this.#database.takenInAt, this.#lookedAt);
   }
 
+  /** A read of a task or its log tells whether there was a request. */
+  reads(key: string): void {
+    this.requests.isUsed ||= /^(task|log)\//.test(key) && this.#database.isUsed;
+  }
+
   /** The answer to a commit that has a guard on `request/` tells whether there was a request. */
   async committed<T>(
     parts: readonly Part[],

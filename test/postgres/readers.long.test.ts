@@ -58,14 +58,16 @@ test("readers: after a commit, nobody gets a 404 or the run before", async () =>
   ] as const) {
     await db.commit(() => chat.signalOrStart(null, message, text, { id: "c", tx }));
     const token = feed.token("c", { result: true, streams: [answer] });
-    const page = followTask(url, token)[Symbol.asyncIterator]();
-    expect((await page.next()).value).toMatchObject({ status: "queued", ended: false });
-    const reads = Promise.all([old.result(), textOf(followStream(url, token, "answer"))]);
+    const page = (async () => {
+      for await (const task of followTask(url, token)) if (task.ended) return task.result;
+      return "gone";
+    })();
+    const reads = Promise.all([old.result(), page, textOf(followStream(url, token, "answer"))]);
+    // Nothing is carried out before a page has asked.
+    await expect.poll(db.connections).toBeGreaterThan(0);
     const worker = await db.work();
-    expect(await reads).toEqual([text, all]);
-    let last: unknown;
-    for (let next = await page.next(); !next.done; next = await page.next()) last = next.value;
-    expect(last).toMatchObject({ status: "succeeded", result: text });
+    expect(await reads).toEqual([text, text, all]);
+    await expect.poll(db.connections).toBe(0);
     await worker.stop();
   }
 });
@@ -85,12 +87,16 @@ test("readers: without a worker, each says that the request waits", async () => 
     const request = name.includes(".") ? new Request(url, post) : new Request(`${url}?id=${id}`);
     return (await dashboard.fetch(request)).text();
   };
-  const [why, got, state, ...answers] = await Promise.all([
+  const page = followTask(db.url, db.feed.token(id))[Symbol.asyncIterator]();
+  const [shown, why, got, state, ...answers] = await Promise.all([
+    page.next(),
     app.tasks.why(id),
     app.tasks.get(id),
     app.tasks.handle(id).state().catch(String),
     ...["tasks.get", "tasks.tree", "tasks.log", "tasks.why", "task"].map(http),
   ]);
+  await page.return?.();
+  expect(shown.value).toMatchObject({ status: "queued", ended: false });
   expect(why.reasons).toMatchObject([{ code: "requested", remedy: "etask worker --app FILE" }]);
   expect(got).toBeUndefined();
   for (const text of [state, ...answers]) expect(text).toMatch(/request.* has committed/);

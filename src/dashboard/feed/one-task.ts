@@ -19,8 +19,8 @@ import { covers, type Grant } from "./grant.ts";
 import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 
 /**
- * Returns the source of a task's states, which ends with the task. While a request waits to create
- * or restart the task, it counts as queued.
+ * Returns the source of a task's states, which ends with the task. If a request to create or restart
+ * the task takes long, it counts as queued meanwhile.
  *
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
@@ -33,7 +33,7 @@ export async function openTaskStates(
   const read = async (store: Store, found: string) =>
     (await undecidedTask(store, found)) ?? readTask(store, found);
   const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
-  const first = await locateTask(app.services, id, read, "never");
+  const first = await locateTask(app.services, id, read);
   const waits = first.isRequested || isUndecided;
   if (first.value || !waits) requireCovered(grant, id, first);
   return async function* (signal) {
