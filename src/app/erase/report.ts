@@ -37,7 +37,7 @@ export interface LeftItem {
 
 /** The result of `app.erase`. */
 export interface EraseReport {
-  /** Whether no task, request or schedule has the tag any more. In a dry run: whether none has it now. */
+  /** Whether no task, request or schedule has the tag. In a dry run: whether none has it now. */
   readonly complete: boolean;
   /** Number of top-level tasks that this call has removed, or that a dry run would. */
   readonly removed: number;
