@@ -24,6 +24,7 @@ import { ConsumingStore } from "./consuming-store.ts";
 import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
+import { subjectsOfRequest } from "./subjects.ts";
 
 const PAGE = 96;
 const HOLDS_TRANSACTION_MS = 60_000;
@@ -142,7 +143,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
     };
     return { op, at, run, subjects: task?.claim ? [id, `${task.name}#${task.claim.key}`] : [id] };
   } catch (error) {
-    return { subjects: [], run: () => refuse(error) };
+    return { subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
   }
 }
 
