@@ -4,6 +4,7 @@ import { fieldsIn } from "../../src/base/values/json.ts";
 import { REQUEST_PREFIX } from "../../src/store/inbox.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { Entry, Revision, WatchBatch } from "../../src/store/store.ts";
+import { definitionKey } from "../../src/task/keys/definition-keys.ts";
 import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
 import { joinedKey } from "../../src/task/keys/request-keys.ts";
 import { signalInKey } from "../../src/task/keys/step-keys.ts";
@@ -85,7 +86,8 @@ export class Journal {
 
   begin(order: Order, tx: Transaction | undefined): Call {
     const { scheduler, storage } = this.#network;
-    const began = { at: scheduler.now, revision: storage.revision };
+    const isPublished = storage.get(definitionKey(order.name ?? "")) !== undefined;
+    const began = { at: scheduler.now, revision: storage.revision, isPublished };
     const earlier = this.waiting(tx);
     const call = { ...order, number: this.calls.length, tx, began, earlier, effects: new Map() };
     this.calls.push(call);
@@ -182,7 +184,8 @@ export class Journal {
 
   /** A refusal is a task that has failed when it is created. */
   #refusalIn(call: Call, part: Part | undefined): Effect | undefined {
-    const task = parseTaskKey(part?.witness ?? "")?.id ?? "";
+    const spec = part?.writes.find(({ key }) => key.endsWith("#spec"));
+    const task = parseTaskKey(spec?.key ?? "")?.id ?? "";
     const isNew = this.#network.storage.get(taskKey(task, "spec"))?.version === 1;
     const hasFailed = this.history.tasks.get(task)?.state?.state === "failed";
     return isNew && hasFailed ? { call, kind: "refusal", task, before: undefined } : undefined;
@@ -193,7 +196,16 @@ export class Journal {
     if (this.calls.some(({ op, id }) => op === "remove" && id === call.id)) return true;
     if (!this.#network.writer?.process.name.startsWith(OPERATOR)) return false;
     const target = call.name ? [] : this.versionsFor(call, this.taskOf(call.id));
-    const tags = [call.tenant, ...target.flatMap(({ spec }) => spec.tags ?? [])];
+    // A signal or a cancel belongs to its task, or to the first request that would create that.
+    const creator = call.earlier.find(
+      ({ id, name, isInvalid }) => name && id === call.id && !isInvalid,
+    );
+    const owner = call.name ? call : creator;
+    const tags = [
+      call.tenant,
+      owner?.tenant ?? "",
+      ...target.flatMap(({ spec }) => spec.tags ?? []),
+    ];
     return tags.some((tag) => this.erased.has(tag));
   }
 

@@ -19,8 +19,7 @@ export function checkOnce(journal: Journal): void {
 /** At the end: a deposit has made a task, unless there was one with its id. */
 export function checkDeposits(journal: Journal): void {
   for (const call of journal.calls) {
-    if (!isCommitted(call.tx) || call.isRequest || call.isRefused || call.effects.size > 0)
-      continue;
+    if (!isCommitted(call.tx) || !call.isDeposit || call.effects.size > 0) continue;
     if (!needsNoWrite(journal, call)) journal.fail("Q1", call, "its task was never created");
   }
 }

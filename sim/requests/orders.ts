@@ -50,7 +50,12 @@ export class Orders {
       };
     }
     const byName = [[tenant], [tenant], [tenant], [tenant, "source:web"], undefined];
-    const start = { tenant, name, tags: hasTypes ? [tenant] : chance.pick(byName) };
+    const start = {
+      tenant,
+      name,
+      hasType: hasTypes,
+      tags: hasTypes ? [tenant] : chance.pick(byName),
+    };
     if (hasClaim) return { op: "enqueue", ...start, key: subject };
     if (name === "listener" && (hasTypes || isSql) && chance.happens(0.7)) {
       return { op: "signalOrStart", ...start, id: subject };

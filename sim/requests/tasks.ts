@@ -24,6 +24,8 @@ export interface Order {
   /** The key of its claim. */
   readonly key?: string;
   readonly id?: string | undefined;
+  /** Its caller has the definition. */
+  readonly hasType?: boolean;
   /** The tags that it passes, or gets from the definition. */
   readonly tags?: readonly string[] | undefined;
 }
@@ -32,8 +34,8 @@ export interface Order {
 export interface Call extends Order {
   readonly number: number;
   readonly tx: Transaction | undefined;
-  /** The time and the store's revision at its beginning. */
-  readonly began: { readonly at: number; readonly revision: number };
+  /** At its beginning: the time, the store's revision, and whether its type was published. */
+  readonly began: { readonly at: number; readonly revision: number; readonly isPublished: boolean };
   /** The requests that waited at its beginning: committed ones, and those of its transaction. */
   readonly earlier: readonly Call[];
   /** What it has written, each with its task. */
@@ -41,6 +43,7 @@ export interface Call extends Order {
   /** Also the id that it has returned. */
   id?: string | undefined;
   isRequest?: boolean;
+  isDeposit?: boolean;
   /** It comes from SQL with an invalid option, so it concerns no claim. */
   isInvalid?: boolean;
   /** Its request is gone from the store. */

@@ -20,12 +20,16 @@ export function checkTenants(journal: Journal): void {
     if (!isDropped) joins(call, journal.taskOf(call.id));
   });
   journal.events.on("answer", (call, answer) => {
-    if ("task" in answer) joins(call, answer.task);
+    if ("task" in answer && !call.isDeposit) joins(call, answer.task);
   });
 }
 
-/** A call without tags can be told from a tenant's only once the task has those of its type. */
+/**
+ * Unless the task has the tags of its definition, the call needs tags, and somebody must know that
+ * the type has some: the caller, or the store. A request is judged as if it had.
+ */
 function isForeign(call: Call, { tags, definedTags }: SpecRecord): boolean {
   if (!tags || tags.includes(call.tenant)) return false;
-  return call.tags !== undefined || definedTags !== undefined;
+  const isKnown = call.hasType || call.isRequest || call.began.isPublished;
+  return definedTags !== undefined || (call.tags !== undefined && isKnown);
 }

@@ -105,12 +105,14 @@ export class Users {
     const call = journal.begin(order, tx);
     journal.note(call, `begins in ${process.name}, ${textOf(call)}`);
     const [requests, doubts] = [tx?.requests.length ?? 0, process.doubts];
+    const deposits = tx?.deposits.length;
     const answer: Answer = await this.#send(app, call).then(
       (task) => ({ task }),
       (error: unknown) => ({ error }),
     );
     journal.note(call, "task" in answer ? `returns ${answer.task}` : `throws ${answer.error}`);
     if (tx && tx.requests.length > requests) journal.requests(call, tx);
+    call.isDeposit = tx?.deposits.length !== deposits;
     if ("task" in answer) {
       if (tx) call.id = answer.task;
       if (call.name) topic.ids.push(answer.task);
