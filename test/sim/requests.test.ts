@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import { findingText } from "../../sim/oracle/finding.ts";
+import { runRequests } from "../../sim/requests/run-requests.ts";
+import { extent } from "../support/extent.ts";
+
+const SEEDS = extent(4, 60);
+
+// `npm run sim -- --requests --seed N` shows all of a failure.
+test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
+  for (let seed = 2; seed < 2 + SEEDS; seed += 1) {
+    const { findings, tasks } = await runRequests(seed);
+    expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
+    expect(tasks).toBeGreaterThan(0);
+  }
+}, 300_000);
+
+test("requests: a seed does the same twice, event by event", async () => {
+  expect((await runRequests(7)).digest).toBe((await runRequests(7)).digest);
+});
