@@ -10,6 +10,7 @@ import { cellOf, OPTION_TABLE, TASK_OPTIONS } from "../../src/task/define/enqueu
 import type { OptionRow } from "../../src/task/define/option-cells.ts";
 import { readTask } from "../../src/task/read/task-reader.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import { REFUSED_CALL } from "../../src/task/refused.ts";
 import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { postgresForFile } from "../support/postgres-harness.ts";
 import { PROBES, type Probe, type Seen } from "./probes.ts";
@@ -186,6 +187,7 @@ const TEXT_VALUES: Readonly<Record<string, unknown>> = {
   "the largest exact integer": Number.MAX_SAFE_INTEGER,
   "a tiny fraction": 5e-324,
   "a list": [false, 0, [null]],
+  "the key __proto__": JSON.parse('{"__proto__":{"admin":true}}'),
 };
 const VALUES: Readonly<Record<string, unknown>> = {
   ...TEXT_VALUES,
@@ -222,7 +224,9 @@ async function arrivals(way: Way): Promise<Record<string, string>> {
   await shop.work();
   const arrived = async () => {
     const { items } = await shop.app.tasks.list({ state: "failed" });
-    for (const { name } of items) {
+    for (const failed of items) {
+      // A refused signalOrStart becomes a task whose input describes the call.
+      const { name } = failed.name === REFUSED_CALL ? Object(failed.input) : failed;
       const label = values[runs.findIndex((each) => each.name === name)]?.[0];
       if (label) got[label] ??= "refused";
     }

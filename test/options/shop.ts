@@ -7,7 +7,7 @@ import { connect } from "../postgres/support.ts";
 import { newStoreIn } from "../support/postgres-harness.ts";
 
 /** Bounds each wait of a test that fails. */
-export const SOON = { timeout: 30_000, interval: 50 };
+export const SOON = { timeout: 30_000, interval: 150 };
 /** The queue of workflows and canvases. It is served from the start. */
 export const FLOWS = "flows";
 
