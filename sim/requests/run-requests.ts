@@ -21,7 +21,7 @@ const FAULTS_MS = 10_000;
 const WAIT_MS_MAX = 400_000;
 /** What living processes keep, and shared entries that list tasks until their retention ends. */
 const STAYING = ["beat/", "worker/", "hand/", "expire/"];
-/** Timers, and the signals and claims that they remove, last for minutes. Few worlds wait for that. */
+/** Timers, and the signals and claims that they remove, last for minutes. Few worlds wait. */
 const SLOW_TO_GO = ["deadline/", "mail/", "bell/", "debounce/", "throttle/"];
 
 /** Runs the world of a seed and returns its report. */

@@ -15,5 +15,5 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
 }, 300_000);
 
 test("requests: a seed does the same twice, event by event", async () => {
-  expect((await runRequests(7)).digest).toBe((await runRequests(7)).digest);
+  expect((await runRequests(5)).digest).toBe((await runRequests(5)).digest);
 });
