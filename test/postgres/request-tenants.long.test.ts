@@ -206,6 +206,17 @@ test("erase: deletes an enqueue with tx that has lost its id to another tenant",
   expect((await shop.app.tasks.list()).items).toMatchObject([{ tags: ["b"] }]);
 });
 
+test("erase: keeps the cancel of another tenant, whose request has the id first", async () => {
+  await using shop = await openShop();
+  for (const tenant of ["b", "a"]) {
+    await shop.enqueue("ingest", { tenant }, { id: "same", tags: [tenant] });
+  }
+  await shop.sql("select etask.cancel('same')");
+  expect(await shop.app.erase({ tag: "a" })).toMatchObject({ complete: true, removed: 1 });
+  await shop.carryOut();
+  expect(await shop.app.tasks.get("same")).toMatchObject({ tags: ["b"], state: "cancelled" });
+});
+
 test("erase: reports later requests, and spares those of an undo", SOON, async () => {
   const undo = async () => {
     await shop.sql("BEGIN");

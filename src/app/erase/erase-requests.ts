@@ -29,7 +29,7 @@ export interface TaggedRequest {
 
 /**
  * The requests that are taken in and have the tag, in order. A signal or a cancel has the tags of
- * its task, or of the request that will create that.
+ * its task, or of the request that will create that: the first one with its id.
  */
 export async function requestsWithTag(
   store: Store,
@@ -37,14 +37,16 @@ export async function requestsWithTag(
   signal: AbortSignal | undefined,
 ): Promise<TaggedRequest[]> {
   const found: TaggedRequest[] = [];
-  const coming = new Map<string, TaggedRequest>();
+  /** The request that will create each task, or `undefined` if that lacks the tag. */
+  const coming = new Map<string, TaggedRequest | undefined>();
   const read = async (entry: Entry) => {
     const record = requestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
     const hasTag = tagsOfRequest(record)?.includes(tag) ?? false;
-    if (!isId(record.id) || !(hasTag || isChange)) return [];
-    const id = await joinedId(store, record.id);
-    const { task } = await readRecords(store, id);
+    if (!isId(record.id)) return [];
+    const mayBelong = hasTag || isChange;
+    const id = mayBelong ? await joinedId(store, record.id) : record.id;
+    const task = mayBelong ? (await readRecords(store, id)).task : undefined;
     return [{ entry, id, task, isChange, hasTag, byUndo: record.task?.byUndo === true }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE })) {
@@ -53,11 +55,11 @@ export async function requestsWithTag(
       const { id, entry, isChange } = each;
       const task = each.task?.spec.tags?.includes(tag) ? each.task : undefined;
       const creator = isChange && !each.task ? coming.get(id) : undefined;
-      if (!hasTag && !task && !creator) continue;
+      const belongs = hasTag || task !== undefined || creator !== undefined;
       const byUndo = creator?.byUndo ?? each.byUndo;
       const request = { ...each, entry: { ...entry, value: NO_VALUE }, task, byUndo };
-      if (!isChange) coming.set(id, request);
-      found.push(request);
+      if (!isChange && !coming.has(id)) coming.set(id, belongs ? request : undefined);
+      if (belongs) found.push(request);
     }
   }
   return found;
