@@ -14,6 +14,11 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
   }
 }, 300_000);
 
+// Seeds that have found a fault.
+test.each(extent([], [295]))("requests: seed %i breaks no rule", async (seed) => {
+  expect((await runRequests(seed)).findings).toEqual([]);
+});
+
 test("requests: a seed does the same twice, event by event", async () => {
   expect((await runRequests(5)).digest).toBe((await runRequests(5)).digest);
 });

@@ -11,9 +11,12 @@ import type { IdSource } from "../../base/time/ids.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { InvalidCommitError, StoreError } from "../../store/store-errors.ts";
+import { claimOf } from "../../task/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { claimKey } from "../../task/keys/claim-keys.ts";
 import { parseRequestKey, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
 import { PRESUMES_TAGS } from "../../task/same-name.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import { requireStartable } from "../enqueue/signal-or-start.ts";
@@ -62,7 +65,7 @@ interface Planned {
 
 /** Returns the revision up to which no request is left. Throws the error of one that stays. */
 export async function carryOutRequests(deps: RequestDeps, signal: AbortSignal): Promise<Revision> {
-  const left: Left = { failures: [], held: new Set() };
+  const left: Left = { failures: [], held: new Set(), cancels: [] };
   let revision = 0;
   for await (const page of pagesOf(deps.store, REQUESTS_RANGE, { limit: PAGE })) {
     revision ||= page.revision;
@@ -79,7 +82,7 @@ export async function carryOutEntries(
   entries: readonly Entry[],
   signal: AbortSignal,
 ): Promise<void> {
-  const left: Left = { failures: [], held: new Set() };
+  const left: Left = { failures: [], held: new Set(), cancels: [] };
   for (let from = 0; from < entries.length; from += PAGE) {
     await carryOutPage(deps, entries.slice(from, from + PAGE), left, signal);
   }
@@ -90,12 +93,14 @@ export async function carryOutEntries(
 interface Left {
   readonly failures: unknown[];
   readonly held: Set<string>;
+  /** The tasks of cancels that stay, until their claims are held too. */
+  readonly cancels: string[];
 }
 
 async function carryOutPage(
   deps: RequestDeps,
   entries: readonly Entry[],
-  { failures, held }: Left,
+  { failures, held, cancels }: Left,
   signal: AbortSignal,
 ): Promise<void> {
   const running: Promise<void>[] = [];
@@ -107,6 +112,11 @@ async function carryOutPage(
     const { op, at = 0, subjects: given, run } = planned(deps, entry);
     if (op !== last) await settle();
     last = op;
+    // An enqueue that joined such a task by its key would be cancelled with it.
+    for (const id of op === "cancel" ? [] : cancels.splice(0)) {
+      const { task } = await readRecords(deps.stored, id);
+      held.add((task && claimOf(task.spec)) ?? id);
+    }
     const isChange = op === "signal" || op === "cancel";
     const subjects = isChange ? [await joinedId(deps.store, given[0] as string)] : given;
     if (subjects.some((each) => busy.has(each))) await settle();
@@ -115,6 +125,7 @@ async function carryOutPage(
     const all = isRecent ? [...subjects, `#${parseRequestKey(entry.key).transaction}`] : subjects;
     const hold = (error?: unknown) => {
       for (const each of all) held.add(each);
+      if (op === "cancel") cancels.push(...subjects);
       failures[0] ??= error;
     };
     if (all.some((each) => held.has(each))) hold();
@@ -141,7 +152,8 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
       await deps.noteProgress?.(entry.key, at);
       if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
     };
-    return { op, at, run, subjects: task?.claim ? [id, `${task.name}#${task.claim.key}`] : [id] };
+    const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
+    return { op, at, run, subjects: [id, ...claims] };
   } catch (error) {
     return { subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
   }
