@@ -59,7 +59,8 @@ class AfterOwnWrites extends PassingStore {
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
     return this.below.commit(parts).then((results) => {
-      for (const [index, { applied, revision }] of results.entries()) {
+      for (let index = 0; index < results.length; index += 1) {
+        const { applied, revision } = results[index] as PartResult;
         if (applied) this.#writes.note(parts[index] as Part, revision);
       }
       return results;

@@ -122,13 +122,7 @@ export class Waiters {
   ): Promise<LastState> {
     signal?.throwIfAborted();
     if (this.#closing.signal.aborted) throw new StoreClosedError();
-    const since = Math.max(seenAt, this.#writes?.changedAt(id) ?? 0);
-    const waiter: Waiter = {
-      ...createDeferred<LastState>(),
-      openAt: openAt ?? 0,
-      since,
-      left: false,
-    };
+    const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#writes?.changedAt(id) ?? 0));
     const forget = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
     this.#enter(id, waiter);
@@ -280,9 +274,7 @@ export class Waiters {
       const state = event.type === "put" && key.part === "state" ? finalIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
       const at = event.modRevision;
-      const sure = at > watch.openedAt ? [...waiters].filter(({ since }) => since <= at) : [];
-      deliver(sure, state, at);
-      if (sure.length < waiters.size) unsure.set(key.id, waiters);
+      if (at <= watch.openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
     }
     return unsure;
   }
@@ -311,6 +303,12 @@ function isNotified({ recent, openedAt }: SharedWatch, id: string, waiter: Waite
   return true;
 }
 
+/** One literal, because fields that follow a spread take more memory. */
+function waiterOf(openAt: Revision, since: Revision): Waiter {
+  const { promise, resolve, reject } = createDeferred<LastState>();
+  return { promise, resolve, reject, openAt, since, left: false };
+}
+
 function finalIn(entry: Entry): StateRecord | undefined {
   const state = readOr(entry, decodeState);
   return state && isFinal(state.state) ? state : undefined;
@@ -320,17 +318,25 @@ function knownOpen(waiters: Iterable<Waiter>): Revision[] {
   return Array.from(waiters, ({ openAt }) => openAt);
 }
 
-/** Delivers an end to all waiters that know of nothing later. */
+/**
+ * Delivers an end to all waiters that know of nothing later. `heldAt` is a revision at which it
+ * held; returns false if that is too early for one of them.
+ */
 function deliver(
   waiters: Iterable<Waiter>,
   ended: LastState,
   revision: Revision = Number.POSITIVE_INFINITY,
-): void {
+  heldAt: Revision = Number.MAX_SAFE_INTEGER,
+): boolean {
   let own = ended;
+  let isSure = true;
   for (const waiter of waiters) {
     if (revision <= waiter.openAt) continue;
+    isSure &&= heldAt >= waiter.since;
+    if (heldAt < waiter.since) continue;
     waiter.resolve(own);
     // Copied, because the caller may change the result.
     own = copyJson(ended);
   }
+  return isSure;
 }
