@@ -196,7 +196,10 @@ export class ProgressReporter {
   async #readStored(): Promise<ProgressRecord> {
     const { id, fence, state } = this.#held.attempt;
     const entry = await getSince(this.#store, taskKey(id, "progress"), fence);
-    const none = { percent: 0, silent: 1, bySteps: 1, attempt: state.attempt } as const;
-    return (entry && readOr(entry, decodeProgress)) ?? { ...none, at: this.#runtime.clock.now() };
+    const none = { percent: 0, silent: 1, bySteps: 1, at: this.#runtime.clock.now() } as const;
+    const before: Omit<ProgressRecord, "attempt"> =
+      (entry && readOr(entry, decodeProgress)) ?? none;
+    const { agent: _earlier, ...report } = before;
+    return { ...report, attempt: state.attempt };
   }
 }
