@@ -65,6 +65,16 @@ test("the tags of an old version count", async () => {
   expect(await stored(world)).toMatchObject({ queue: "new", tags: 1 });
 });
 
+test("so does its codec", async () => {
+  await using world = createWorld();
+  const copy = (bytes: Uint8Array) => bytes;
+  const codec = { encode: copy, decode: copy };
+  await start(world, {}, { codec });
+  await start(world, { queue: "new" });
+  await start(world, {}, { codec });
+  expect(await stored(world)).toMatchObject({ queue: "new", codec: 1 });
+});
+
 test("the reader remembers an answer for a second, also that there is no record", async () => {
   await using world = createWorld();
   const definitions = new PublishedDefinitions(world.store, world.clock);

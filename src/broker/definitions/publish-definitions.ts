@@ -33,6 +33,8 @@ import { encodeRecord } from "../../task/records/records.ts";
 
 const SUPERSEDED_MAX = 20;
 const DEPLOY_MS = 3_600_000;
+/** These keep tenants apart and payloads secret, so they count if any version has them. */
+const PROTECTIONS = ["tags", "codec"] as const;
 /** What a type without a record counts as. */
 const DEFAULTS: PublishedDefinition = { hash: digestOf({}), superseded: [], at: 0 };
 
@@ -65,9 +67,10 @@ export async function publishDefinitions(
     const others = [...before.superseded, before.hash].filter((each) => each !== hash);
     let next = { ...facts, hash, superseded: others.slice(-SUPERSEDED_MAX), at: clock.now() };
     if (before.superseded.includes(hash) && (await isDeploying(name, before))) {
-      // Tags keep tenants apart, so they count if any version has them.
-      if (!facts.tags || before.tags) return true;
-      next = { ...before, superseded: [...before.superseded], tags: 1 };
+      const lacking = PROTECTIONS.filter((fact) => facts[fact] && !before[fact]);
+      if (lacking.length === 0) return true;
+      const added = Object.fromEntries(lacking.map((fact) => [fact, 1]));
+      next = { ...before, superseded: [...before.superseded], ...added };
     }
     const guards = [keyUnchanged(key, entry?.modRevision ?? 0)];
     const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord(next))] }]);
