@@ -53,13 +53,16 @@ export interface TokenOptions {
   readonly streams?: readonly (string | { readonly name: string })[];
 }
 
+/** The tasks of a token: the one with an id, those with a tag, or the one that has both. */
+type TokenScope = string | { readonly id?: string; readonly tag: string };
+
 /** Signs tokens, and answers requests with them. */
 export interface TaskFeed {
   /**
    * Creates a token that permits following the task that has this id now, or listing and following
-   * the top-level tasks of a tag.
+   * the top-level tasks of a tag. With `id` and `tag`, it opens that one task if it has the tag.
    */
-  token(tasks: string | { readonly tag: string }, options?: TokenOptions): string;
+  token(tasks: TokenScope, options?: TokenOptions): string;
   /** For Hono, Next and others that use `fetch` requests and responses. */
   readonly fetch: (request: Request) => Promise<Response>;
   /** For Express, Fastify, Koa and `node:http`. `body` is as for the dashboard. */
@@ -145,10 +148,12 @@ async function openEvents(feed: FeedParts, request: Request, isWatched: boolean)
   return openFrames(bounded(frames), request, reported);
 }
 
-function scopeOf(tasks: string | { readonly tag: string }, now: number): Partial<Grant> {
+function scopeOf(tasks: TokenScope, now: number): Partial<Grant> {
   if (typeof tasks !== "object" || tasks === null) return { id: requireId(tasks), at: now };
-  requireKnownKeys("token", tasks, ["tag"]);
-  return { tag: requireTag(tasks.tag) };
+  requireKnownKeys("token", tasks, ["id", "tag"]);
+  const tag = requireTag(tasks.tag);
+  // An id that is `undefined` by mistake must not open the whole tag.
+  return "id" in tasks ? { id: requireId(tasks.id), at: now, having: tag } : { tag };
 }
 
 function rightsOf(given: TokenOptions, clock: Clock): Grant {

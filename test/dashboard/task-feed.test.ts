@@ -31,6 +31,19 @@ test("task feed: a page follows its task to the end, also over a lost connection
   });
 });
 
+test("task feed: a token for an id and a tag opens the task only if it has both", async () => {
+  await using fed = await serveFeed();
+  const { app, feed, url } = fed;
+  await app.enqueue("held", undefined, { id: "mine", tags: ["a"] });
+  const first = (tag: string) => followTask(url, feed.token({ id: "mine", tag })).next();
+  await expect(first("b")).rejects.toMatchObject({ status: 404 });
+  for await (const { state } of followTask(url, feed.token({ id: "mine", tag: "a" }))) {
+    expect(state).toBe("pending");
+    break;
+  }
+  expect(() => feed.token({ id: undefined as never, tag: "a" })).toThrow(/id/);
+});
+
 test("task feed: a token is for one task, for its time, and of this secret", async () => {
   await using fed = await serveFeed();
   const { app, feed, url } = fed;

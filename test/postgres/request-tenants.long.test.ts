@@ -97,6 +97,7 @@ test("requests: a call by name with tx does not join another tenant's task", SOO
   await shop.sql("BEGIN");
   const MISMATCH = { code: "TAG_MISMATCH" };
   await expect(enqueue("b", { tx, id: "early" })).rejects.toMatchObject(MISMATCH);
+  await expect(enqueue("b", { tx, id: "early", unique: "2" })).rejects.toMatchObject(MISMATCH);
   const late = await enqueue("b", { tx, id: "late" });
   const keyed = await enqueue("b", { tx, unique: "1" });
   await enqueue("a", { id: "late" });

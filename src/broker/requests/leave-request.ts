@@ -10,7 +10,8 @@ import { joinTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
-import { joiningCall, PRESUMES_TAGS } from "../../task/same-name.ts";
+import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/same-name.ts";
+import { TagMismatchError } from "../../task/tags.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import type { SentSignal } from "../moves/signal.ts";
 import { type RequestRecord, requestDeposit } from "./request-record.ts";
@@ -22,13 +23,19 @@ interface Call {
   readonly signal: SentSignal | undefined;
 }
 
-/** Requests tasks. Whether they are created or join others is decided after the commit. */
+/**
+ * Requests tasks. Whether they are created or join others is decided after the commit.
+ *
+ * @throws TagMismatchError (`TAG_MISMATCH`) if another tenant's task has one of the ids already, so
+ *   that the caller does not go on to use that id.
+ */
 export async function requestTasks(
   store: BoundedStore,
   inbox: StoreInbox,
   tx: unknown,
   calls: readonly Call[],
 ): Promise<EnqueueReceipt[]> {
+  await requireOwnIds(store, inbox, tx, calls);
   const deposits = calls.map(({ request, spec: { id, name, tags, createdAt: at }, signal }) => {
     const { tx: _tx, signal: _signal, ...task } = request;
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
@@ -44,6 +51,26 @@ export async function requestTasks(
     const deposited = { ...joiningCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
     return { id: spec.id, revision, created: false, requested: true, deposited };
   });
+}
+
+async function requireOwnIds(
+  store: BoundedStore,
+  inbox: StoreInbox,
+  tx: unknown,
+  calls: readonly Call[],
+): Promise<void> {
+  const named = calls.filter(({ spec }) => spec.sequence !== undefined);
+  if (named.length === 0) return;
+  const read = async (keys: readonly string[]) =>
+    (await store.until(() => inbox.read(tx, keys))).map(unwritten);
+  const found = await read(named.map(({ spec }) => taskKey(spec.id, "spec")));
+  const known = new Map(found.map((entry) => [entry.key, entry]));
+  const get = async (key: string) => (await read([key]))[0];
+  for (const { spec } of named) {
+    const there = known.get(taskKey(spec.id, "spec"));
+    const clash = there && (await clashWith({ get }, spec, there));
+    if (clash instanceof TagMismatchError) throw clash;
+  }
 }
 
 /** Requests a signal or a cancel. Returns the task's state as the transaction sees it. */

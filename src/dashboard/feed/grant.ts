@@ -8,6 +8,8 @@ export interface Grant {
   readonly id?: string;
   /** With `id`: when it was signed, by the app's clock. Absent in tokens of older versions. */
   readonly at?: number;
+  /** With `id`: a tag that the task must have. */
+  readonly having?: string;
   readonly tag?: string;
   /** Expiry in milliseconds since the epoch. */
   readonly until: number;

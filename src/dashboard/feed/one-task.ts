@@ -19,8 +19,8 @@ import { covers, type Grant } from "./grant.ts";
 import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 
 /**
- * Returns the source of a task's states, which ends with the task. If a request to create or restart
- * the task takes long, it counts as queued meanwhile.
+ * Returns the source of a task's states, which ends with the task. If a request to create or
+ * restart the task takes long, it counts as queued meanwhile.
  *
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
@@ -135,6 +135,7 @@ function grantFor(
   const { spec } = task;
   if (task.id !== id) return undefined;
   if (grant.id === undefined) return covers(grant, viewOf(task)) ? grant : undefined;
+  if (grant.having !== undefined && !spec.tags?.includes(grant.having)) return undefined;
   const own = spec.sequence === undefined ? 0 : spec.requestedAt;
   const since = id === grant.id ? (own ?? spec.createdAt) : requestedAt;
   if (since === undefined || since > (grant.at ?? since)) return undefined;
