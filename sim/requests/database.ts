@@ -127,9 +127,16 @@ export class Database {
     return [...stored, ...rows];
   }
 
-  search({ ids, names, texts }: RequestFilter): WaitingRequest[] | undefined {
-    const found = this.waiting().filter(({ value }) => {
+  search({ ids, names, texts, before = [] }: RequestFilter): WaitingRequest[] | undefined {
+    const waiting = this.waiting();
+    const earlier = before.flatMap(({ transaction, number }) => {
+      const own = waiting.filter((it) => it.transaction === transaction && +it.number < +number);
+      return own.length > this.#bounds.large ? [] : own;
+    });
+    const found = waiting.filter((request) => {
+      const { value } = request;
       const has = (text: string) => Buffer.from(value).includes(text);
+      if (earlier.includes(request)) return true;
       return ids.includes(idIn(value)) || (names.some(has) && texts.some(has));
     });
     return found.length > this.#bounds.found ? undefined : found;

@@ -193,7 +193,9 @@ export class Journal {
 
   #isDropped(call: Call): boolean {
     if (call.effects.size > 0) return false;
-    if (this.calls.some(({ op, id }) => op === "remove" && id === call.id)) return true;
+    const deletes = ({ op, tx }: Call) =>
+      op === "remove" || (op === "cancel" && !tx && call.name !== undefined);
+    if (this.calls.some((each) => each.id === call.id && deletes(each))) return true;
     if (!this.#network.writer?.process.name.startsWith(OPERATOR)) return false;
     const target = call.name ? [] : this.versionsFor(call, this.taskOf(call.id));
     // A signal or a cancel belongs to its task, or to the first request that would create that.

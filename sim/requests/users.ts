@@ -1,6 +1,5 @@
 /** The users of a world: they call etask directly, in transactions and from SQL, and erase. */
 import type { App } from "../../src/app/app.ts";
-import { encodeJson } from "../../src/base/values/json.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
@@ -159,7 +158,7 @@ export class Users {
       sql,
       at,
     };
-    database.leaveRequest(tx, name ? call.id : "", encodeJson(record));
+    database.leaveRequest(tx, name ? call.id : "", asJsonb(record));
     journal.requests(call, tx);
     journal.note(call, `begins in SQL, ${textOf(call)}`);
     if (name) topic.ids.push(call.id);
@@ -202,4 +201,9 @@ function optionsByName({ name, key, id, tags }: Call): object {
 
 function textOf({ name, tenant, tags, tx }: Call): string {
   return `${tx ? `transaction ${tx.xid}` : "directly"}: ${JSON.stringify({ name, tenant, tags })}`;
+}
+
+/** PostgreSQL prints a space after each colon. */
+function asJsonb(record: object): Uint8Array {
+  return Buffer.from(JSON.stringify(record).replaceAll('":', '": '));
 }

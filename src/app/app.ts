@@ -146,8 +146,8 @@ export class App implements AsyncDisposable {
       writer: workforce.store,
       order: new RequestOrder(() => ({
         ...this.#requestDeps(),
-        // The app of the workers may allow larger payloads.
-        payloadBytesMax: PAYLOAD_BYTES_MAX,
+        // The workers of another app may allow larger payloads.
+        ...(!workforce.isWorking && { payloadBytesMax: PAYLOAD_BYTES_MAX }),
         ...(!plan.coder.encodes && { requireAble: () => requireNoCodec(store) }),
       })),
       workers: () => workforce.workers,

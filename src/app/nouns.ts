@@ -445,7 +445,7 @@ export class Tasks {
   remove(id: string, options?: IfRevision): Promise<boolean> {
     const { writer, order } = this.#services;
     const remove = (store: Store, found: string) => removeTask(store, found, options);
-    const removed = order.change(writer, id, remove, true);
+    const removed = order.change(writer, id, remove, () => {});
     if (options?.ifRevision !== undefined) return removed;
     return removed.then((existed) => existed || removeRequests(writer, id));
   }

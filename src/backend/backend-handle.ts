@@ -100,6 +100,11 @@ export class BackendHandle implements TaskHandle {
   #deposited: JoiningCall | undefined;
   /** Whether the id comes from a request, until its task was found. */
   #fromRequest: "yes" | "maybe" | "no";
+  /**
+   * Its call has started a run, after all earlier requests, and nothing has waited for that yet. A
+   * lookup would find nothing, and could miss the end of a task with `retention: 0`.
+   */
+  #isNew: boolean;
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
@@ -115,6 +120,7 @@ export class BackendHandle implements TaskHandle {
     this.enqueued = requested ? "requested" : how;
     this.#fromRequest = requested ? "yes" : revision === 0 ? "maybe" : "no";
     this.#openAt = openAt;
+    this.#isNew = openAt !== undefined && this.#fromRequest === "no";
     this.#deposited = deposited;
   }
 
@@ -323,8 +329,8 @@ export class BackendHandle implements TaskHandle {
   #use<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
     return this.#onceDecided(undefined, async (backend) => {
       if (!backend.store.inbox) return use(backend);
-      const isNew = this.#fromRequest === "yes";
-      const found = isNew ? await this.#find(backend, stateRevision, "never") : undefined;
+      const mayWait = this.#fromRequest === "yes";
+      const found = mayWait ? await this.#find(backend, stateRevision, "never") : undefined;
       await this.#requireOwn(backend.store, found?.isRequested === true, undefined);
       return use(backend);
     });
@@ -362,7 +368,8 @@ export class BackendHandle implements TaskHandle {
     const { store, clock } = backend;
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
     const signals = signal ? [signal] : [];
-    const requests = store.inbox?.requests;
+    const requests = this.#isNew ? undefined : store.inbox?.requests;
+    this.#isNew = false;
     let found: Located<Revision> | undefined;
     while (!found && requests && (requests.isUsed || this.#fromRequest !== "no")) {
       const finding = this.#find(backend, stateRevision, signal ?? new AbortController().signal);

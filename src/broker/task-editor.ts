@@ -17,8 +17,10 @@ import type {
   TaskControl,
 } from "../task/define/control.ts";
 import type { Registry } from "../task/define/registry.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
 import { isPaused } from "../task/paused.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
@@ -28,6 +30,7 @@ import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from ".
 import { resolveNewInput } from "./moves/new-input.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
+import { removeRequests } from "./requests/remove-requests.ts";
 import type { RequestOrder } from "./requests/request-order.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
 import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
@@ -84,9 +87,20 @@ export class TaskEditor implements TaskControl {
       const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
     }
+    // A request that stays would start the task after the cancel. `isMeant` cannot judge one.
+    let hasDeleted = false;
+    const deleteRequests = async () => {
+      hasDeleted = !isMeant && (await removeRequests(this.#store, id));
+    };
     const cancel = (store: Store, found: string) =>
       cancelTask(store, this.#runtime, found, own, isMeant, true);
-    return this.#order.change(this.#store, id, cancel, true);
+    try {
+      return await this.#order.change(this.#store, id, cancel, deleteRequests);
+    } catch (error) {
+      if (!hasDeleted || !(error instanceof TaskNotFoundError)) throw error;
+      const revision = await currentRevision(this.#store);
+      return { id, outcome: "cancelled", state: "cancelled", revision };
+    }
   }
 
   async signal(...[id, signal, value, options = {}]: SignalArguments): Promise<Revision> {

@@ -73,6 +73,8 @@ export interface RequestFilter {
   readonly ids: readonly string[];
   readonly names: readonly string[];
   readonly texts: readonly string[];
+  /** Also selects the earlier requests of each one's transaction, unless that makes a large one. */
+  readonly before?: readonly Pick<WaitingRequest, "transaction" | "number">[];
 }
 
 /** A request that has committed, and has not been carried out. */

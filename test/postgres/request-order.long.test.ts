@@ -59,6 +59,50 @@ test("a key is free after a committed cancel of its holder, also by an id that h
   expect([second.created, third?.created]).toEqual([true, true]);
 });
 
+test("calls for one task keep their order while other requests wait", async () => {
+  await using shop = await open();
+  await shop.enqueue("unrelated", {});
+  const inputs = [1, 2, 3, 4, 5];
+  for (let round = 0; round < 10; round += 1) {
+    const debounce = { key: `k${round}`, wait: "1h" } as const;
+    const [debounced] = await Promise.all(inputs.map((n) => shop.sync.delay(n, { debounce })));
+    const [named] = await Promise.all(inputs.map((n) => shop.sync.delay(n, { id: `t${round}` })));
+    expect([(await debounced?.state())?.input, (await named?.state())?.input]).toEqual([5, 1]);
+  }
+});
+
+test("a caller carries out the earlier requests of the same transaction first", async () => {
+  await using shop = await open();
+  await shop.client.query("begin");
+  const ids = [await shop.enqueue(1, {}), await shop.enqueue(2, {})];
+  ids.push(await shop.enqueue(3, { unique: "k" }));
+  await shop.enqueue(4, {});
+  await shop.client.query("commit");
+  await shop.sync.delay(5, { unique: "k" });
+  const { items } = await shop.app.tasks.list({ state: "pending" });
+  expect(items.map(({ id }) => id)).toEqual(ids);
+});
+
+test("inputs that only mention a type, a key or an operation do not count as one", async () => {
+  await using shop = await open();
+  const input = { about: "sync", account: "acme" };
+  await shop.sql("select count(etask.enqueue('sync', $1)) from generate_series(1, 2100)", input);
+  await shop.sync.delay(1, { unique: "acme" });
+  expect(await countIn(shop.app.store, prefixRange("ready/"))).toBe(1);
+  const id = await shop.enqueue({ op: "cancel" }, {});
+  const waiting = shop.app.tasks.handle(id).result({ timeout: 500 });
+  await expect(waiting).rejects.toThrow("Timed out");
+});
+
+test("a task with retention 0 gives its result after the store has had a request", async () => {
+  await using shop = await open();
+  await shop.app.createWorker().start();
+  await shop.sync.handle(await shop.enqueue(0, {})).result(SOON);
+  for (let n = 1; n <= 15; n += 1) {
+    expect(await (await shop.sync.delay(n, { retention: 0 })).result(SOON)).toBe(n);
+  }
+});
+
 test("signals keep their order", async () => {
   await using shop = await open();
   const task = await shop.read.delay(undefined);
@@ -141,6 +185,17 @@ test("a caller without the codec leaves a request from SQL to the workers", asyn
   await plain.tasks.edit("x", { priority: 9 });
   expect(await shop.app.tasks.get("x")).toMatchObject({ input: "SECRET", priority: 9 });
   expect((await plain.tasks.get("x"))?.input).not.toBe("SECRET");
+});
+
+test("a cancel that cannot carry out a request deletes it, so the task never runs", async () => {
+  await using shop = await open({
+    codec: encrypt({ keys: [Buffer.alloc(32).toString("base64")] }),
+  });
+  await using plain = await createApp({ store: shop.store, logger: false });
+  await shop.enqueue("SECRET", { id: "x" });
+  expect(await plain.tasks.cancel("x")).toMatchObject({ outcome: "cancelled" });
+  expect(await shop.app.store.inbox?.requests?.isWaiting()).toBe(false);
+  expect(await shop.app.tasks.get("x")).toBeUndefined();
 });
 
 test("a store that has never had a request runs no further statement", async () => {

@@ -1,6 +1,7 @@
 /**
  * Carries out some requests ahead of their turn: those of a caller's id or key, or those that wait
- * behind a large transaction. Every request that concerns the same tasks goes with them, in order.
+ * behind a large transaction. Every request that concerns the same tasks goes with them, in order,
+ * and so do the earlier requests of their transactions, unless those are large.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
@@ -21,19 +22,29 @@ export async function carryOutAhead(
   const requests = deps.store.inbox?.requests as StoreRequests;
   const known = new SubjectSet();
   for (const each of subjects) known.add(each);
+  const lastOfTransaction = new Map<string, WaitingRequest>();
   for (;;) {
     signal.throwIfAborted();
     const size = known.size;
-    const found = await requests.search(known.filter);
+    const found = await requests.search({
+      ...known.filter,
+      before: [...lastOfTransaction.values()],
+    });
     if (!found) return false;
+    let hasLater = false;
     const related = found.filter((request) => {
       const its = subjectsOf(request);
-      if (known.overlaps(its)) known.add(its);
-      return known.overlaps(its);
+      const last = lastOfTransaction.get(request.transaction);
+      const isLater = !last || BigInt(request.number) > BigInt(last.number);
+      if (isLater && !known.overlaps(its)) return false;
+      if (isLater) lastOfTransaction.set(request.transaction, request);
+      hasLater ||= isLater;
+      known.add(its);
+      return true;
     });
     // After the search, because a request that it has missed may have created a holder.
     await known.addAliases(deps.stored);
-    if (known.size > size) continue;
+    if (hasLater || known.size > size) continue;
     if (related.length > 0) await deps.requireAble?.();
     const rows = related.filter(({ stored }) => !stored);
     if (rows.length > 0) await requests.takeInAhead(rows);

@@ -33,8 +33,8 @@ const AGAIN_MS = 100;
 /** A call that has to follow requests. */
 export interface OrderedCall {
   readonly subjects: Subjects;
-  /** It takes effect even if the requests cannot be carried out in time, as a cancel does. */
-  readonly goesAhead?: boolean;
+  /** If the requests cannot be carried out in time, this is awaited and the call goes ahead. */
+  readonly beforeGoingAhead?: (() => unknown) | undefined;
   /** Aborts when the caller gives up. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -42,6 +42,8 @@ export interface OrderedCall {
 /** Puts the calls of one app after the committed requests. */
 export class RequestOrder {
   readonly #deps: (() => RequestDeps) | undefined;
+  /** For each id and claim, the end of the last wait that a call has begun for it. */
+  readonly #lastWaits = new Map<string, Promise<unknown>>();
 
   /** Without `deps`, calls run at once. */
   constructor(deps?: () => RequestDeps) {
@@ -58,9 +60,9 @@ export class RequestOrder {
     store: Store,
     id: string,
     act: (store: Store, id: string) => Promise<T>,
-    goesAhead = false,
+    beforeGoingAhead?: () => unknown,
   ): Promise<T> {
-    const call = { subjects: subjectsOfChange(requireId(id)), goesAhead };
+    const call = { subjects: subjectsOfChange(requireId(id)), beforeGoingAhead };
     return this.run(store, call, async (on) =>
       act(on, store.inbox?.requests?.isUsed ? await joinedId(store, id) : id),
     );
@@ -76,8 +78,9 @@ export class RequestOrder {
     const { ids, claims } = call.subjects;
     if (!requests || !this.#deps || ids.length + claims.length === 0) return act(store);
     let caughtUp: Promise<void> | undefined;
+    const wait = () => this.#inCallOrder(call.subjects, this.#catchUp(requests, call));
     const catchUp = () => {
-      caughtUp ??= new BoundedStore(store, call.signal).until(() => this.#catchUp(requests, call));
+      caughtUp ??= new BoundedStore(store, call.signal).until(wait);
       return caughtUp;
     };
     if (!requests.isUsed) {
@@ -95,7 +98,21 @@ export class RequestOrder {
     return act(store);
   }
 
-  async #catchUp(requests: StoreRequests, { subjects, goesAhead }: OrderedCall): Promise<void> {
+  /** Settles like `wait`, but after the earlier waits for the same tasks, so no call overtakes. */
+  #inCallOrder<T>({ ids, claims }: Subjects, wait: Promise<T>): Promise<T> {
+    const names = [...ids, ...claims];
+    const earlier = new Set(names.map((name) => this.#lastWaits.get(name)));
+    const inOrder = Promise.allSettled([wait, ...earlier]).then(() => wait);
+    const over = Promise.allSettled([inOrder]).then(() => {
+      for (const name of names)
+        if (this.#lastWaits.get(name) === over) this.#lastWaits.delete(name);
+    });
+    for (const name of names) this.#lastWaits.set(name, over);
+    return inOrder;
+  }
+
+  async #catchUp(requests: StoreRequests, call: OrderedCall): Promise<void> {
+    const { subjects, beforeGoingAhead } = call;
     if (!(await requests.isWaiting())) return;
     const deps = (this.#deps as () => RequestDeps)();
     const late = new AbortController();
@@ -116,7 +133,8 @@ export class RequestOrder {
     const isDone = await within(carryOut(), { ms: WAIT_MS, clock: deps.clock });
     const why = failure === undefined ? "" : ` ${messageOf(failure)}`;
     late.abort();
-    if (isDone || goesAhead) return;
+    if (isDone) return;
+    if (beforeGoingAhead) return void (await beforeGoingAhead());
     throw new StoreBusyError(
       `Nothing was changed: a committed transaction has an earlier request for ` +
         `${firstFew([...subjects.ids, ...subjects.claims], 3)}, which could not be carried out ` +

@@ -97,14 +97,13 @@ export class SubjectSet {
   /** Matches the requests with these subjects, and perhaps others. */
   get filter(): RequestFilter {
     const claims = [...this.#claims].flatMap((claim) => parseClaimKey(claim) ?? []);
-    const names = claims.map(({ name }) => JSON.stringify(name));
+    // PostgreSQL prints a space after the colon.
+    const names = claims.flatMap(({ name }) => [`"name":"${name}"`, `"name": "${name}"`]);
     // A request from SQL has its key as it was given, of which a long one is stored shortened.
     const texts = claims.flatMap(({ key }) => {
       const [given, beginning] = [keyText(key), /^(.+)…#[\w-]+$/su.exec(keyText(key))?.[1]];
-      return [
-        `"${key}"`,
-        beginning ? JSON.stringify(beginning).slice(0, -1) : JSON.stringify(given),
-      ];
+      const text = beginning ? JSON.stringify(beginning).slice(0, -1) : JSON.stringify(given);
+      return [`"key":"${key}"`, `"key": ${text}`, `"unique": ${text}`];
     });
     return { ids: [...this.#ids], names: [...new Set(names)], texts: [...new Set(texts)] };
   }

@@ -56,8 +56,10 @@ export class RequestIntake implements StoreRequests {
     return found !== undefined && (found.hasRows || found.hasEntries);
   });
 
-  async search({ ids, names, texts }: RequestFilter): Promise<WaitingRequest[] | undefined> {
-    const found = await this.#find(searchSql(this.#database.s), ids, names, texts);
+  async search(filter: RequestFilter): Promise<WaitingRequest[] | undefined> {
+    const { ids, names, texts, before = [] } = filter;
+    const places = before.map(({ transaction, number }) => `${transaction}.${number}`);
+    const found = await this.#find(searchSql(this.#database.s), ids, names, texts, places);
     const isWhole = found.length <= FOUND_MAX && found.every((row) => row[4] !== null);
     return isWhole ? found.map(requestIn) : undefined;
   }

@@ -47,8 +47,13 @@ async function requestedAmong(requests: StoreRequests, ids: string[]): Promise<S
     return new Set([...first, ...(await requestedAmong(requests, ids))]);
   }
   const heads = found.map(({ value }) => Buffer.from(value.subarray(0, HEAD_BYTES)).toString());
-  const starting = heads.filter((head) => !/"op": ?"(signal|cancel)"/.test(head));
-  return new Set(starting.flatMap((head) => /"id": ?"([^"]+)"/.exec(head)?.[1] ?? []));
+  const starting = heads.filter((head) => !["signal", "cancel"].includes(first("op", head) ?? ""));
+  return new Set(starting.flatMap((head) => first("id", head) ?? []));
+}
+
+/** The first field of this name is the request's own; a later one may be part of its input. */
+function first(field: "op" | "id", head: string): string | undefined {
+  return new RegExp(`"${field}": ?"([^"]+)"`).exec(head)?.[1];
 }
 
 /** The task that a request has joined, and `requestedAt` as in a spec. */

@@ -79,15 +79,20 @@ function answerSql(s: string, found: string): string {
     (select max(revision) from ${s}.log) > ${s}.durable_revision()`;
 }
 
-/** The requests that match a `RequestFilter`, whose three lists are the parameters. */
+/** The requests that match a `RequestFilter`, whose four lists are the parameters. */
 export function searchSql(s: string): string {
   const has = (list: string) =>
     `exists (select from unnest(${list}::bytea[]) text where position(text in value) > 0)`;
+  const earlier = `select unnest(array_agg(e.number)) from (${waitingSql(s)}) e
+    join (select encode(unnest($4::bytea[]), 'escape') as place) p
+      on e.xid = split_part(place, '.', 1) and e.number < split_part(place, '.', 2)::bigint
+    group by e.xid having count(*) <= ${LARGE}`;
   return answerSql(
     s,
     `select * from (${waitingSql(s)}) w
       where coalesce(nullif(subject, ''), ${ID}) in (select encode(unnest($1::bytea[]), 'escape'))
         or case when cardinality($2::bytea[]) = 0 then false when ${has("$2")} then ${has("$3")} end
+        or case when cardinality($4::bytea[]) > 0 then number = any (array(${earlier})) end
       limit ${FOUND_MAX + 1}`,
   );
 }
