@@ -37,6 +37,12 @@ function needsNoWrite(journal: Journal, call: Call): boolean {
   const versions = journal.versionsFor(call, task);
   if (call.op === "cancel") return versions.some(({ isOver }) => isOver);
   if (call.op !== "enqueue" || call.name === "debounce") return false;
+  if (versions.length > 0) return true;
   // The period of a throttle outlasts its task.
-  return versions.length > 0 || (call.name === "throttle" && task !== call.id);
+  const hadTask = ({ name, key, effects }: Call) =>
+    name === "throttle" &&
+    key === call.key &&
+    effects.has("input") &&
+    !journal.specOf(effects.get("input"));
+  return call.name === "throttle" && journal.calls.some(hadTask);
 }

@@ -1,9 +1,9 @@
 import { PART_OPS_MAX } from "../../store/limits.ts";
-import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
+import { del, keyPresent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { cleanupWrite } from "../../task/cleanup.ts";
-import { parseTaskKey } from "../../task/keys/keyspace.ts";
+import { parseTaskKey, taskKey } from "../../task/keys/keyspace.ts";
 import { joinedKey, parseRequestKey } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
@@ -41,7 +41,11 @@ export class ConsumingStore extends PassingStore {
 
   /** Consumes the request if the operation on the task `id` had nothing to write. */
   async finish(id: string): Promise<void> {
-    if (!this.isConsumed) await this.#consume({ guards: [], writes: [] }, id);
+    if (!this.isConsumed && this.#call && this.#call.id !== id) {
+      // Nothing would clean up after a task that is gone already, as that of a throttle may be.
+      await this.#consume({ guards: [keyPresent(taskKey(id, "spec"))], writes: [] }, id);
+    }
+    if (!this.isConsumed) await this.#consume({ guards: [], writes: [] }, undefined);
   }
 
   async #consume(part: Part, task: string | undefined): Promise<PartResult> {
