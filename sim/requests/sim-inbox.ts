@@ -105,9 +105,9 @@ export class SimInbox implements StoreInbox {
     return this.#network.storage.revision;
   }
 
-  pending(key: string): PendingDeposit | undefined {
+  pending(key: string, own?: unknown): PendingDeposit | undefined {
     for (const [tx, { values, ended }] of this.#open) {
-      const value = values.get(key);
+      const value = (own ?? tx) === tx ? values.get(key) : undefined;
       const isOpen = () => this.#tend().then(() => this.#open.has(tx));
       if (value) return { value, isOpen, ended: ended.promise };
     }

@@ -29,7 +29,7 @@ export class LayoutGuard extends PassingStore {
     return {
       requests: inbox.requests,
       read: (tx, keys) => inbox.read(tx, keys),
-      pending: (key) => inbox.pending(key),
+      pending: (key, tx) => inbox.pending(key, tx),
       put: async (tx, deposits) => {
         const [meta] = layout.isStale ? await inbox.read(tx, [META_KEY]) : [];
         // A transaction sees no revisions. If this one is outdated, a later guard corrects it.

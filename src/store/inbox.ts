@@ -23,8 +23,11 @@ export interface StoreInbox {
    */
   put(tx: unknown, deposits: readonly Deposit[]): Promise<Revision>;
 
-  /** This process's deposit for `key`, if its transaction may still be open. */
-  pending(key: string): PendingDeposit | undefined;
+  /**
+   * This process's deposit for `key`, if its transaction may still be open. With `tx`, the last one
+   * that was made with that object.
+   */
+  pending(key: string, tx?: unknown): PendingDeposit | undefined;
 
   /** Absent if the inbox cannot learn how a transaction ends, as in tests. */
   readonly requests?: StoreRequests | undefined;

@@ -15,7 +15,7 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
 }, 300_000);
 
 // Seeds that have found a fault.
-test.each(extent([], [295]))("requests: seed %i breaks no rule", async (seed) => {
+test.each(extent([], [295, 900_150, 900_151]))("requests: seed %i breaks no rule", async (seed) => {
   expect((await runRequests(seed)).findings).toEqual([]);
 });
 

@@ -29,7 +29,8 @@ export interface TaggedRequest {
 
 /**
  * The requests that are taken in and have the tag, in order. A signal or a cancel has the tags of
- * its task, or of the request that will create that: the first one with its id.
+ * its task. Until that exists, it has those that came with it, or else those of the first request
+ * that would create the task.
  */
 export async function requestsWithTag(
   store: Store,
@@ -42,20 +43,21 @@ export async function requestsWithTag(
   const read = async (entry: Entry) => {
     const record = requestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
-    const hasTag = tagsOfRequest(record)?.includes(tag) ?? false;
+    const tags = tagsOfRequest(record);
+    const hasTag = tags?.includes(tag) ?? false;
     if (!isId(record.id)) return [];
     const mayBelong = hasTag || isChange;
     const id = mayBelong ? await joinedId(store, record.id) : record.id;
     const task = mayBelong ? (await readRecords(store, id)).task : undefined;
-    return [{ entry, id, task, isChange, hasTag, byUndo: record.task?.byUndo === true }];
+    return [{ entry, id, task, isChange, tags, byUndo: record.task?.byUndo === true }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE })) {
     signal?.throwIfAborted();
-    for (const { hasTag, ...each } of (await inLanes(page.entries, read, PAGE)).flat()) {
+    for (const { tags, ...each } of (await inLanes(page.entries, read, PAGE)).flat()) {
       const { id, entry, isChange } = each;
       const task = each.task?.spec.tags?.includes(tag) ? each.task : undefined;
-      const creator = isChange && !each.task ? coming.get(id) : undefined;
-      const belongs = hasTag || task !== undefined || creator !== undefined;
+      const creator = isChange && !each.task && !tags ? coming.get(id) : undefined;
+      const belongs = tags?.includes(tag) || task !== undefined || creator !== undefined;
       const byUndo = creator?.byUndo ?? each.byUndo;
       const request = { ...each, entry: { ...entry, value: NO_VALUE }, task, byUndo };
       if (!isChange && !coming.has(id)) coming.set(id, belongs ? request : undefined);

@@ -83,7 +83,9 @@ export async function requestChange(
   const found = await inbox.read(tx, [taskKey(id, "spec"), taskKey(id, "state")]);
   const task = joinTask(found.map(unwritten), 0);
   if (task && value !== undefined) requireKey(task.spec, "send it a value");
-  const { name, tags } = task?.spec ?? fieldsIn(inbox.pending(REQUEST_PREFIX + id)?.value);
+  // Another tenant's open transaction may have requested the same id.
+  const requested = inbox.pending(REQUEST_PREFIX + id, tx) ?? inbox.pending(REQUEST_PREFIX + id);
+  const { name, tags } = task?.spec ?? fieldsIn(requested?.value);
   const revision = await inbox.put(tx, [requestDeposit({ ...record, name, tags })]);
   return { revision, state: task ? currentState(task.spec, task.state).state : "pending" };
 }

@@ -32,6 +32,8 @@ const READ_KEYS = 100;
 interface Open {
   /** The server that gave it its id. After a restart, no such transaction is open any more. */
   readonly server: string;
+  /** The object that its first deposit came with. */
+  readonly tx: unknown;
   readonly deposits: Map<string, Uint8Array>;
   readonly ended: Deferred<void>;
 }
@@ -91,7 +93,12 @@ export class TickingInbox implements StoreInbox {
       const isTicking = this.#open.size > 0;
       const { id, server, revision } = await this.#deposits.insert(transaction, some, isTicking);
       before ??= revision;
-      const open = this.#open.get(id) ?? { server, deposits: new Map(), ended: createDeferred() };
+      const open = this.#open.get(id) ?? {
+        server,
+        tx,
+        deposits: new Map(),
+        ended: createDeferred(),
+      };
       this.#open.set(id, open);
       for (const { key, value } of some) open.deposits.set(key, value);
     }
@@ -101,8 +108,9 @@ export class TickingInbox implements StoreInbox {
     return before ?? this.#database.seen;
   }
 
-  pending(key: string): PendingDeposit | undefined {
-    for (const [id, { deposits, ended }] of this.#open) {
+  pending(key: string, tx?: unknown): PendingDeposit | undefined {
+    const own = () => [...this.#open].filter(([, open]) => open.tx === tx).reverse();
+    for (const [id, { deposits, ended }] of tx === undefined ? this.#open : own()) {
       const value = deposits.get(key);
       if (!value || this.#isClosed) continue;
       const isOpen = () => this.#tend(false).then(() => this.#open.has(id));

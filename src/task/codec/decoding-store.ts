@@ -53,7 +53,7 @@ class DecodingStore extends PassingStore {
       requests: inbox.requests,
       read: async (tx, keys) => this.#decodeAll(await inbox.read(tx, keys)),
       put: (tx, deposits) => inbox.put(tx, deposits),
-      pending: (key) => inbox.pending(key),
+      pending: (key, tx) => inbox.pending(key, tx),
     };
   }
 

@@ -72,8 +72,8 @@ class EncodingStore extends PassingStore {
       read: (tx, keys) => inbox.read(tx, keys),
       put: async (tx, deposits) =>
         inbox.put(tx, await inLanes(deposits, (each) => this.#encodeDeposit(each))),
-      pending: (key) => {
-        const found = inbox.pending(key);
+      pending: (key, tx) => {
+        const found = inbox.pending(key, tx);
         const value = found && this.#deposited.get(found.value);
         return value ? { value, isOpen: () => found.isOpen(), ended: found.ended } : found;
       },
