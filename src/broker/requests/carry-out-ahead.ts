@@ -12,12 +12,14 @@ import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 
 /**
  * Returns true when no request with these subjects is left, and false if there are too many to find
- * them. Throws the error of one that stays.
+ * them. Throws the error of one that stays. `leading` has the numbers of requests that are among
+ * `subjects` with all earlier ones of their transactions.
  */
 export async function carryOutAhead(
   deps: RequestDeps,
   subjects: readonly Subjects[],
   signal: AbortSignal,
+  leading: ReadonlySet<string> = new Set(),
 ): Promise<boolean> {
   const requests = deps.store.inbox?.requests as StoreRequests;
   const known = new SubjectSet();
@@ -33,6 +35,7 @@ export async function carryOutAhead(
     if (!found) return false;
     let hasLater = false;
     const related = found.filter((request) => {
+      if (leading.has(request.number)) return true;
       const its = subjectsOf(request);
       const last = lastOfTransaction.get(request.transaction);
       const isLater = !last || BigInt(request.number) > BigInt(last.number);
@@ -75,9 +78,12 @@ export async function passLargeTransaction(
 ): Promise<number> {
   const waiting = (await deps.store.inbox?.requests?.behindLarge([...skipped])) ?? [];
   const pass = async (transactions: readonly [string, WaitingRequest[]][]): Promise<void> => {
-    const subjects = transactions.flatMap(([, requests]) => requests.map(subjectsOf));
+    const requests = transactions.flatMap(([, own]) => own);
+    const subjects = requests.map(subjectsOf);
+    const leading = new Set(requests.map(({ number }) => number));
     const isNamed = subjects.every(({ ids }) => ids.length > 0);
-    const isDone = isNamed && (await carryOutAhead(deps, subjects, signal).catch(() => false));
+    const isDone =
+      isNamed && (await carryOutAhead(deps, subjects, signal, leading).catch(() => false));
     if (isDone || signal.aborted) return;
     const half = Math.floor(transactions.length / 2);
     if (half === 0) return void skipped.add(transactions[0]?.[0] ?? "");
