@@ -5,7 +5,7 @@
  */
 import { chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
-import { noteErrors, type Report } from "../world/run.ts";
+import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { planFaults } from "./faults.ts";
 import { createFleet, type Fleet, runUntil } from "./fleet.ts";
 import { Operator } from "./operator.ts";
@@ -50,12 +50,7 @@ function start({ seed, scheduler, producer, cli, workers, nodes }: Fleet): void 
 function reportOf({ scheduler, network, journal }: Fleet, { ids }: Operator): Omit<Report, "plan"> {
   return {
     findings: journal.findings,
-    trace: scheduler.trace,
-    digest: scheduler.trace.digest(),
-    events: scheduler.handled,
-    virtualMs: scheduler.now,
-    revisions: network.storage.revision,
-    faults: network.faults,
+    ...measuresOf(scheduler, network),
     tasks: ids.length,
     takes: journal.runs.length,
     ends: journal.history.tasks.size - journal.openTasks().length,

@@ -7,7 +7,7 @@ import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import type { Invariant } from "../oracle/finding.ts";
-import { LASTING, noteErrors, type Report } from "../world/run.ts";
+import { LASTING, measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { checkErased } from "./erase-check.ts";
 import { nameOf } from "./journal.ts";
 import { checkDeposits, checkOnce } from "./once-check.ts";
@@ -47,12 +47,7 @@ export async function runRequests(seed: number): Promise<Omit<Report, "plan">> {
   await finish(world, users);
   return {
     findings: journal.findings,
-    trace: scheduler.trace,
-    digest: scheduler.trace.digest(),
-    events: scheduler.handled,
-    virtualMs: scheduler.now,
-    revisions: network.storage.revision,
-    faults: network.faults,
+    ...measuresOf(scheduler, network),
     played: journal.played,
     tasks: journal.calls.length,
     takes: journal.takes,

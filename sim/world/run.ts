@@ -424,3 +424,18 @@ export function noteErrors(world: Pick<World, "fail">): Disposable {
 function stackOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
+
+/** The part of a report that the scheduler and the network know. Call it once, at the end. */
+export function measuresOf(
+  scheduler: Scheduler,
+  network: Network,
+): Pick<Report, "trace" | "digest" | "events" | "virtualMs" | "revisions" | "faults"> {
+  return {
+    trace: scheduler.trace,
+    digest: scheduler.trace.digest(),
+    events: scheduler.handled,
+    virtualMs: scheduler.now,
+    revisions: network.storage.revision,
+    faults: network.faults,
+  };
+}
