@@ -68,6 +68,19 @@ export function inboxFor(
   return inbox;
 }
 
+/** Reads entries in a caller's transaction. */
+export interface TransactionReader {
+  read(keys: readonly string[]): Promise<Entry[]>;
+  get(key: string): Promise<Entry | undefined>;
+}
+
+/** Reads in `tx` until the caller of `store` gives up. */
+export function readerIn(store: BoundedStore, inbox: StoreInbox, tx: unknown): TransactionReader {
+  const read = async (keys: readonly string[]) =>
+    (await store.until(() => inbox.read(tx, keys))).map(unwritten);
+  return { read, get: async (key) => (await read([key]))[0] };
+}
+
 /**
  * Deposits tasks. Those whose id exists already join that task, as without a transaction.
  *
@@ -82,24 +95,22 @@ export async function depositTasks(
 ): Promise<EnqueueReceipt[]> {
   const named = tasks.filter(({ spec }) => spec.sequence !== undefined);
   const keys = named.flatMap(({ spec }) => [taskKey(spec.id, "spec"), removingKey(spec.id)]);
-  const found =
-    keys.length > 0 ? await store.until(() => inbox.read(tx, [...keys, REQUEST_PREFIX])) : [];
-  const known = new Map(found.map((each) => [each.key, unwritten(each)]));
+  const reader = readerIn(store, inbox, tx);
+  const found = keys.length > 0 ? await reader.read([...keys, REQUEST_PREFIX]) : [];
+  const known = new Map(found.map((entry) => [entry.key, entry]));
   if (known.has(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
   for (const { spec } of named) {
     const there = known.get(taskKey(spec.id, "spec"));
     if (!there || !mayRefuseJoin(spec, [there, known.get(removingKey(spec.id))])) continue;
     const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
-    const records = (await store.until(() => inbox.read(tx, own))).map((each) => unwritten(each));
+    const records = await reader.read(own);
     requireNotCancelling(joinTask([there, ...records], 0), ID_ADVICE);
   }
-  const get = async (key: string) =>
-    (await store.until(() => inbox.read(tx, [key]))).map(unwritten)[0];
   const fresh = new Set<DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
     const there = known.get(key);
-    if (there) await requireSameName({ get }, task.spec, there);
+    if (there) await requireSameName(reader, task.spec, there);
     else {
       fresh.add(task);
       known.set(key, unwritten({ key, value: task.bytes }));

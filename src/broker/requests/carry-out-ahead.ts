@@ -68,14 +68,14 @@ export async function carryOutAhead(
 }
 
 /**
- * Carries out the first requests that wait behind a large transaction; returns their number. Adds
- * the transactions to `skipped` that are stuck, or concern the same tasks as too many others.
+ * Carries out the first requests that wait behind a large transaction. Adds the transactions
+ * to `skipped` that are stuck, or concern the same tasks as too many others.
  */
 export async function passLargeTransaction(
   deps: RequestDeps,
   skipped: Set<string>,
   signal: AbortSignal,
-): Promise<number> {
+): Promise<void> {
   const waiting = (await deps.store.inbox?.requests?.behindLarge([...skipped])) ?? [];
   const pass = async (transactions: readonly [string, WaitingRequest[]][]): Promise<void> => {
     const requests = transactions.flatMap(([, own]) => own);
@@ -91,7 +91,6 @@ export async function passLargeTransaction(
     await pass(transactions.slice(half));
   };
   if (waiting.length > 0) await pass([...groupBy(waiting, ({ transaction }) => transaction)]);
-  return waiting.length;
 }
 
 function subjectsOf({ stored, number, value }: WaitingRequest): Subjects {

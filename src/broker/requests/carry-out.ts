@@ -13,7 +13,6 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { InvalidCommitError, StoreError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { claimKey } from "../../task/keys/claim-keys.ts";
 import { parseRequestKey, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
@@ -27,7 +26,7 @@ import { ConsumingStore } from "./consuming-store.ts";
 import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
-import { subjectsOfRequest } from "./subjects.ts";
+import { subjectsOfRequest, subjectsOfValid } from "./subjects.ts";
 
 const PAGE = 96;
 const HOLDS_TRANSACTION_MS = 60_000;
@@ -152,8 +151,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
       await deps.noteProgress?.(entry.key, at);
       if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
     };
-    const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
-    return { op, at, run, subjects: [id, ...claims] };
+    return { op, at, run, subjects: [id, ...subjectsOfValid(request).claims] };
   } catch (error) {
     return { subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
   }

@@ -13,6 +13,7 @@ import type { TaskState } from "../../task/records/state.ts";
 import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/same-name.ts";
 import { TagMismatchError } from "../../task/tags.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
+import { readerIn, type TransactionReader } from "../enqueue/enqueue-in-transaction.ts";
 import type { SentSignal } from "../moves/signal.ts";
 import { type RequestRecord, requestDeposit } from "./request-record.ts";
 
@@ -35,7 +36,7 @@ export async function requestTasks(
   tx: unknown,
   calls: readonly Call[],
 ): Promise<EnqueueReceipt[]> {
-  await requireOwnIds(store, inbox, tx, calls);
+  await requireOwnIds(readerIn(store, inbox, tx), calls);
   const deposits = calls.map(({ request, spec: { id, name, tags, createdAt: at }, signal }) => {
     const { tx: _tx, signal: _signal, ...task } = request;
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
@@ -53,22 +54,14 @@ export async function requestTasks(
   });
 }
 
-async function requireOwnIds(
-  store: BoundedStore,
-  inbox: StoreInbox,
-  tx: unknown,
-  calls: readonly Call[],
-): Promise<void> {
+async function requireOwnIds(reader: TransactionReader, calls: readonly Call[]): Promise<void> {
   const named = calls.filter(({ spec }) => spec.sequence !== undefined);
   if (named.length === 0) return;
-  const read = async (keys: readonly string[]) =>
-    (await store.until(() => inbox.read(tx, keys))).map(unwritten);
-  const found = await read(named.map(({ spec }) => taskKey(spec.id, "spec")));
+  const found = await reader.read(named.map(({ spec }) => taskKey(spec.id, "spec")));
   const known = new Map(found.map((entry) => [entry.key, entry]));
-  const get = async (key: string) => (await read([key]))[0];
   for (const { spec } of named) {
     const there = known.get(taskKey(spec.id, "spec"));
-    const clash = there && (await clashWith({ get }, spec, there));
+    const clash = there && (await clashWith(reader, spec, there));
     if (clash instanceof TagMismatchError) throw clash;
   }
 }

@@ -17,7 +17,7 @@ import { joinedKey } from "../../task/keys/request-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { readRequest, requestIn } from "./request-record.ts";
+import { type RequestRecord, readRequest, requestIn } from "./request-record.ts";
 
 /** The ids and the keys of claims that something concerns. */
 export interface Subjects {
@@ -38,12 +38,16 @@ export function subjectsOfSpecs(specs: readonly SpecRecord[]): Subjects {
   return { ids, claims: specs.flatMap((spec) => claimOf(spec) ?? []), changed: [] };
 }
 
+/** The subjects of a request that has passed its checks. */
+export function subjectsOfValid({ op, id, task }: RequestRecord): Subjects {
+  const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
+  return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
+}
+
 /** The subjects of a request; only its id if it will be refused. */
 export function subjectsOfRequest(entry: NewValue): Subjects {
   try {
-    const { op, id, task } = readRequest(entry, PAYLOAD_BYTES_MAX);
-    const claims = task?.claim ? [claimKey(task.claim.kind, task.name, task.claim.key)] : [];
-    return { ids: [id], claims, changed: op === "enqueue" ? [] : [id] };
+    return subjectsOfValid(readRequest(entry, PAYLOAD_BYTES_MAX));
   } catch {
     const { id } = requestIn(entry.value);
     return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
