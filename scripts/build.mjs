@@ -40,6 +40,8 @@ const ENTRIES = [
 ];
 const PROGRAM = "cli/main.js";
 const PAGE = "dashboard/page";
+const LARGE_FILE_BYTES = 200_000;
+const SOURCE_MAP_LINE = /^\/\/# sourceMappingURL/m;
 const UNBUILT = 'etask is not built: run "npm run build" in its folder';
 
 /** Compiles, unless `dist/` is newer than all of its sources. */
@@ -66,6 +68,7 @@ export async function build() {
     await copyFiles("src", modules, (name) => !/(?<!\.d)\.ts$|\.js$|\.proto$|\.md$/.test(name));
     await copyFiles(modules, work, (name) => !/\.js(\.map)?$/.test(name));
     await joinModules(modules, work);
+    await moveDynamicImports(join(ROOT, work, "parts"));
     await buildPage(join(work, PAGE));
     // Threads share nothing with other modules, and start faster as separate bundles.
     for (const path of ["parts", PAGE, ...ENTRIES]) {
@@ -128,6 +131,32 @@ async function joinModules(modules, work) {
     logLevel: "warning",
     plugins: [withoutDocComments],
   });
+}
+
+/**
+ * Moves the `import()` calls of each large file into a small file beside it. tsx rewrites every
+ * file that has such a call, with a new source map, which for ours would cost a process 100 MiB.
+ */
+async function moveDynamicImports(folder) {
+  for (const name of (await readdir(folder)).filter((each) => each.endsWith(".js"))) {
+    const text = await readFile(join(folder, name), "utf8");
+    if (text.length < LARGE_FILE_BYTES) continue;
+    const calls = [];
+    // Lines and columns stay, for the source map.
+    const moved = text.replace(/(?<=await )import\("[^"]+"\)/g, (call) =>
+      `$import${calls.push(call)}()`.padEnd(call.length),
+    );
+    if (calls.length === 0) continue;
+    const names = calls.map((_call, index) => `$import${index + 1}`);
+    const small = name.replace(/\.js$/, "-imports.js");
+    const exports = calls.map((call, index) => `export const ${names[index]} = () => ${call};\n`);
+    await writeFile(join(folder, small), exports.join(""));
+    const imports = `import { ${names.join(", ")} } from "./${small}";\n`;
+    await writeFile(
+      join(folder, name),
+      moved.replace(SOURCE_MAP_LINE, (line) => imports + line),
+    );
+  }
 }
 
 /** The declarations and source maps have them already. Line numbers stay, for the source maps. */
@@ -263,7 +292,7 @@ async function writeTraced(work) {
   await writeFile(join(ROOT, work, "untraced.cjs"), "");
   const index = join(ROOT, work, "index.js");
   const text = await readFile(index, "utf8");
-  await writeFile(index, text.replace(/^\/\/# sourceMappingURL/m, '() => import("#traced");\n$&'));
+  await writeFile(index, text.replace(SOURCE_MAP_LINE, '() => import("#traced");\n$&'));
 }
 
 /** Dated back to the start, so that changes made during the build do not count as built. */

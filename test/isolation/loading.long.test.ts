@@ -47,6 +47,14 @@ test("loading: a module that throws is named with what it threw", async () => {
   expect(error.message).toMatch(/module .*\/throws\.ts threw while loading: no licence found/);
 });
 
+test("loading: a module that needs more memory than the runner has", async () => {
+  const module = new URL("./fixtures/greedy.mjs", import.meta.url).href;
+  const isolate = { kind: "process", memory: "192MiB", module } as const;
+  const error = await refusal(defineTask({ name: "greedy", isolate, run: () => 1 }));
+  expect(error).toMatchObject({ code: "TASK_NOT_LOADABLE", cause: { code: "MEMORY_LIMIT" } });
+  expect(error.message).toMatch(/^Task greedy cannot be .* its limit is 192 MiB\. .*"1GiB" }\.$/);
+});
+
 test("loading: a module that is not there, and a task of unknown origin", async () => {
   const module = "/nowhere/tasks.js";
   const lost = defineTask({ name: "lost", isolate: { kind: "process", module }, run: () => 1 });

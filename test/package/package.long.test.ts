@@ -45,6 +45,14 @@ function leaves(value: unknown): string[] {
 }
 
 describe("what is in the package", () => {
+  test("no large module calls import(), for which tsx would rewrite it", async () => {
+    const large = [...(await files())].filter(
+      ([path, text]) => /^dist\/parts\/.*\.js$/.test(path) && text.length >= 200_000,
+    );
+    expect(large.length).toBeGreaterThan(0);
+    expect(large.filter(([, text]) => /\bimport\(/.test(text)).map(([path]) => path)).toEqual([]);
+  });
+
   test("only what users need, and all of that", async () => {
     const paths = [...(await files()).keys()];
     const top = [...new Set(paths.map((path) => path.split("/")[0]))].sort();

@@ -66,7 +66,7 @@ async function loadTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
 }
 
 /** The error for a task that cannot run isolated, with the reason and a remedy. */
-export function notLoadable(name: string, reason: string, cause?: unknown): TaskNotLoadableError {
+function notLoadable(name: string, reason: string, cause?: unknown): TaskNotLoadableError {
   return new TaskNotLoadableError(
     `Task ${name} cannot be loaded in an isolated runner: ${reason}. Export the task from the module ` +
       "that defines it, or name the module that exports it with " +

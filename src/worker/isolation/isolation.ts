@@ -13,6 +13,7 @@
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
@@ -20,7 +21,6 @@ import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
 import type { KeySource } from "../../task/idempotency-key.ts";
-import { notLoadable } from "./find-task.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
 import { modulesOf } from "./origin-modules.ts";
@@ -164,7 +164,11 @@ export class Isolation {
       // Whatever a module started before it failed must not go on.
       runner.kill("stopped");
       if (error instanceof TaskNotLoadableError) return error;
-      return notLoadable(place.name, error instanceof Error ? error.message : "", error);
+      // The runner has ended, and its error says why.
+      return new TaskNotLoadableError(
+        `Task ${place.name} cannot be loaded in an isolated runner. ${messageOf(error)}`,
+        { cause: error },
+      );
     }
   }
 
