@@ -96,15 +96,23 @@ export function unitNotes(file: ConfigFile, inUse: (path: FieldPath) => boolean)
 }
 
 /**
- * The codec for a file with one key per line. `option` is the flag or the field that names it.
+ * The codec for a file with one key per line, and comments after `#`. `option` is the flag or the
+ * field that names it.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`)
  */
 export async function readKeysFile(file: string, option: string): Promise<Codec> {
   const text = decodeText(`The file ${shown(file)}`, await readFlagFile(file, option));
+  const lines = text
+    .split(/\r\n?|\n/)
+    .map((line, index) => ({ number: index + 1, key: line.replace(/#.*/, "").trim() }))
+    .filter(({ key }) => key !== "");
+  if (lines.length === 0) throw new InvalidOptionsError(`${file} has no key. Add one per line.`);
   try {
-    return encrypt({ keys: text.split(/[\r\n]+/).filter((line) => line.trim() !== "") });
+    return encrypt({ keys: lines.map(({ key }) => key) });
   } catch (error) {
+    const inLine = (_: string, index: string) => `the key in line ${lines[Number(index)]?.number}`;
+    if (error instanceof Error) error.message = error.message.replace(/^keys\[(\d+)\]/, inLine);
     throw settingError(file, error);
   }
 }

@@ -60,7 +60,8 @@ export interface EachInputs {
 }
 
 /**
- * Reads one JSON array or JSON Lines from a file, or from `stdin` for `-`. Skips empty lines.
+ * Reads one JSON array, JSON Lines or objects as `jq` prints them from a file, or from `stdin` for
+ * `-`. Skips empty lines.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the line that is not JSON.
  */
@@ -71,11 +72,9 @@ export async function readEach(
   const bytes = await (file === "-"
     ? readAll("stdin", stdin, LINES_BYTES_MAX)
     : readFlagFile(file, "--each", LINES_BYTES_MAX));
-  const whole = decodeText("The --each input", bytes);
-  const lines = whole
-    .split(/\r\n?|\n/)
-    .map((text, index) => ({ number: index + 1, text }))
-    .filter(({ text }) => text.trim() !== "");
+  // Files that were joined each bring their byte-order mark.
+  const whole = decodeText("The --each input", bytes).replace(/([\r\n])\ufeff/g, "$1");
+  const lines = valueTexts(whole);
   const head = lines.slice(0, 10).map(({ text }) => text.trim());
   const [first = ""] = head;
   // A complete array with more lines after it is the first input of JSON Lines.
@@ -93,13 +92,29 @@ export async function readEach(
   return { unit: "line", inputs };
 }
 
+/** The lines that are not empty. An object goes on until a brace begins a line. */
+function valueTexts(whole: string): { number: number; text: string }[] {
+  const values: { number: number; text: string }[] = [];
+  let open: { text: string } | undefined;
+  for (const [index, text] of whole.split(/\r\n?|\n/).entries()) {
+    if (open && !text.startsWith("{")) {
+      open.text += `\n${text}`;
+      if (text.startsWith("}")) open = undefined;
+    } else if (text.trim() !== "") {
+      values.push({ number: index + 1, text });
+      open = text.startsWith("{") && !text.trimEnd().endsWith("}") ? values.at(-1) : undefined;
+    }
+  }
+  return values;
+}
+
 function parseLine(number: number, text: string): unknown {
   const what = `Line ${number} of the --each input`;
   try {
     return parseJson(what, text);
   } catch {
     // Throws again, now with the position in the file.
-    return parseJson(what, "\n".repeat(number - 1) + text);
+    return parseJson(what, "\n".repeat(number - 1) + text.trimEnd());
   }
 }
 

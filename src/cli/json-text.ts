@@ -8,6 +8,7 @@
 import { isUtf8 } from "node:buffer";
 import { type ParseError, parse, printParseErrorCode } from "jsonc-parser";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { markedCharset } from "../base/text/byte-order-mark.ts";
 import { lineAndColumn, requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { shown } from "../base/values/options.ts";
 
@@ -25,6 +26,12 @@ const FAULTS: Readonly<Record<string, string>> = {
   InvalidUnicode: "\\u needs four hex digits",
   InvalidEscapeCharacter: "a backslash in a string must be escaped as \\\\",
   InvalidCharacter: "a control character in a string must be escaped, such as \\t, \\n or \\u0000",
+};
+
+const HIDDEN: Readonly<Record<number, string>> = {
+  0: "which suggests that the text mixes UTF-8 and UTF-16",
+  160: "a no-break space",
+  65279: "a byte-order mark",
 };
 
 /**
@@ -65,10 +72,10 @@ function notUtf8(what: string, bytes: Uint8Array): InvalidOptionsError {
 /**
  * Detects UTF-16 by its byte-order mark, or by the zero byte in a first character of ASCII.
  */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || second === 0) return "utf-16le";
-  if ((first === 0xfe && second === 0xff) || first === 0) return "utf-16be";
-  return "utf-8";
+function encodingOf(bytes: Uint8Array): string {
+  return (
+    markedCharset(bytes) ?? (bytes[1] === 0 ? "utf-16le" : bytes[0] === 0 ? "utf-16be" : "utf-8")
+  );
 }
 
 /**
@@ -97,6 +104,12 @@ function faultIn(text: string): string | undefined {
   const comma = /,\s*$/.exec(before);
   if (comma && /^[}\]]/.test(text.slice(first.offset))) {
     return `${lineAndColumn(text, comma.index)}: trailing comma`;
+  }
+  const hidden = /^[\p{Cf}\p{Z}\0]/u.exec(text.slice(first.offset))?.[0].codePointAt(0);
+  if (hidden !== undefined) {
+    const name = HIDDEN[hidden] ?? "an invisible character";
+    const point = hidden.toString(16).toUpperCase().padStart(4, "0");
+    return `${lineAndColumn(text, first.offset)}: remove U+${point}, ${name}`;
   }
   const code = printParseErrorCode(first.error);
   const symbol = shown(text.slice(first.offset, first.offset + first.length));

@@ -176,11 +176,11 @@ test("agent: paths are relative to the file, flags win, and the store stays secr
 test("agent: --keys-file reads one key per line, and never prints a bad one", async () => {
   await using node = await openNode("cat", undefined, withKeys(KEY_A, KEY_B));
   const flags = [...FLAGS, "--keys-file", "keys"];
-  await writeFile(node.path("keys"), "too-short-a-secret\n");
+  await writeFile(node.path("keys"), `# current\n${KEY_A}\n\ntoo-short-a-secret\n`);
   const { code, stderr } = await node.place.start("agent", ...flags).ended;
-  expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("keys") });
+  expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("line 4") });
   expect(stderr).not.toContain("too-short-a-secret");
-  await writeFile(node.path("keys"), `\ufeff${KEY_B}\r\n\r\n${KEY_A}\r\n`);
+  await writeFile(node.path("keys"), `\ufeff${KEY_B} # new\r\n\r\n# old\r\n${KEY_A}\r\n`);
   await node.start(flags);
   expect(await (await node.task.delay({ device: "sdb" })).result()).toEqual({ device: "sdb" });
 });

@@ -1,9 +1,10 @@
 /** Loads certificates and keys from files, for etcd and for agents. */
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { InvalidOptionsError, messageOf } from "../errors.ts";
+import { markedCharset } from "../text/byte-order-mark.ts";
 import { systemClock } from "../time/clock.ts";
 import { requireKnownKeys } from "../values/options.ts";
 
@@ -69,9 +70,9 @@ function readMaterial(
   before?: TlsMaterial,
 ): TlsMaterial {
   const material: TlsMaterial = {
-    ...(ca !== undefined && { ca: readAuthorities("tls.ca", ca) }),
-    ...(cert !== undefined && { cert: readPem("tls.cert", cert) }),
-    ...(key !== undefined && { key: readPem("tls.key", key) }),
+    ...(ca !== undefined && { ca: readCertificates("tls.ca", ca) }),
+    ...(cert !== undefined && { cert: readCertificates("tls.cert", cert) }),
+    ...(key !== undefined && { key: readKey("tls.key", key) }),
     ...(serverName !== undefined && { serverName }),
   };
   if (before && isDeepStrictEqual(before, material)) return before;
@@ -85,22 +86,46 @@ function readMaterial(
   return material;
 }
 
-/** OpenSSL accepts invalid text as a list of authorities, and then trusts no certificate. */
-function readAuthorities(option: string, file: string): Buffer {
+/** OpenSSL accepts invalid text as a list of authorities, and then trusts only those before it. */
+function readCertificates(option: string, file: string): Buffer {
+  const pem = readPem(option, file);
+  const blocks = [...pem.matchAll(/-----BEGIN [A-Z\d ]*CERTIFICATE-----[^-]*(-----END.*?-----)?/g)];
+  if (blocks.length === 0) {
+    throw new InvalidOptionsError(
+      `${option} contains no PEM certificate: ${file}. To convert DER, run: openssl x509 -inform der`,
+    );
+  }
+  for (const { 0: block, index } of blocks) {
+    try {
+      new X509Certificate(block);
+    } catch (cause) {
+      const line = pem.slice(0, index).split("\n").length;
+      const text = `${option} has a damaged or truncated certificate in line ${line} of ${file}.`;
+      throw new InvalidOptionsError(text, { cause });
+    }
+  }
+  return Buffer.from(blocks.map(([block]) => `${block}\n`).join(""));
+}
+
+function readKey(option: string, file: string): Buffer {
   const pem = readPem(option, file);
   try {
-    new X509Certificate(pem);
-    return pem;
-  } catch (error) {
-    throw new InvalidOptionsError(`${option} contains no PEM certificate: ${file}.`, {
-      cause: error,
-    });
+    createPrivateKey({ key: pem, passphrase: "" });
+    return Buffer.from(pem);
+  } catch (cause) {
+    const fault = pem.includes("ENCRYPTED")
+      ? `has a passphrase: ${file}. To remove it, run: openssl pkey`
+      : `contains no complete PEM private key: ${file}.`;
+    throw new InvalidOptionsError(`${option} ${fault}`, { cause });
   }
 }
 
-function readPem(option: string, file: string): Buffer {
+/** The text without what editors add and OpenSSL trips over: byte-order marks and indentation. */
+export function readPem(option: string, file: string): string {
   try {
-    return readFileSync(file);
+    const bytes = readFileSync(file);
+    const lines = new TextDecoder(markedCharset(bytes)).decode(bytes).split(/\r\n?|\n/);
+    return lines.map((line) => line.trim()).join("\n");
   } catch (error) {
     throw new InvalidOptionsError(`${option} cannot be read: ${messageOf(error)}.`, {
       cause: error,

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import { packageRequire } from "../../base/package-folder.ts";
+import { readPem } from "../../base/security/tls-files.ts";
 import type { UrlParameters } from "./tls-parameters.ts";
 import type { ClientSettings, PostgresLocation } from "./url.ts";
 
@@ -38,6 +39,8 @@ export function copyOfSsl(ssl: Ssl): Ssl {
   return ssl && typeof ssl === "object" ? { ...ssl, ...(ssl.key && { key: ssl.key }) } : ssl;
 }
 
+const PEM_PARAMETERS = { ca: "sslrootcert", cert: "sslcert", key: "sslkey" };
+
 /** What `sslmode` means depends on the version of `pg`, so the installed one is asked. */
 function readByPg(tls: UrlParameters): Ssl {
   const { ssl, sslcert, sslkey, sslrootcert, uselibpqcompat } = tls;
@@ -51,7 +54,12 @@ function readByPg(tls: UrlParameters): Ssl {
   });
   const load = nodeModule.createRequire(packageRequire().resolve("pg"));
   const { parse } = load("pg-connection-string") as { parse(url: string): { ssl?: Ssl } };
-  return parse(`postgres://localhost/?${query}`).ssl;
+  const read = parse(`postgres://localhost/?${query}`).ssl;
+  for (const [field, name] of Object.entries(PEM_PARAMETERS)) {
+    const file = query.get(name);
+    if (file && Object(read)[field]) Object(read)[field] = readPem(name, file);
+  }
+  return read;
 }
 
 /** The parameters of libpq and Prisma that `pg` does not know. Each of them turns TLS on. */
