@@ -5,6 +5,7 @@ import type { Server } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { systemClock } from "../base/time/clock.ts";
+import { restoreBody } from "./parsed-body.ts";
 
 type Message = IncomingMessage | Http2ServerRequest;
 type Reply = ServerResponse | Http2ServerResponse;
@@ -19,6 +20,7 @@ export type NodeResponse = Reply | { readonly raw: Reply; hijack?(): unknown };
 interface Additions {
   readonly originalUrl?: string;
   readonly body?: unknown;
+  readonly rawBody?: unknown;
 }
 
 /**
@@ -48,9 +50,9 @@ export async function serveNode(
     // Express passes its `next` in this place.
     const isBody = parsed !== undefined && typeof parsed !== "function";
     const body = isBody ? parsed : (own as Additions).body;
-    request = webRequestOf(innerMessage(own), body, gone.signal);
+    request = webRequestOf(own, body, gone.signal);
   } catch (error) {
-    // `fetch` does not accept the method or the host, or the body is gone.
+    // `fetch` does not accept the method or the host.
     const body = { code: "INVALID_OPTIONS", message: (error as Error).message };
     await send(Response.json(body, { status: 400 }), reply);
     return;
@@ -75,7 +77,8 @@ export function hostNamed({ headers }: Message): string | undefined {
   return headers.host ?? (headers[":authority"] as string | undefined);
 }
 
-function webRequestOf(message: Message & Additions, parsed: unknown, signal: AbortSignal): Request {
+function webRequestOf(own: NodeRequest, parsed: unknown, signal: AbortSignal): Request {
+  const message: Message & Additions = innerMessage(own);
   const { method = "GET", headers, originalUrl, url = "/" } = message;
   const isSecure = "encrypted" in message.socket && message.socket.encrypted === true;
   const host = hostNamed(message);
@@ -86,24 +89,22 @@ function webRequestOf(message: Message & Additions, parsed: unknown, signal: Abo
       ? []
       : [[name, [value].flat().join(", ")] as [string, string]],
   );
-  const init = { method, headers: pairs, signal };
+  const init = { method, headers: new Headers(pairs), signal };
   if (method === "GET" || method === "HEAD") return new Request(new URL(target, address), init);
-  if (message.readableDidRead && parsed === undefined) {
-    throw new Error(
-      "The server has already read the request body: pass it to dashboard.node as the third " +
-        "argument, or to feed.node.",
-    );
-  }
-  const body = message.readableDidRead
-    ? bodyOf(parsed)
-    : (Readable.toWeb(message) as ReadableStream<Uint8Array>);
+  const body = bodyOf(own, parsed, init.headers);
   return new Request(new URL(target, address), { ...init, body, duplex: "half" } as RequestInit);
 }
 
-/** A body that was read as bytes or text is passed on; a parsed one becomes JSON again. */
-function bodyOf(parsed: unknown): string | Uint8Array {
-  const isRead = typeof parsed === "string" || parsed instanceof Uint8Array;
-  return isRead ? parsed : JSON.stringify(parsed);
+function bodyOf(own: NodeRequest, parsed: unknown, headers: Headers): unknown {
+  const message = innerMessage(own);
+  // A parser that found no bytes has ended the stream, and may have made up `{}`.
+  if (!message.readableDidRead) return message.readableEnded ? null : Readable.toWeb(message);
+  try {
+    return restoreBody(parsed, (own as Additions).rawBody, headers);
+  } catch (error) {
+    // The route that reads the body refuses it, in its own format and with its own headers.
+    return new ReadableStream({ start: (stream) => stream.error(error) });
+  }
 }
 
 /** Sends an answer or a stream; stops when the reader disconnects. */

@@ -1,4 +1,5 @@
 import { isEtaskError } from "../base/errors.ts";
+import { UnsupportedBodyError } from "../base/text/body.ts";
 import type { Refused } from "../client/contract.ts";
 
 /** The user lacks the right. */
@@ -34,6 +35,7 @@ export function refusedWith(error: unknown): { readonly status: number; readonly
   });
   if (error instanceof Forbidden) return refused(403, "FORBIDDEN", error.message);
   if (error instanceof NotFound) return refused(404, "NOT_FOUND", error.message);
+  if (error instanceof UnsupportedBodyError) return refused(415, error.code, error.message);
   if (isEtaskError(error)) {
     const { code, id, applied, missing } = error as typeof error & Refused;
     const message = missing

@@ -1,11 +1,13 @@
 /** Reads the JSON or the form in a request's body. */
-import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { bodyText, CHARSET, decoderOf, decompress } from "../base/text/body.ts";
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
+import { replaceLargeNumbers } from "../base/values/large-numbers.ts";
 import { shown } from "../base/values/options.ts";
 import { PayloadTooLargeError } from "../base/values/payload.ts";
 
 const BODY_BYTES_MAX = 2 * 1_048_576;
+const FIELDS_MAX = 50_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) also if the URL has one of `fields`. */
 export async function readBody(request: Request, fields: readonly string[]): Promise<unknown> {
@@ -13,31 +15,70 @@ export async function readBody(request: Request, fields: readonly string[]): Pro
   const { searchParams } = new URL(request.url);
   const stray = fields.find((name) => searchParams.has(name));
   if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
-  return parse(await bodyOf(request));
+  const text = bodyText(await bodyOf(request), request.headers.get("content-type") ?? "");
+  const value = parse(text);
+  requireExactNumbers("The request", text);
+  return value;
 }
 
 /**
  * JSON, or the fields of a form as text; a repeated field becomes a list. `undefined` if empty.
+ * The sender cannot be asked to change, so a number that JavaScript cannot hold becomes a string.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`)
  */
 export async function readFormOrJson(request: Request): Promise<unknown> {
   const body = await bodyOf(request);
   const type = request.headers.get("content-type") ?? "";
-  const isForm = /^(application\/x-www-form-urlencoded|multipart\/form-data)/i.test(type);
-  if (!isForm) return body.length === 0 ? undefined : parse(body);
+  if (body.length === 0) return undefined;
+  const isMultipart = /^multipart\/form-data/i.test(type);
+  const isForm = isMultipart || /^application\/x-www-form-urlencoded/i.test(type);
   // `curl -d` labels JSON as a form, and a form that a framework has parsed arrives as JSON.
-  if (/^\s*[{["]/.test(body.toString())) return parse(body);
-  const form = await new Response(body, { headers: { "content-type": type } })
-    .formData()
-    .catch(() => {
+  if (isForm && !/^\s*[{["]/.test(bodyText(body, type, false))) {
+    return valueOfForm(isMultipart ? await multipartFields(body, type) : formFields(body, type));
+  }
+  const text = bodyText(body, type);
+  if (text.trim() === "") return undefined;
+  const value = parse(text);
+  const exact = replaceLargeNumbers(text, (digits) => `"${digits}"`);
+  return exact === text ? value : parse(exact);
+}
+
+/** Percent escapes are bytes of the form's charset, which `URLSearchParams` takes for UTF-8. */
+function formFields(body: Buffer, type: string): string[][] {
+  // Browsers escape in UTF-8 where a page has UTF-16.
+  const isWide = body.subarray(0, 4).includes(0);
+  const bytes = (isWide ? Buffer.from(bodyText(body, type)) : body).toString("latin1");
+  const declared = CHARSET.exec(type)?.[1] ?? /(?:^|&)_charset_=([\w-]+)/.exec(bytes)?.[1];
+  const decode = decoderOf(isWide ? undefined : declared);
+  const byteOf = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
+  const textOf = (part: string) =>
+    decode(Buffer.from(part.replaceAll("+", " ").replace(/%([\da-f]{2})/gi, byteOf), "latin1"));
+  const fields = bytes.split("&", FIELDS_MAX + 1);
+  if (fields.length > FIELDS_MAX) {
+    throw new PayloadTooLargeError(`The form has more than ${FIELDS_MAX} fields.`);
+  }
+  return fields.filter(Boolean).map((field) => field.split(/=(.*)/s, 2).map(textOf));
+}
+
+/** `formData` reads only UTF-8, so the form is read once for its charset and once in it. */
+async function multipartFields(body: Buffer, type: string): Promise<string[][]> {
+  const read = (from: Buffer | string) =>
+    new Response(from, { headers: { "content-type": type } }).formData().catch(() => {
       throw new InvalidOptionsError("The request is not a valid form.");
     });
+  const form = await read(body);
+  const [file] = [...form].find(([, value]) => typeof value !== "string") ?? [];
+  if (file !== undefined) {
+    throw new InvalidOptionsError(`The field ${shown(file)} is a file. Send only text.`);
+  }
+  const charset = CHARSET.exec(type)?.[1] ?? (form.get("_charset_")?.toString() || undefined);
+  return [...(await read(decoderOf(charset)(body)))] as string[][];
+}
+
+function valueOfForm(form: readonly string[][]): unknown {
   const fields = new Map<string, string[]>();
-  for (const [name, value] of form) {
-    if (typeof value !== "string") {
-      throw new InvalidOptionsError(`The field ${shown(name)} is a file. Send only text.`);
-    }
+  for (const [name = "", value = ""] of form) {
     if (!fields.has(name)) fields.set(name, []);
     fields.get(name)?.push(value);
   }
@@ -46,8 +87,8 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
   );
 }
 
-/** Measured while reading, because the length need not be declared. */
-async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
+/** Measured while reading, because the length need not be declared, and again decompressed. */
+async function bodyOf({ body, bodyUsed, headers }: Request): Promise<Buffer> {
   if (bodyUsed) {
     throw new InvalidOptionsError(
       "The server has already read the request body: make it read request.clone() instead.",
@@ -64,18 +105,13 @@ async function bodyOf({ body, bodyUsed }: Request): Promise<Buffer> {
     }
     parts.push(part);
   }
-  return Buffer.concat(parts);
+  return decompress(Buffer.concat(parts), headers.get("content-encoding") ?? "", BODY_BYTES_MAX);
 }
 
-function parse(body: Buffer): unknown {
-  if (!isUtf8(body)) throw new InvalidOptionsError("The request is not valid UTF-8.");
-  const text = body.toString();
-  let value: unknown;
+function parse(text: string): unknown {
   try {
-    value = JSON.parse(text);
+    return JSON.parse(text);
   } catch {
     throw new InvalidOptionsError("The request is not valid JSON.");
   }
-  requireExactNumbers("The request", text);
-  return value;
 }

@@ -5,6 +5,7 @@ import { createMetrics } from "../../src/metrics/index.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
+import { HttpClient } from "../../src/tasks/http/http-client.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
@@ -16,7 +17,7 @@ const mail = () =>
 async function setup() {
   const world = createWorld();
   const hook = await startReceiver();
-  const requests = vi.spyOn(globalThis, "fetch");
+  const requests = vi.spyOn(HttpClient.prototype, "send");
   const link = { isDown: false, calls: 0 };
   const through = async <T>(call: () => Promise<T>) => {
     link.calls += 1;
@@ -34,6 +35,7 @@ async function setup() {
   const pass = async (seconds: number) => {
     for (let left = seconds; left > 0; left -= 1) {
       await world.clock.advance(1_000);
+      await vi.dynamicImportSettled();
       await Promise.allSettled(requests.mock.results.map(({ value }) => value));
     }
   };

@@ -2,6 +2,8 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, test, vi } from "vitest";
+import { postTo } from "../../src/app/alerts/webhook.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
 import { httpTask } from "../../src/tasks/http/index.ts";
 import { failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
@@ -37,6 +39,26 @@ async function openProxy(): Promise<
     },
   };
 }
+
+test("proxy: alerts use it too, and their failures do not show the URL", async () => {
+  await using proxy = await openProxy();
+  // Only the head of the answer is awaited.
+  await using hook = await HttpServer.open((_request, response) => {
+    response.writeHead(429, { "retry-after-ms": "1500" }).write("slow down");
+  });
+  const post = (url: string) => postTo(url, "{}", systemClock);
+  const secure = hook.url().replace("http:", "https:");
+  vi.stubEnv("http_proxy", proxy.url);
+  vi.stubEnv("https_proxy", proxy.url);
+  vi.stubEnv("no_proxy", "");
+  expect(await post(hook.url())).toBeUndefined();
+  expect(await post(secure)).toEqual({ reason: "Proxy response (403)" });
+  expect(proxy.asked).toEqual([`POST ${hook.url()}`, `CONNECT ${new URL(secure).host}`]);
+  vi.stubEnv("no_proxy", "127.0.0.0/8");
+  expect(await post(hook.url())).toEqual({ reason: "status 429", waitMs: 1_500 });
+  vi.stubEnv("https_proxy", "http://me:SECRET@");
+  expect((await post(secure))?.reason).toMatch(/^The variable HTTPS_PROXY(?!.*SECRET)/);
+});
 
 test("proxy: HTTP_PROXY is asked, also for names that only it can resolve", async () => {
   await using proxy = await openProxy();

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
+import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
@@ -47,6 +48,10 @@ test.each([
   ["text/plain", "\ufeffpaper", "paper"],
   ["text/json", '{"a":1}', { a: 1 }],
   ["text/json", "OK", "OK"],
+  ["application/json; charset=windows-1252", Buffer.from('"\x80\xf6"', "latin1"), "€ö"],
+  ["application/json; charset=iso-8859-1", '"ö"', "ö"],
+  ["application/json; charset=utf8mb4", '"ö"', "ö"],
+  ["application/json", Buffer.from('\ufeff"ö"', "utf16le"), "ö"],
 ])("http: an answer of type %s is read as what it is", async (type, body, result) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type }).end(body);
@@ -59,7 +64,7 @@ test.each([
   ["JSON that is none", "application/json", "{", {}, /is not/],
   ["a member __proto__", "application/json", '{"__proto__":{}}', {}, /is not/],
   ["bytes", "image/png", "x", {}, /neither JSON nor text/],
-  ["an encoding that nobody asked for", "text/plain", "x", { "content-encoding": "gzip" }, /gzip/],
+  ["gzip that is none", "text/plain", "x", { "content-encoding": "gzip" }, /gzip/],
 ])("http: %s is a bad response, for good", async (_what, type, body, headers, says) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type, ...headers }).end(body);
@@ -70,6 +75,17 @@ test.each([
     final: true,
     message: expect.stringMatching(says),
   });
+});
+
+test("http: a compressed answer is read, up to responseBytesMax once decompressed", async () => {
+  const text = "a".repeat(2_000);
+  await using server = await HttpServer.open((_request, response) => {
+    response.writeHead(200, { "content-encoding": "gzip" }).end(gzipSync(text));
+  });
+  const read = (responseBytesMax: number) =>
+    run(httpTask({ name: "read", url: server.url(), responseBytesMax }));
+  expect(await read(2_000)).toBe(text);
+  await expect(read(1_999)).rejects.toMatchObject({ code: "HTTP_BODY_TOO_LARGE" });
 });
 
 test("http: an answer that does not fit output is a bad response and names the member", async () => {

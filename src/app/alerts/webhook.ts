@@ -3,11 +3,17 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
+import { VERSION } from "../../base/version.ts";
 import { retryAfterMs } from "../../tasks/http/retry-after.ts";
 import type { LedgerEntry } from "./ledger.ts";
 
 const ANSWER_MS = 10_000;
 const LISTED_MAX = 10;
+const HEADERS = {
+  "content-type": "application/json",
+  "user-agent": `etask/${VERSION}`,
+  connection: "close",
+};
 
 /** The `alerts` option of an app. */
 export interface AlertOptions {
@@ -60,7 +66,7 @@ export function postBody(title: string, news: readonly LedgerEntry[]): string {
   return JSON.stringify({ text, mrkdwn: false, unfurl_links: false, findings });
 }
 
-/** Posts once, and resolves to why that failed, if it did. Never rejects. */
+/** Posts once, without redirects, and resolves to why that failed, if it did. Never rejects. */
 export async function postTo(
   url: string,
   body: string,
@@ -69,16 +75,22 @@ export async function postTo(
   const late = new AbortController();
   const cancel = clock.after(ANSWER_MS, () => late.abort());
   try {
-    const headers = { "content-type": "application/json" };
-    const request = { method: "POST", headers, body, signal: late.signal };
-    const answer = await fetch(url, { ...request, redirect: "manual" });
-    answer.body?.cancel().catch(() => {});
-    if (answer.ok) return undefined;
-    const waitMs = retryAfterMs(answer.headers.get("retry-after") ?? undefined, clock.now());
-    return { reason: `status ${answer.status}`, waitMs };
+    // undici is loaded only by a process that posts.
+    const { HttpClient } = await import("../../tasks/http/http-client.ts");
+    const client = new HttpClient({ responseTimeoutMs: 2 * ANSWER_MS, responseBytesMax: 0 });
+    const request = { method: "POST", url: new URL(url), headers: HEADERS, body };
+    const { status, header } = await client.send(
+      { ...request, privateHeaders: {}, sign: undefined },
+      late.signal,
+    );
+    if (status >= 200 && status < 300) return undefined;
+    return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
   } catch (error) {
     if (late.signal.aborted) return { reason: `no answer within ${ANSWER_MS / 1_000} s` };
-    return { reason: String(Object(error).cause?.code ?? "no connection") };
+    // An error with a cause names the URL. One without is about the proxy's variable.
+    const { cause, message } = Object(error);
+    const ofProxy = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];
+    return { reason: cause ? String(ofProxy ?? cause.code ?? "no connection") : message };
   } finally {
     cancel();
   }

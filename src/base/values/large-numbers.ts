@@ -4,7 +4,7 @@
  */
 
 /** A quick test: text without a match contains no such number. */
-const SUSPICIOUS = /\d{16}|\d[eE]\+?\d{3}/;
+const SUSPICIOUS = /[\d.]{16}|\d[eE]\+?\d{3}/;
 const TOKENS = /\\.|"|-?\d[\d.eE+-]*/gs;
 
 /** Replaces each number in a valid JSON text that JavaScript cannot hold by what `by` returns. */
@@ -23,5 +23,13 @@ export function replaceLargeNumbers(
 function isLarge(token: string): boolean {
   const value = Number(token);
   if (/^-?\d+$/.test(token)) return !Number.isSafeInteger(value);
-  return Math.abs(value) === Number.POSITIVE_INFINITY;
+  const size = Math.abs(value);
+  if (size <= Number.MAX_SAFE_INTEGER || size >= 1e21) return size === Number.POSITIVE_INFINITY;
+  // An id with an exponent or with ".0". A double that was printed this way keeps its digits.
+  const written = significantDigits(token);
+  return written.length <= String(size).length && written !== significantDigits(String(size));
+}
+
+function significantDigits(number: string): string {
+  return /[1-9](\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ""))?.[0] ?? "";
 }

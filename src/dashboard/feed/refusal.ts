@@ -1,6 +1,7 @@
 /** Why the feed refuses a request, in words that any holder of a token may read. */
 
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
+import { UnsupportedBodyError } from "../../base/text/body.ts";
 import type { NotFollowed } from "../../client/feed-answers.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 
@@ -31,6 +32,7 @@ export function streamRefusalOf(error: unknown): unknown {
 /** What the page is told of an error; `undefined` if the fault is the server's. */
 export function feedRefusalOf(error: unknown): NotFollowed | undefined {
   if (error instanceof FeedRefusal) return { status: error.status, message: error.message };
+  if (error instanceof UnsupportedBodyError) return { status: 415, message: error.message };
   if (error instanceof InvalidOptionsError) return { status: 400, message: error.message };
   if (!(error instanceof TaskNotFoundError)) return undefined;
   // The same for another tenant's task, whose existence is a secret too.

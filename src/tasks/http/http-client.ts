@@ -1,6 +1,7 @@
 import { BlockList, isIP } from "node:net";
 import { Agent, buildConnector, type Dispatcher, EnvHttpProxyAgent, errors, request } from "undici";
 import { EtaskError } from "../../base/errors.ts";
+import { decompress } from "../../base/text/body.ts";
 import {
   type AddressGuard,
   addNetwork,
@@ -39,11 +40,13 @@ export interface HttpAnswer {
 
 /** What an {@link HttpClient} is made of. */
 export interface HttpClientOptions {
-  readonly guard: AddressGuard;
+  /** Without one, every address may be called. */
+  readonly guard?: AddressGuard;
   /** Whether a URL may lead to any address, because the program itself names its origin. */
-  readonly trusts: (url: URL) => boolean;
+  readonly trusts?: (url: URL) => boolean;
   /** Longest silence of a server, before and during its answer. */
   readonly responseTimeoutMs: number;
+  /** Also after decompression. With 0, the body is neither awaited nor read. */
   readonly responseBytesMax: number;
 }
 
@@ -104,6 +107,10 @@ export class HttpClient {
     const { body, statusCode, headers } = response;
     // The read below reports errors; later ones concern nobody.
     body.on("error", () => {});
+    if (this.#options.responseBytesMax === 0) {
+      body.destroy();
+      return Buffer.alloc(0);
+    }
     const succeeded = statusCode >= 200 && statusCode < 300;
     const bytesMax = succeeded ? this.#options.responseBytesMax : EXCERPT_BYTES;
     const announced = Number(headers["content-length"] ?? 0);
@@ -124,12 +131,20 @@ export class HttpClient {
       if (succeeded) throw tooLarge();
       break;
     }
-    return Buffer.concat(chunks).subarray(0, bytesMax);
+    const sent = Buffer.concat(chunks).subarray(0, bytesMax);
+    const encoding = String(headers["content-encoding"] ?? "");
+    return decompress(sent, encoding, this.#options.responseBytesMax).catch((cause) => {
+      // The status of a failure matters more than its text.
+      if (!succeeded) return sent;
+      if (cause.code === "PAYLOAD_TOO_LARGE") throw tooLarge();
+      const text = `The response to ${describeRequest(asked)} cannot be read. ${cause.message}`;
+      throw new HttpBadResponseError(text, { cause });
+    });
   }
 
   #dispatcherFor(url: URL): Dispatcher {
     const { guard, trusts } = this.#options;
-    if (trusts(url)) {
+    if (!guard || trusts?.(url)) {
       this.#open ??= createRoutes({ timeout: CONNECT_TIMEOUT_MS });
       return this.#open(url);
     }

@@ -21,7 +21,7 @@ import {
   type HttpRequest,
 } from "./http-client.ts";
 import { HttpStatusError, HttpUnreachableError, isRetryable } from "./http-errors.ts";
-import { withoutMark } from "./read-answer.ts";
+import { jsonBytes } from "./read-answer.ts";
 import { retryAfterMs } from "./retry-after.ts";
 
 /** How {@link poll} waits. */
@@ -91,15 +91,15 @@ async function ask(
 }
 
 function pauseOf(answer: HttpAnswer, { everyMs }: PollRules, clock: Clock): number {
-  const wished = retryAfterMs(answer.header("retry-after"), clock.now());
+  const wished = retryAfterMs(answer.header, clock.now());
   if (wished === undefined) return everyMs;
   return Math.min(Math.max(wished, PAUSE_MS_MIN), PAUSE_MS_MAX);
 }
 
 /** A 202 may contain the progress as JSON: `{ "progress": 42, "detail": … }`. */
-function report({ body }: HttpAnswer, context: Pick<TaskContext, "progress">): void {
+function report(answer: HttpAnswer, context: Pick<TaskContext, "progress">): void {
   try {
-    const { progress, detail } = decodeAnswer(withoutMark(body)) as Record<string, unknown>;
+    const { progress, detail } = decodeAnswer(jsonBytes(answer)) as Record<string, unknown>;
     if (typeof progress === "number") context.progress(progress, detail);
   } catch {
     // Not a valid progress report, which does not matter for the result.

@@ -1,6 +1,7 @@
+import { isUtf8 } from "node:buffer";
 import { STATUS_CODES } from "node:http";
-import { TextDecoder } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { bodyText } from "../../base/text/body.ts";
 import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
@@ -11,8 +12,6 @@ import {
   isRetryable,
 } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
-
-const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 
 /**
  * Turns an answer into the result: parsed JSON, text, or `undefined` for an empty body, and finally
@@ -44,40 +43,30 @@ export async function readAnswer(
 function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unknown {
   const { body } = answer;
   if (body.byteLength === 0) return undefined;
-  const encoding = answer.header("content-encoding") ?? "identity";
-  if (encoding !== "identity") {
-    throw bad(answer, `is encoded as ${encoding.slice(0, 40)}, which was not requested`);
-  }
-  const [type = "", ...parameters] = (answer.header("content-type") ?? "text/plain")
-    .toLowerCase()
-    .split(";")
-    .map((part) => part.trim());
+  const declared = answer.header("content-type") ?? "text/plain";
+  const type = declared.toLowerCase().replace(/;.*/, "").trim();
   if (/^(application|text)\/(.+\+)?json$/.test(type)) {
     try {
-      return decode(withoutMark(body));
+      return decode(jsonBytes(answer));
     } catch (error) {
+      const fault = isUtf8(jsonBytes(answer)) ? "JSON" : "in its charset, by default UTF-8";
       // With a text type, the body can be returned as text instead.
       if (!type.startsWith("text/"))
-        throw bad(answer, "is declared as JSON but is not valid JSON", error);
+        throw bad(answer, `is declared as JSON but is not valid ${fault}`, error);
     }
   }
   if (!type.startsWith("text/") && !/^application\/(.+\+)?xml$/.test(type)) {
     throw bad(answer, `is neither JSON nor text but ${type.slice(0, 80)}`);
   }
-  const charset = parameters.find((each) => each.startsWith("charset="))?.slice(8);
-  return decoderOf(charset?.replaceAll('"', "")).decode(body);
+  return bodyText(body, declared, false);
 }
 
-/** Some servers send a byte order mark, which is not part of JSON and which readers may ignore. */
-export function withoutMark(body: Buffer): Buffer {
-  return body.subarray(0, 3).equals(BYTE_ORDER_MARK) ? body.subarray(3) : body;
-}
-
-function decoderOf(charset = "utf-8"): TextDecoder {
+/** The body in UTF-8; unchanged if its declared charset is wrong, since it may be UTF-8 then. */
+export function jsonBytes({ body, header }: HttpAnswer): Buffer {
   try {
-    return new TextDecoder(charset);
+    return Buffer.from(bodyText(body, header("content-type") ?? ""));
   } catch {
-    return new TextDecoder();
+    return body;
   }
 }
 
@@ -96,12 +85,13 @@ function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponse
 function isOwnConflict({ status, request, header }: HttpAnswer, body: string): boolean {
   if (status !== 409 || request.method === "GET" || request.method === "HEAD") return false;
   const askedBefore = Number(request.headers["etask-attempt"]) > 1;
-  return askedBefore || header("retry-after") !== undefined || /idempoten/i.test(body);
+  return askedBefore || retryAfterMs(header, 0) !== undefined || /idempoten/i.test(body);
 }
 
 function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const { status } = answer;
-  const body = new TextDecoder().decode(answer.body).trim().slice(0, EXCERPT_LENGTH_MAX);
+  const text = bodyText(answer.body, answer.header("content-type") ?? "", false);
+  const body = text.trim().slice(0, EXCERPT_LENGTH_MAX);
   const suffix = body === "" ? "." : `: ${body}`;
   return new HttpStatusError(
     `${describeRequest(answer.request)} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd() +
@@ -109,7 +99,7 @@ function statusError(answer: HttpAnswer, now: number): HttpStatusError {
     {
       status,
       body,
-      retryAfterMs: retryAfterMs(answer.header("retry-after"), now),
+      retryAfterMs: retryAfterMs(answer.header, now),
       final: !isRetryable(status) && !isOwnConflict(answer, body),
     },
   );

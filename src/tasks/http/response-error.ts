@@ -1,5 +1,6 @@
 import { STATUS_CODES } from "node:http";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { bodyText } from "../../base/text/body.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
@@ -38,7 +39,7 @@ export async function responseError(
     );
   }
   const { status, headers, url } = response;
-  const waitMs = retryAfterMs(headers.get("retry-after") ?? undefined, systemClock.now());
+  const waitMs = retryAfterMs((name) => headers.get(name), systemClock.now());
   const body = await excerptOf(response);
   // A query may contain a secret.
   const from = url?.split("?")[0] || "The server";
@@ -47,19 +48,20 @@ export async function responseError(
   return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, facts);
 }
 
-async function excerptOf({ body }: Response): Promise<string> {
+async function excerptOf({ body, headers }: Response): Promise<string> {
   if (!body?.getReader || body.locked) return "";
   const reader = body.getReader();
   const stop = () => void reader.cancel().catch(() => {});
   const cancelTimer = systemClock.after(BODY_MS_MAX, stop);
-  const decoder = new TextDecoder();
-  let text = "";
-  while (text.length < EXCERPT_LENGTH_MAX) {
+  let bytes = Buffer.alloc(0);
+  // A character has up to four bytes.
+  while (bytes.length < 4 * EXCERPT_LENGTH_MAX) {
     const read = await reader.read().catch(() => undefined);
     if (!read || read.done) break;
-    text += decoder.decode(read.value, { stream: true });
+    bytes = Buffer.concat([bytes, read.value]);
   }
   cancelTimer();
   stop();
+  const text = bodyText(bytes, headers.get("content-type") ?? "", false);
   return text.trim().slice(0, EXCERPT_LENGTH_MAX);
 }

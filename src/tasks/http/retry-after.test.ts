@@ -22,12 +22,28 @@ test.each([
   ["Tue, 01 Jan 2030 25:00:00 GMT", undefined],
   ["Tue, 5", undefined],
   ["-5", undefined],
-  ["5.5", undefined],
-  ["5 seconds", undefined],
+  ["2.0", 2_000],
+  ["0.5", 500],
+  ["1.1", 1_100],
+  ["2, 2", 2_000],
+  ["1e999", 86_400_000],
+  ["21 Oct 2030 07:28", undefined],
+  ["5 seconds", 5_000],
   ["-5x", undefined],
   ["soon", undefined],
   ["", undefined],
 ])("Retry-After: %s means %s ms, wherever the worker is", (header, ms) => {
   vi.stubEnv("TZ", "America/New_York");
-  expect(retryAfterMs(header, NOW)).toBe(ms);
+  expect(retryAfterMs((name) => (name === "retry-after" ? header : null), NOW)).toBe(ms);
+});
+
+test.each([
+  ["1500", 1_500],
+  ["20.5", 21],
+  ["0", 0],
+  ["1e30", 86_400_000],
+  ["-1", 7_000],
+  ["soon", 7_000],
+])("retry-after-ms: %s beside Retry-After: 7 means %s ms", (header, ms) => {
+  expect(retryAfterMs((name) => (name === "retry-after" ? "7" : header), NOW)).toBe(ms);
 });

@@ -5,17 +5,26 @@ const RETRY_AFTER_MS_MAX = 86_400_000;
  */
 const DATE = /^([a-z]{3,9},? |\d{4}-\d\d-\d\dT).*\d\d:\d\d:\d\d/i;
 const ZONE = /([a-z]|[+-]\d\d:?\d\d)$/i;
+/** Begins with a number, but not with that of a date or a time. */
+const NUMBER = /^\s*\+?\.?\d(?!\d*-)[^:]*$/;
 
 /**
- * Parses a `Retry-After` header (seconds or a date) into milliseconds from `now`, from 0 to one
- * day. `undefined` if it is missing or invalid.
+ * The wait that a response asks for, in milliseconds from `now`, from 0 to one day. `undefined` if
+ * it names no valid one. As in the SDKs of OpenAI, Anthropic and Vercel, `retry-after-ms` comes
+ * before `Retry-After` (seconds or a date), and text after a number is ignored.
  */
-export function retryAfterMs(header: string | undefined, now: number): number | undefined {
-  if (header === undefined) return undefined;
-  const text = header.trim();
-  const ms = /^\d+$/.test(text) ? Number(text) * 1_000 : timeOf(text) - now;
-  if (Number.isNaN(ms)) return undefined;
-  return Math.min(Math.max(0, ms), RETRY_AFTER_MS_MAX);
+export function retryAfterMs(
+  header: (name: string) => string | null | undefined,
+  now: number,
+): number | undefined {
+  const text = header("retry-after")?.trim() ?? "";
+  const readings = [numberIn(header("retry-after-ms")), numberIn(text) * 1_000, timeOf(text) - now];
+  const ms = readings.find((each) => !Number.isNaN(each));
+  return ms === undefined ? ms : Math.min(Math.max(0, Math.round(ms)), RETRY_AFTER_MS_MAX);
+}
+
+function numberIn(text: string | null | undefined): number {
+  return text && NUMBER.test(text) ? Number.parseFloat(text) : Number.NaN;
 }
 
 /** HTTP dates are in GMT, but the `asctime` format does not say so. */
