@@ -1,4 +1,5 @@
 /** Reads the JSON or the form in a request's body. */
+import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { bodyText, CHARSET, decoderOf, decompress } from "../base/text/body.ts";
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
@@ -49,16 +50,21 @@ function formFields(body: Buffer, type: string): string[][] {
   // Browsers escape in UTF-8 where a page has UTF-16.
   const isWide = body.subarray(0, 4).includes(0);
   const bytes = (isWide ? Buffer.from(bodyText(body, type)) : body).toString("latin1");
-  const declared = CHARSET.exec(type)?.[1] ?? /(?:^|&)_charset_=([\w-]+)/.exec(bytes)?.[1];
+  const field = (name: string) => new RegExp(`(?:^|&)${name}=([\\w-]+)`).exec(bytes)?.[1];
+  // PayPal names its charset in a field that may mean something else in other forms.
+  const hinted = isUtf8(unescaped(bytes)) ? undefined : field("charset");
+  const declared = CHARSET.exec(type)?.[1] ?? field("_charset_") ?? hinted;
   const decode = decoderOf(isWide ? undefined : declared);
-  const byteOf = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
-  const textOf = (part: string) =>
-    decode(Buffer.from(part.replaceAll("+", " ").replace(/%([\da-f]{2})/gi, byteOf), "latin1"));
   const fields = bytes.split("&", FIELDS_MAX + 1);
   if (fields.length > FIELDS_MAX) {
     throw new PayloadTooLargeError(`The form has more than ${FIELDS_MAX} fields.`);
   }
-  return fields.filter(Boolean).map((field) => field.split(/=(.*)/s, 2).map(textOf));
+  return fields.filter(Boolean).map((pair) => pair.split(/=(.*)/s, 2).map(unescaped).map(decode));
+}
+
+function unescaped(latin1: string): Buffer {
+  const byteOf = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
+  return Buffer.from(latin1.replaceAll("+", " ").replace(/%([\da-f]{2})/gi, byteOf), "latin1");
 }
 
 /** `formData` reads only UTF-8, so the form is read once for its charset and once in it. */
@@ -72,7 +78,8 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
   if (file !== undefined) {
     throw new InvalidOptionsError(`The field ${shown(file)} is a file. Send only text.`);
   }
-  const charset = CHARSET.exec(type)?.[1] ?? (form.get("_charset_")?.toString() || undefined);
+  const ofPart = isUtf8(body) ? "" : (/^content-type:.{0,200}/im.exec(`${body}`)?.[0] ?? "");
+  const charset = CHARSET.exec(type + ofPart)?.[1] || `${form.get("_charset_") || "utf-8"}`;
   return [...(await read(decoderOf(charset)(body)))] as string[][];
 }
 

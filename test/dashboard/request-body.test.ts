@@ -11,6 +11,7 @@ import { readBody, readFormOrJson } from "../../src/dashboard/request-body.ts";
 const JSON_TYPE = "application/json";
 const FORM = "application/x-www-form-urlencoded";
 const PARTS = "multipart/form-data; boundary=b";
+const LATIN1_PART = "\r\nContent-Type: text/plain; charset=ISO-8859-1";
 const CITY = { city: "Köln" };
 const TEXT = JSON.stringify(CITY);
 const ID = "820982911946154508";
@@ -19,8 +20,8 @@ type Sent = [type: string, body: string | Buffer, encoding?: string];
 
 const latin1 = (text: string) => Buffer.from(text, "latin1");
 const utf16 = (text: string) => Buffer.from(text, "utf16le");
-const part = (name: string, value: string) =>
-  `--b\r\nContent-Disposition: form-data; name="${name}"\r\n\r\n${value}\r\n`;
+const part = (name: string, value: string, head = "") =>
+  `--b\r\nContent-Disposition: form-data; name="${name}"${head}\r\n\r\n${value}\r\n`;
 const post = (...[type, body, encoding]: Sent) => ({
   method: "POST",
   headers: { "content-type": type, ...(encoding && { "content-encoding": encoding }) },
@@ -47,6 +48,9 @@ test.each<[string, Sent, unknown]>([
   ["escapes", [`${FORM}; charset=windows-1252`, "%F6=%80+%2B=%&b"], { ö: "€ +=%", b: "" }],
   ["_charset_", [FORM, "a=%83e&_charset_=Shift_JIS"], { a: "テ", _charset_: "Shift_JIS" }],
   ["parts", [`${PARTS}; charset=latin1`, latin1(`${part("city", "Köln")}--b--`)], CITY],
+  ["PayPal's form", [FORM, "charset=cp1252&city=K%F6ln"], { charset: "cp1252", ...CITY }],
+  ["another field named charset", [FORM, "charset=x&city=K%C3%B6ln"], { charset: "x", ...CITY }],
+  ["a part with a charset", [PARTS, latin1(`${part("city", "Köln", LATIN1_PART)}--b--`)], CITY],
   ["ids", [JSON_TYPE, `[{"a":[-${ID}]},"x ${ID}",7]`], [{ a: [`-${ID}`] }, `x ${ID}`, 7]],
 ])("body: %s is read", async (_, sent, value) => {
   expect(await outcomeOf(requestOf(sent))).toEqual({ value });

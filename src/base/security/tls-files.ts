@@ -92,7 +92,8 @@ function readCertificates(option: string, file: string): Buffer {
   const blocks = [...pem.matchAll(/-----BEGIN [A-Z\d ]*CERTIFICATE-----[^-]*(-----END.*?-----)?/g)];
   if (blocks.length === 0) {
     throw new InvalidOptionsError(
-      `${option} contains no PEM certificate: ${file}. To convert DER, run: openssl x509 -inform der`,
+      `${option} contains no PEM certificate: ${file}. To convert DER, run: ` +
+        "openssl x509 -inform der -in FILE -out NEW_FILE",
     );
   }
   for (const { 0: block, index } of blocks) {
@@ -114,7 +115,7 @@ function readKey(option: string, file: string): Buffer {
     return Buffer.from(pem);
   } catch (cause) {
     const fault = pem.includes("ENCRYPTED")
-      ? `has a passphrase: ${file}. To remove it, run: openssl pkey`
+      ? `has a passphrase: ${file}. To remove it, run: openssl pkey -in FILE -out NEW_FILE`
       : `contains no complete PEM private key: ${file}.`;
     throw new InvalidOptionsError(`${option} ${fault}`, { cause });
   }

@@ -87,7 +87,7 @@ export function decoderOf(charset = "utf-8", fatal = true): (bytes: Uint8Array) 
     } catch {
       throw new InvalidOptionsError(
         `The body is not valid ${decoder.encoding.toUpperCase()}. Declare its charset in the ` +
-          "Content-Type header.",
+          "Content-Type header, or in a form's _charset_ field.",
       );
     }
   };

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { BlockList, isIP } from "node:net";
 import { Agent, buildConnector, type Dispatcher, EnvHttpProxyAgent, errors, request } from "undici";
 import { EtaskError } from "../../base/errors.ts";
@@ -135,7 +136,7 @@ export class HttpClient {
     const encoding = String(headers["content-encoding"] ?? "");
     return decompress(sent, encoding, this.#options.responseBytesMax).catch((cause) => {
       // The status of a failure matters more than its text.
-      if (!succeeded) return sent;
+      if (!succeeded) return isUtf8(sent) ? sent : Buffer.alloc(0);
       if (cause.code === "PAYLOAD_TOO_LARGE") throw tooLarge();
       const text = `The response to ${describeRequest(asked)} cannot be read. ${cause.message}`;
       throw new HttpBadResponseError(text, { cause });
