@@ -5,7 +5,7 @@ import { createMetrics } from "../../src/metrics/index.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { HttpClient } from "../../src/tasks/http/http-client.ts";
+import { HttpClient, loadUndici } from "../../src/tasks/http/http-client.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
@@ -17,6 +17,7 @@ const mail = () =>
 async function setup() {
   const world = createWorld();
   const hook = await startReceiver();
+  await loadUndici();
   const requests = vi.spyOn(HttpClient.prototype, "send");
   const link = { isDown: false, calls: 0 };
   const through = async <T>(call: () => Promise<T>) => {

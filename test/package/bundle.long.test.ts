@@ -19,6 +19,21 @@ test.each(["esm", "cjs"])("bundle of esbuild, %s: it runs beside the package", a
   expect(await project.node(bundle)).toEqual({ code: 0, stdout: '["embedded",84]\n', stderr: "" });
 });
 
+test("bundle of esbuild, esm: it posts alerts with the installed HTTP client", async () => {
+  const program = `
+    import { createServer } from "node:http";
+    import { createApp, defineTask } from "etask";
+    const hook = createServer(() => process.exit(0)).listen(0, "127.0.0.1", async () => {
+      const alerts = { webhook: "http://127.0.0.1:" + hook.address().port };
+      const tasks = [defineTask({ name: "served", run() {} })];
+      const app = await createApp({ store: "memory:", logger: false, tasks, alerts });
+      await app.createWorker().start();
+      await app.tasks.enqueue("served", 1, { queue: "unserved" });
+    });`;
+  await writeFile(join(project.folder, "alerts.js"), program);
+  expect(await project.node(await bundled("alerts.js", "esm"))).toMatchObject({ code: 0 });
+}, 90_000);
+
 test.each([
   ["embedded:./store", /PackageBundledError: .*esbuild: --external:etask; webpack/],
   ["etcd://127.0.0.1:1", /ECONNREFUSED/],

@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { httpTask, verifySignature } from "../../src/tasks/http/index.ts";
+import { httpTask, responseError, verifySignature } from "../../src/tasks/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 
@@ -75,6 +75,13 @@ test.each([
     final: true,
     message: expect.stringMatching(says),
   });
+});
+
+test("responseError: reads retry-after-ms, and the body in its charset", async () => {
+  const headers = { "retry-after-ms": "1500", "content-type": "text/plain; charset=latin1" };
+  const response = new Response(Buffer.from("später", "latin1"), { status: 429, headers });
+  const error = await responseError(response);
+  expect(error).toMatchObject({ retryAfterMs: 1_500, pausesLimit: true, body: "später" });
 });
 
 test("http: a compressed answer is read, up to responseBytesMax once decompressed", async () => {

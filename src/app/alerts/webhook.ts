@@ -76,8 +76,13 @@ export async function postTo(
   const cancel = clock.after(ANSWER_MS, () => late.abort());
   try {
     // undici is loaded only by a process that posts.
-    const { HttpClient } = await import("../../tasks/http/http-client.ts");
-    const client = new HttpClient({ responseTimeoutMs: 2 * ANSWER_MS, responseBytesMax: 0 });
+    const { HttpClient, loadUndici } = await import("../../tasks/http/http-client.ts");
+    const undici = await loadUndici();
+    const client = new HttpClient({
+      undici,
+      responseTimeoutMs: 2 * ANSWER_MS,
+      responseBytesMax: 0,
+    });
     const request = { method: "POST", url: new URL(url), headers: HEADERS, body };
     const { status, header } = await client.send(
       { ...request, privateHeaders: {}, sign: undefined },

@@ -1,7 +1,9 @@
 import { isUtf8 } from "node:buffer";
 import { BlockList, isIP } from "node:net";
-import { Agent, buildConnector, type Dispatcher, EnvHttpProxyAgent, errors, request } from "undici";
+import type * as Undici from "undici";
+import type { buildConnector, Dispatcher } from "undici";
 import { EtaskError } from "../../base/errors.ts";
+import { packageRequire } from "../../base/package-folder.ts";
 import { decompress } from "../../base/text/body.ts";
 import {
   type AddressGuard,
@@ -41,6 +43,7 @@ export interface HttpAnswer {
 
 /** What an {@link HttpClient} is made of. */
 export interface HttpClientOptions {
+  readonly undici: typeof Undici;
   /** Without one, every address may be called. */
   readonly guard?: AddressGuard;
   /** Whether a URL may lead to any address, because the program itself names its origin. */
@@ -53,6 +56,14 @@ export interface HttpClientOptions {
 
 const CONNECT_TIMEOUT_MS = 10_000;
 const EXCERPT_BYTES = 4_096;
+
+let loading: Promise<typeof Undici> | undefined;
+
+/** Loads undici when it is needed. An ES bundle of esbuild can only run the installed copy. */
+export function loadUndici(): Promise<typeof Undici> {
+  loading ??= import("undici").catch(() => packageRequire()("undici"));
+  return loading;
+}
 
 /**
  * Sends requests through undici. Connections are kept for a few seconds, and the proxies of the
@@ -79,10 +90,10 @@ export class HttpClient {
    */
   async send(asked: HttpRequest, signal: AbortSignal): Promise<HttpAnswer> {
     const { method, url, headers, privateHeaders, sign, body } = asked;
-    const { responseTimeoutMs } = this.#options;
+    const { undici, responseTimeoutMs } = this.#options;
     try {
       const dispatcher = this.#dispatcherFor(url);
-      const response = await request(url, {
+      const response = await undici.request(url, {
         dispatcher,
         method: method as Dispatcher.HttpMethod,
         headers: { ...headers, ...privateHeaders, ...sign?.(body ?? "") },
@@ -100,7 +111,7 @@ export class HttpClient {
       };
     } catch (error) {
       if (signal.aborted) throw signal.reason;
-      throw asHttpError(error, describeRequest(asked), responseTimeoutMs);
+      throw asHttpError(error, describeRequest(asked), this.#options);
     }
   }
 
@@ -144,20 +155,20 @@ export class HttpClient {
   }
 
   #dispatcherFor(url: URL): Dispatcher {
-    const { guard, trusts } = this.#options;
+    const { undici, guard, trusts } = this.#options;
     if (!guard || trusts?.(url)) {
-      this.#open ??= createRoutes({ timeout: CONNECT_TIMEOUT_MS });
+      this.#open ??= createRoutes(undici, { timeout: CONNECT_TIMEOUT_MS });
       return this.#open(url);
     }
     requireAdmitted(guard, hostOf(url));
-    this.#guarded ??= createRoutes(guardedConnector(guard));
+    this.#guarded ??= createRoutes(undici, guardedConnector(undici, guard));
     return this.#guarded(url);
   }
 }
 
-function guardedConnector(guard: AddressGuard): buildConnector.connector {
+function guardedConnector(undici: typeof Undici, guard: AddressGuard): buildConnector.connector {
   const lookup = guardedLookup(guard);
-  return buildConnector({ timeout: CONNECT_TIMEOUT_MS, lookup });
+  return undici.buildConnector({ timeout: CONNECT_TIMEOUT_MS, lookup });
 }
 
 /** A request for error messages, without its query, which may contain secrets. */
@@ -165,7 +176,8 @@ export function describeRequest({ method, url }: { method: string; url: URL }): 
   return `${method} ${url.origin}${url.pathname}`;
 }
 
-function asHttpError(error: unknown, what: string, responseTimeoutMs: number): unknown {
+function asHttpError(error: unknown, what: string, options: HttpClientOptions): unknown {
+  const { errors } = options.undici;
   if (error instanceof EtaskError) return error;
   const { code = "", message = "" } = error as { code?: string; message?: string };
   if (error instanceof errors.HTTPParserError || error instanceof errors.HeadersOverflowError) {
@@ -173,7 +185,7 @@ function asHttpError(error: unknown, what: string, responseTimeoutMs: number): u
     return new HttpBadResponseError(text, { cause: error });
   }
   const silent = code === "UND_ERR_HEADERS_TIMEOUT" || code === "UND_ERR_BODY_TIMEOUT";
-  const how = silent ? `no data arrived for ${responseTimeoutMs} ms` : message || code;
+  const how = silent ? `no data arrived for ${options.responseTimeoutMs} ms` : message || code;
   return new HttpUnreachableError(`${what} did not return a complete response: ${how}.`, {
     cause: error,
   });
@@ -190,6 +202,7 @@ function asHttpError(error: unknown, what: string, responseTimeoutMs: number): u
  * @throws HttpUnreachableError (`HTTP_UNREACHABLE`) naming the variable with an invalid proxy.
  */
 function createRoutes(
+  { Agent, EnvHttpProxyAgent }: typeof Undici,
   connect: buildConnector.BuildOptions | buildConnector.connector,
 ): (url: URL) => Dispatcher {
   const proxied = new EnvHttpProxyAgent({

@@ -10,6 +10,7 @@
  * server can refuse an attempt that was overtaken.
  */
 
+import * as undici from "undici";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";
@@ -55,6 +56,7 @@ export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   const { url, allowAll, guard, responseTimeoutMs, responseBytesMax } = resolved;
   const trusted = url instanceof URL ? url.origin : undefined;
   const client = new HttpClient({
+    undici,
     guard,
     trusts: ({ origin }) => allowAll || origin === trusted,
     responseTimeoutMs,
